@@ -12,4 +12,5 @@ pub mod invariants;
 pub mod power_loss;
 pub mod real;
 pub mod report;
+mod sandbox;
 pub mod sim;

@@ -43,18 +43,7 @@ enum Command {
 fn main() -> Result<()> {
     match Arguments::parse().command {
         Command::Sim(arguments) => simulate::run(&arguments),
-        Command::PowerLoss { rounds } => {
-            let missing = power_loss::REQUIREMENTS
-                .iter()
-                .find_map(|requirement| requirement.missing());
-            ensure!(
-                missing.is_none(),
-                "power loss {}",
-                missing.unwrap_or_default()
-            );
-            let runtime = tokio::runtime::Runtime::new().context("a runtime")?;
-            runtime.block_on(power_loss::run(rounds))
-        }
+        Command::PowerLoss { rounds } => power_loss::run(rounds),
         Command::Check { history, html } => check(&history, html.as_deref()),
         Command::Run(options) => real::run(&options),
     }

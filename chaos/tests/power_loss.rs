@@ -1,15 +1,48 @@
-//! One round here; `ipam-chaos power-loss --rounds N` runs as many as are wanted.
+//! Two rounds here; `ipam-chaos power-loss --rounds N` runs as many as are wanted.
 
-use chaos::power_loss;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use chaos::real::REQUIREMENTS;
+use cluster_tests::process::Process;
 use cluster_tests::requirements::skipped;
+use cluster_tests::wait;
+use tempfile::TempDir;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_acknowledged_claim_survives_the_power_loss_of_all_disks() -> anyhow::Result<()> {
+/// For a round, even if the daemon has to be built first.
+const ROUND_WITHIN: Duration = Duration::from_mins(5);
+
+#[tokio::test]
+async fn every_acknowledged_claim_survives_the_power_loss_of_all_disks() -> Result<()> {
     if skipped(
         "every_acknowledged_claim_survives_the_power_loss_of_all_disks",
-        power_loss::REQUIREMENTS,
+        REQUIREMENTS,
     ) {
         return Ok(());
     }
-    power_loss::run(1).await
+    let folder = TempDir::new()?;
+    let mut run = Process::start(
+        Command::new(env!("CARGO_BIN_EXE_ipam-chaos")).args(["power-loss", "--rounds", "2"]),
+        &folder.path().join("log"),
+    )?;
+    wait::until("the first round ends", ROUND_WITHIN, || async {
+        (!run.printed().is_empty()).then_some(())
+    })
+    .await?;
+
+    // A container that starts on the same machine must not keep the disks from coming back.
+    let _container = Process::start(
+        Command::new("unshare").args(["--mount", "sleep", "300"]),
+        &folder.path().join("container"),
+    )?;
+
+    let status = run
+        .exited(ROUND_WITHIN)
+        .await
+        .with_context(|| run.printed())?;
+    let printed = run.printed();
+    ensure!(status.success(), "{status}: {printed}");
+    ensure!(printed.matches("none lost").count() == 2, "{printed}");
+    Ok(())
 }

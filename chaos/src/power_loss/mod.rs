@@ -6,31 +6,21 @@
 //! must come back by itself, and every acknowledged claim must be there.
 
 mod clients;
-pub(crate) mod disk;
-mod leftovers;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::requirements::{Requirement, say};
+use cluster_tests::requirements::say;
 use cluster_tests::tenant::Tenant;
 use rustix::process::Signal;
 use serde_json::json;
-use tempfile::TempDir;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
+use crate::sandbox::home::{self, Home};
+use crate::sandbox::{inside, outside};
 use clients::Clients;
-use disk::Disk;
-
-/// What a machine must have.
-pub const REQUIREMENTS: &[Requirement] = &[
-    Requirement::Root,
-    Requirement::LoopDevices,
-    Requirement::Program("python3"),
-    Requirement::Program("losetup"),
-];
 
 const CLIENTS: usize = 24;
 /// Acknowledged operations before the power goes, at least.
@@ -38,27 +28,22 @@ const OPERATIONS_MIN: u64 = 2_000;
 /// For them to happen.
 const LOAD_WITHIN: Duration = Duration::from_secs(30);
 
-/// Runs `rounds` rounds on one cluster; the claims of all rounds stay.
+/// Runs `rounds` rounds on one cluster; the claims of all rounds stay. After a signal no further round begins.
 ///
 /// # Errors
-/// A claim that was lost, a node that did not come back, or a signal to end.
-pub async fn run(rounds: u32) -> Result<()> {
-    leftovers::remove()?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    // Dropping the rounds ends the nodes, unmounts the disks and detaches the devices.
-    tokio::select! {
-        ended = run_rounds(rounds) => ended,
-        _ = terminate.recv() => bail!("told to end by SIGTERM"),
-        _ = interrupt.recv() => bail!("told to end by SIGINT"),
+/// A claim that was lost, or a node that did not come back.
+pub fn run(rounds: u32) -> Result<()> {
+    if !inside::is_here() {
+        return outside::run(&["power-loss".into(), format!("--rounds={rounds}").into()]);
     }
+    inside::prepare()?;
+    let runtime = tokio::runtime::Runtime::new().context("a runtime")?;
+    runtime.block_on(async { run_rounds(rounds, &inside::told_to_end()?).await })
 }
 
-async fn run_rounds(rounds: u32) -> Result<()> {
-    let folder = TempDir::with_prefix(leftovers::prefix(std::process::id()))?;
-    // Declared before the cluster, so that the nodes are ended before the disks go, on every way out.
-    let mut disks: Vec<Disk> = (1..=3)
-        .map(|id| Disk::make(folder.path(), &format!("disk-{id}")))
+async fn run_rounds(rounds: u32, told: &CancellationToken) -> Result<()> {
+    let mut disks: Vec<Home> = (1..=3)
+        .map(|id| Home::on_disk(Path::new(inside::FOLDER), &format!("disk-{id}")))
         .collect::<Result<_>>()?;
     let homes: Vec<PathBuf> = disks
         .iter()
@@ -72,18 +57,17 @@ async fn run_rounds(rounds: u32) -> Result<()> {
     let tenant = Tenant::with_pool(&mut connection, "power", &pool).await?;
     let mut clients = Clients::new(cluster.addresses(), tenant.clone(), "p");
 
-    for round in 1..=rounds {
+    for round in (1..=rounds).take_while(|_| !told.is_cancelled()) {
         let running = clients.start(CLIENTS);
         running.wait_for(OPERATIONS_MIN, LOAD_WITHIN).await?;
         for id in cluster.ids() {
             cluster.signal(id, Signal::STOP)?;
         }
-        Disk::power_off(&disks)?;
+        home::power_off(disks.iter().map(Home::mount_point))?;
         cluster.kill_all()?;
         let acknowledged = running.stop().await?;
         for disk in &mut disks {
-            disk.unmount()?;
-            disk.mount()?;
+            disk.boot().await?;
         }
 
         cluster.start_all()?;

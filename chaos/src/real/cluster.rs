@@ -11,10 +11,9 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::diary::Diary;
-use super::home::Home;
 use super::node::Node;
 use super::{firewall, preload, world};
-use crate::power_loss::disk;
+use crate::sandbox::home::{self, Home};
 
 /// For a node to come back when nothing is broken any more.
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -86,7 +85,7 @@ impl Cluster {
     pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
         self.signal(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).home);
-        disk::power_off(disks.filter(|home| home.has_power()).map(Home::mount_point))?;
+        home::power_off(disks.filter(|home| home.has_power()).map(Home::mount_point))?;
         self.kill(ids)?;
         for id in ids {
             self.node_mut(*id).home.boot().await?;

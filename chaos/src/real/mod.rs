@@ -1,7 +1,7 @@
 //! Real daemons, each in a network namespace of its own, under load, while everything that can break does.
 //!
-//! The command starts itself again in namespaces of its own (`outside`) and makes a network (`world`) and the nodes'
-//! file systems (`home`) there. Clients and watchers (`load`) write down what they ask and are told, and `faults`
+//! The command starts itself again in namespaces of its own (`sandbox`) and makes a network (`world`) and the nodes'
+//! file systems there. Clients and watchers (`load`) write down what they ask and are told, and `faults`
 //! follow each other as the seed draws them. In the `ending` all is healed and each node says what it has.
 //!
 //! Invariants:
@@ -17,33 +17,27 @@ mod ending;
 mod faults;
 mod figures;
 mod firewall;
-mod home;
 mod leaders;
 mod load;
 mod node;
 mod options;
-mod outside;
 mod preload;
 mod proxy;
 mod world;
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use cluster_tests::binary;
 use cluster_tests::cluster::KEEP;
 use cluster_tests::http::Connection;
-use cluster_tests::requirements::{Requirement, say};
+use cluster_tests::requirements::say;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tempfile::TempDir;
-use tokio::io::AsyncReadExt;
-use tokio::net::unix::pipe;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -51,6 +45,8 @@ use tokio_util::sync::CancellationToken;
 use crate::checkers;
 use crate::history::{self, Line, What};
 use crate::report;
+pub use crate::sandbox::outside::REQUIREMENTS;
+use crate::sandbox::{inside, outside};
 use cluster::Cluster;
 use diary::Diary;
 pub use faults::Kind;
@@ -60,22 +56,6 @@ use leaders::Leaders;
 use load::{Load, Watchers};
 pub use options::Options;
 use proxy::Proxy;
-
-/// What a machine must have.
-pub const REQUIREMENTS: &[Requirement] = &[
-    Requirement::Root,
-    Requirement::LoopDevices,
-    Requirement::Program("ip"),
-    Requirement::Program("nft"),
-    Requirement::Program("unshare"),
-    Requirement::Program("setpriv"),
-    Requirement::Program("nsenter"),
-    Requirement::Program("cc"),
-    Requirement::Program("mkfs.ext4"),
-    Requirement::Program("losetup"),
-    Requirement::Program("python3"),
-    Requirement::Namespaces,
-];
 
 /// Undisturbed work before the first fault.
 const CALM: Duration = Duration::from_millis(1_500);
@@ -87,8 +67,8 @@ const THREADS: usize = 3;
 /// # Errors
 /// Something was found that must not be, or the run could not be done.
 pub fn run(options: &Options) -> Result<()> {
-    if std::env::var_os(outside::INSIDE).is_some() {
-        return inside(options);
+    if inside::is_here() {
+        return run_inside(options);
     }
     let options = Options {
         seed: Some(options.seed.unwrap_or_else(rand::random)),
@@ -104,21 +84,14 @@ pub fn run(options: &Options) -> Result<()> {
         "seed {seed} (again with: ipam-chaos {})",
         words.join(" ")
     ));
-    let missing = REQUIREMENTS
-        .iter()
-        .find_map(|requirement| requirement.missing());
-    if let Some(missing) = missing {
-        bail!("a run of real processes {missing}");
-    }
-    // Where it is older than its sources it is built, which is not for the namespaces.
-    binary::ipamd()?;
-    outside::run(&options)
+    outside::run(&options.words())
 }
 
-fn inside(options: &Options) -> Result<()> {
+fn run_inside(options: &Options) -> Result<()> {
     // Before anything is mounted that might lie over its place.
     let history = options.history.as_deref().map(create).transpose()?;
     let page = options.html.as_deref().map(create).transpose()?;
+    inside::prepare()?;
     world::make(options.nodes)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
@@ -178,10 +151,10 @@ fn judge(lines: &[Line], asked: &[Kind], diary: &Diary, page: Option<File>) -> R
 
 /// Everything from the start of the nodes to their rest. The nodes stay in `kept` for whoever wants their logs.
 async fn course(options: &Options, diary: &Diary, kept: &mut Option<Cluster>) -> Result<()> {
-    let told = told_to_end()?;
+    let told = inside::told_to_end()?;
     let seed = options.seed.context("a seed")?;
     let mut random = StdRng::seed_from_u64(seed);
-    let mut cluster = Cluster::new(Path::new(world::FOLDER), options.nodes, diary.clone())?;
+    let mut cluster = Cluster::new(Path::new(inside::FOLDER), options.nodes, diary.clone())?;
     let ids = cluster.ids();
     diary.note(What::Run {
         format: 1,
@@ -229,21 +202,6 @@ async fn strike_all(
         Ok(())
     };
     told.run_until_cancelled(strikes).await.unwrap_or(Ok(()))
-}
-
-/// Cancelled when whoever started this closes the pipe to it.
-fn told_to_end() -> Result<CancellationToken> {
-    let line = std::io::stdin().as_fd().try_clone_to_owned()?;
-    let mut line = pipe::Receiver::from_owned_fd(line).context("a pipe to whoever started this")?;
-    let told = CancellationToken::new();
-    let tell = told.clone();
-    tokio::spawn(async move {
-        let mut nothing = Vec::new();
-        // However it ends, nobody is there any more.
-        drop(line.read_to_end(&mut nothing).await);
-        tell.cancel();
-    });
-    Ok(told)
 }
 
 fn create(path: &Path) -> Result<File> {

@@ -9,9 +9,9 @@ use cluster_tests::binary;
 use cluster_tests::process::Process;
 use rustix::process::Signal;
 
-use super::home::Home;
 use super::preload::Control;
 use super::world;
+use crate::sandbox::home::Home;
 
 /// For how long a request waits for the cluster: shorter than clients wait, so that those whose request was surely not
 /// done hear of it.

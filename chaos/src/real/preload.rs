@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::power_loss::disk::run;
+use crate::sandbox::tools::run;
 
 /// Names the file of a node to the library.
 const CONTROL: &str = "IPAM_CHAOS_CONTROL";

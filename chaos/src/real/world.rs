@@ -1,15 +1,12 @@
 //! The network: a bridge, and behind it a namespace for each node, all of it inside namespaces of this process.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
-use crate::power_loss::disk::run;
+use crate::sandbox::tools::run;
 
-/// Where everything lies that a run makes: on a file system in memory that only this process and its children see.
-pub(super) const FOLDER: &str = "/run/ipam-chaos";
 /// Where a node serves HTTP.
 const HTTP_PORT: u16 = 7400;
 /// Where a node hears its peers.
@@ -51,17 +48,9 @@ pub(super) fn on_node(id: u64, program: impl AsRef<std::ffi::OsStr>) -> Command 
     command
 }
 
-/// Makes the network. Only the first process of a PID namespace may, since all of it goes with that one.
+/// Makes the network, in a sandbox that was prepared.
 pub(super) fn make(nodes: u64) -> Result<()> {
-    ensure!(
-        std::process::id() == 1,
-        "the network is made in namespaces that end with this process"
-    );
-    run(Command::new("mount").args(["-t", "tmpfs", "-o", "mode=755", "ipam-chaos", "/run"]))?;
-    for folder in ["/run/netns", FOLDER] {
-        std::fs::create_dir(Path::new(folder))?;
-    }
-    ip("link set lo up")?;
+    std::fs::create_dir("/run/netns")?;
     ip("link add bridge type bridge")?;
     ip(&format!("address add {BRIDGE}/24 dev bridge"))?;
     ip("link set bridge up")?;

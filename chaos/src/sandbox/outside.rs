@@ -4,28 +4,51 @@
 //! the first process of the PID namespace, and that one ends with this: in order when the pipe to it is closed, which a
 //! signal to this command does, and at once when this command is killed (`setpriv --pdeathsig`, `unshare --kill-child`).
 
+use std::ffi::OsString;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::requirements::say;
+use cluster_tests::binary;
+use cluster_tests::requirements::{Requirement, say};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::options::Options;
+use super::inside;
 
-/// Set for the command that runs inside.
-pub(super) const INSIDE: &str = "IPAM_CHAOS_INSIDE";
+/// What a machine must have.
+pub const REQUIREMENTS: &[Requirement] = &[
+    Requirement::Root,
+    Requirement::LoopDevices,
+    Requirement::Program("ip"),
+    Requirement::Program("nft"),
+    Requirement::Program("unshare"),
+    Requirement::Program("setpriv"),
+    Requirement::Program("nsenter"),
+    Requirement::Program("cc"),
+    Requirement::Program("mkfs.ext4"),
+    Requirement::Program("losetup"),
+    Requirement::Program("python3"),
+    Requirement::Namespaces,
+];
 
-/// Runs the command inside, to its end.
-pub(super) fn run(options: &Options) -> Result<()> {
+/// Runs this program inside with these arguments, to its end.
+pub(crate) fn run(words: &[OsString]) -> Result<()> {
+    let missing = REQUIREMENTS
+        .iter()
+        .find_map(|requirement| requirement.missing());
+    if let Some(missing) = missing {
+        bail!("a run of real processes {missing}");
+    }
+    // A daemon that is older than its sources is built here: cargo has no network inside.
+    binary::ipamd()?;
     // One thread, this one: the kernel ends what is inside when the thread that started it ends.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(watch(options))
+    runtime.block_on(watch(words))
 }
 
-async fn watch(options: &Options) -> Result<()> {
+async fn watch(words: &[OsString]) -> Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut inside = Command::new("setpriv")
@@ -33,8 +56,8 @@ async fn watch(options: &Options) -> Result<()> {
         .args(["unshare", "--net", "--mount", "--propagation", "private"])
         .args(["--pid", "--fork", "--kill-child", "--mount-proc"])
         .arg(std::env::current_exe()?)
-        .args(options.words())
-        .env(INSIDE, "1")
+        .args(words)
+        .env(inside::VARIABLE, "1")
         .stdin(Stdio::piped())
         // A Ctrl-C at the terminal is for this process, not for the nodes.
         .process_group(0)

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use cluster_tests::wait;
 use rustix::fs::FallocateFlags;
 
-use crate::power_loss::disk::run;
+use super::tools::run;
 
 /// Of the file that is the disk; it is sparse, and stays so: what is deleted on the disk is given back.
 const DISK_SIZE: &str = "1G";
@@ -22,7 +22,7 @@ const UNMOUNT_WITHIN: Duration = Duration::from_secs(5);
 const BALLAST: &str = "ballast";
 
 #[derive(Debug)]
-pub(super) struct Home {
+pub(crate) struct Home {
     /// The file that is the disk; none for a file system in memory.
     image: Option<PathBuf>,
     mount_point: PathBuf,
@@ -31,7 +31,7 @@ pub(super) struct Home {
 
 impl Home {
     /// An ext4 on a loop device.
-    pub(super) fn on_disk(folder: &Path, name: &str) -> Result<Self> {
+    pub(crate) fn on_disk(folder: &Path, name: &str) -> Result<Self> {
         let image = folder.join(format!("{name}.img"));
         run(Command::new("truncate").args(["-s", DISK_SIZE]).arg(&image))?;
         run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image))?;
@@ -39,7 +39,7 @@ impl Home {
     }
 
     /// A file system in memory: it survives its node, and has no power to lose.
-    pub(super) fn in_memory(folder: &Path, name: &str) -> Result<Self> {
+    pub(crate) fn in_memory(folder: &Path, name: &str) -> Result<Self> {
         Self::mounted(folder, name, None)
     }
 
@@ -55,17 +55,17 @@ impl Home {
         Ok(home)
     }
 
-    pub(super) fn mount_point(&self) -> &Path {
+    pub(crate) fn mount_point(&self) -> &Path {
         &self.mount_point
     }
 
     /// Whether it is a disk.
-    pub(super) fn has_power(&self) -> bool {
+    pub(crate) fn has_power(&self) -> bool {
         self.image.is_some()
     }
 
     /// Mounts it, unless it is mounted. The loop device detaches itself when it is unmounted, by whatever.
-    pub(super) fn mount(&mut self) -> Result<()> {
+    pub(crate) fn mount(&mut self) -> Result<()> {
         if self.mounted {
             return Ok(());
         }
@@ -80,7 +80,7 @@ impl Home {
     }
 
     /// Unmounts a disk whose power was lost and mounts it again, as a machine that boots does. Its node must not run.
-    pub(super) async fn boot(&mut self) -> Result<()> {
+    pub(crate) async fn boot(&mut self) -> Result<()> {
         if self.image.is_none() {
             return Ok(());
         }
@@ -96,7 +96,7 @@ impl Home {
     }
 
     /// Leaves no room on it; how many bytes that took.
-    pub(super) fn fill(&self) -> Result<u64> {
+    pub(crate) fn fill(&self) -> Result<u64> {
         let ballast = self.mount_point.join(BALLAST);
         let file = File::create(&ballast).with_context(|| ballast.display().to_string())?;
         let free = rustix::fs::statvfs(&self.mount_point)?;
@@ -113,10 +113,18 @@ impl Home {
     }
 
     /// Gives the room back that [`Home::fill`] took, if it did.
-    pub(super) fn free(&self) -> Result<()> {
+    pub(crate) fn free(&self) -> Result<()> {
         match std::fs::remove_file(self.mount_point.join(BALLAST)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
         }
     }
+}
+
+/// Shuts the file systems that are mounted there down at one instant, without a flush of their journals.
+pub(crate) fn power_off<'a>(mount_points: impl Iterator<Item = &'a Path>) -> Result<()> {
+    let mut python = Command::new("python3");
+    python.args(["-c", include_str!("shutdown.py")]);
+    python.args(mount_points);
+    run(&mut python).map(drop)
 }

@@ -1,0 +1,22 @@
+//! The system's programs.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+/// Runs a program of the system; what it printed.
+pub(crate) fn run(command: &mut Command) -> Result<String> {
+    // The tools of file systems lie in directories that a user's path may lack.
+    let path = std::env::var("PATH").unwrap_or_default();
+    let output = command
+        .env("PATH", format!("{path}:/usr/sbin:/sbin"))
+        .output()
+        .with_context(|| format!("{command:?}"))?;
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}: {}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?)
+}

@@ -134,7 +134,6 @@ async fn nothing_is_left_of_a_run_that_is_killed() -> Result<()> {
         return Ok(());
     }
     let _turn = TURN.lock().await;
-    let before = interfaces()?;
     let folder = TempDir::new()?;
     let mut run = run(&folder, "1h", "isolate-one")?;
     broken(&run).await?;
@@ -157,19 +156,16 @@ async fn nothing_is_left_of_a_run_that_is_killed() -> Result<()> {
         devices.iter().find(bound).is_none().then_some(())
     })
     .await?;
-    let after = interfaces()?;
-    ensure!(after == before, "{before:?} {after:?}");
+    // By name: containers on the same machine add and remove interfaces meanwhile.
+    for name in ["bridge", "node-1", "node-2", "node-3"] {
+        ensure!(
+            !Path::new("/sys/class/net").join(name).exists(),
+            "{name} is left"
+        );
+    }
     let mounts = std::fs::read_to_string("/proc/self/mounts")?;
     ensure!(!mounts.contains("ipam-chaos"), "{mounts}");
     Ok(())
-}
-
-fn interfaces() -> Result<BTreeSet<String>> {
-    let names = std::fs::read_dir("/sys/class/net")?.map(|entry| {
-        let name = entry?.file_name();
-        Ok(name.to_string_lossy().into_owned())
-    });
-    names.collect()
 }
 
 /// A process and all below it.

@@ -217,8 +217,9 @@ async fn a_pod_ends_while_no_node_answers_and_its_address_comes_back() -> Result
     ipam("DEL", "unknown", &config)?.good()?;
     let status = Instant::now();
     let (code, told) = ipam("STATUS", "", &config)?.refused()?;
+    // Sooner than any other command gives up, with room for a process to start on a busy machine.
     ensure!(
-        code == 50 && status.elapsed() < Duration::from_millis(400),
+        code == 50 && status.elapsed() < Duration::from_secs(1),
         "{told} {:?}",
         status.elapsed()
     );

@@ -100,10 +100,7 @@ impl Formation {
         }
         let me = self.local.node_id();
         if !self.named.contains_key(&me) {
-            return Ok(Some(format!(
-                "node {me} is not named for a first formation; {}",
-                way_in(me)
-            )));
+            return Ok(Some(not_named(me, &self.named)));
         }
         let others = self.named.iter().filter(|(id, _)| **id != me);
         let answers = join_all(others.map(|(id, address)| async move {
@@ -237,5 +234,35 @@ impl Formation {
             .snapshot_install(before_the_first, meta, Box::new(file));
         installed.await.map_err(|error| error.to_string())?;
         Ok(())
+    }
+}
+
+/// Why a node waits that is not among the first members. The last pod of a set that begins at 1 is such a node.
+fn not_named(me: u64, named: &BTreeMap<u64, String>) -> String {
+    let first_host = named.get(&1).and_then(|address| address.split_once('.'));
+    let other_cause = match first_host {
+        Some((pod, _)) if pod.ends_with("-0") => {
+            format!("; if the StatefulSet has no pod {pod}, give all pods --ordinals-start")
+        }
+        _ => String::new(),
+    };
+    format!(
+        "node {me} is not named for a first formation; {}{other_cause}",
+        way_in(me)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_beyond_the_first_members_is_told_of_sets_that_begin_later() {
+        let told = |first: &str| not_named(4, &BTreeMap::from([(1, first.to_owned())]));
+        assert!(
+            told("ipamd-0.ipamd.ipam.svc:7401")
+                .ends_with("no pod ipamd-0, give all pods --ordinals-start")
+        );
+        assert!(told("10.0.0.1:7401").ends_with(&way_in(4)));
     }
 }

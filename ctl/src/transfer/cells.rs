@@ -10,7 +10,8 @@ use allocator::prefix::{Address, Prefix};
 use serde_json::{Map, Value};
 
 use super::address::{self, Written, gateway};
-use super::columns::{unguarded, whole};
+use super::columns::whole;
+use super::guard::unguarded;
 use super::headings::{Meaning, OF_NETWORKS, begins_a_table, has, meaning, plain};
 use super::named::name_of;
 use super::said::Said;

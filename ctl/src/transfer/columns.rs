@@ -1,13 +1,11 @@
 //! The columns of CSV files, written and read.
 //!
 //! `;` separates several values in a cell, and labels are `key=value`. Inside a value, `;`, `=`, a comma, a space at an end
-//! and `\`
-//! have a `\` before them. Nested values are JSON.
-//!
-//! A spreadsheet would compute a cell that begins with one of [`COMPUTED`]. Such a cell gets a `'` in front, which reading
-//! removes.
+//! and `\` have a `\` before them. Nested values are JSON.
 
 use serde_json::{Map, Value};
+
+use super::guard::{guarded, guarded_text};
 
 /// A column: its title, and where its value stands in the API's document.
 pub(super) type Column = (&'static str, &'static [&'static str]);
@@ -115,18 +113,41 @@ pub(super) const COUNTED: &[&str] = &[
     "createdAt",
 ];
 
-/// What a spreadsheet takes for a formula, or would drop.
-const COMPUTED: [char; 7] = ['=', '+', '-', '@', '\t', '\r', '\''];
+/// Columns with names and other texts that users chose.
+const TEXTS: &[&str] = &[
+    "name",
+    "claim",
+    "child",
+    "pool",
+    "parent",
+    "space",
+    "tenant",
+    "sharedWith",
+    "owner",
+    "description",
+    "reason",
+];
 
-/// One row of CSV. Spaces at the ends of a cell are in quotes, since they are dropped outside of them.
+/// One row of CSV.
 pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let cells = cells.into_iter().map(|cell| {
-        let cell = cell.as_ref();
-        let text = if cell.starts_with(COMPUTED) {
-            format!("'{cell}")
+    joined(cells.into_iter().map(|cell| guarded(cell.as_ref())))
+}
+
+/// The row of one document.
+pub(super) fn row_of(columns: &[Column], document: &Value) -> String {
+    let cells = columns.iter().zip(cells(columns, document));
+    joined(cells.map(|((title, _), cell)| {
+        if TEXTS.contains(title) {
+            guarded_text(&cell)
         } else {
-            cell.to_owned()
-        };
+            guarded(&cell)
+        }
+    }))
+}
+
+/// Spaces at the ends of a cell are in quotes, since they are dropped outside of them.
+fn joined(cells: impl Iterator<Item = String>) -> String {
+    let cells = cells.map(|text| {
         if text.contains([',', '"', '\n', '\r']) || text.trim() != text {
             format!("\"{}\"", text.replace('"', "\"\""))
         } else {
@@ -138,16 +159,8 @@ pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     row
 }
 
-/// A cell as it was before it was guarded.
-pub(super) fn unguarded(cell: &str) -> &str {
-    match cell.strip_prefix('\'') {
-        Some(text) if text.starts_with(COMPUTED) => text,
-        _ => cell,
-    }
-}
-
 /// The cells of one document.
-pub(super) fn cells(columns: &[Column], document: &Value) -> Vec<String> {
+fn cells(columns: &[Column], document: &Value) -> Vec<String> {
     let of = |path: &[&str]| path.iter().fold(document, |at, field| &at[*field]);
     let value = |(title, path): &Column| match (*title, &document["cidrs"]) {
         // A root's own say more: the subnet and gateway of each.
@@ -374,31 +387,18 @@ mod tests {
     }
 
     #[test]
-    fn text_stays_text_in_a_spreadsheet() {
-        for cell in [
-            "=1+1",
-            "+49 30",
-            "-",
-            "@SUM(1)",
-            "'quoted",
-            "\ttab",
-            "plain",
-            "it's",
-            " a ",
-            "a,b\n\"c\"",
-        ] {
-            let row = row([cell]);
-            let computed = row
-                .trim_start_matches('"')
-                .starts_with(['=', '+', '-', '@', '\t', '\r']);
-            assert!(!computed, "{row}");
-            let inner = row.trim_end_matches('\n');
-            let inner = inner
-                .strip_prefix('"')
-                .and_then(|inner| inner.strip_suffix('"'))
-                .unwrap_or(inner);
-            assert_eq!(unguarded(&inner.replace("\"\"", "\"")), cell);
-        }
+    fn text_stays_text_in_a_spreadsheet_and_values_stay_values() {
+        assert_eq!(
+            row(["=1+1", " a ", "a,b\n\"c\""]),
+            "'=1+1,\" a \",\"a,b\n\"\"c\"\"\"\n"
+        );
+        let columns: &[Column] = &[
+            ("name", &["name"]),
+            ("description", &["description"]),
+            ("drain", &["drain"]),
+        ];
+        let pool = json!({ "name": "007", "description": "true", "drain": true });
+        assert_eq!(row_of(columns, &pool), "'007,'true,true\n");
     }
 
     #[test]

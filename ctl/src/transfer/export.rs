@@ -11,7 +11,7 @@ use client::{Answer, Error, Filter};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::columns::{ALLOCATIONS, CLAIMS, Column, POOLS, cells, row};
+use super::columns::{ALLOCATIONS, CLAIMS, Column, POOLS, row, row_of};
 use crate::args::{Export, ExportFormat, Exported, Format};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -77,7 +77,7 @@ async fn pages<T: Serialize, F: Future<Output = Result<Answer<List<T>>, Error>>>
         match format {
             ExportFormat::Csv => {
                 for document in &documents {
-                    text.extend(row(cells(columns, document)).bytes());
+                    text.extend(row_of(columns, document).bytes());
                 }
             }
             ExportFormat::Json => {

@@ -12,7 +12,7 @@ use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
 use super::address;
-use super::columns::unguarded;
+use super::guard::unguarded;
 use crate::input::table::Seen;
 
 /// What a column of somebody's sheet says.

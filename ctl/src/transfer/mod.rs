@@ -14,6 +14,7 @@ mod cells;
 mod columns;
 mod export;
 mod from;
+mod guard;
 mod headings;
 mod hosts;
 mod import;

@@ -8,9 +8,8 @@ use api::plural::counted;
 use serde_json::{Map, Value};
 
 use super::address;
-use super::columns::{
-    ALLOCATIONS, ASSIGNED, CLAIMS, COUNTED, Column, POOLS, labels, list, unguarded, whole,
-};
+use super::columns::{ALLOCATIONS, ASSIGNED, CLAIMS, COUNTED, Column, POOLS, labels, list, whole};
+use super::guard::unguarded;
 use super::headings::{meaning, own, plain};
 use super::said::{ALLOCATIONS_SAY_LESS, Said, held};
 use crate::failure::Failure;

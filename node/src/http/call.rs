@@ -13,17 +13,13 @@ use axum::extract::{RawPathParams, Request};
 use bytes::BytesMut;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, EXPECT, HOST};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST};
 use hyper::{HeaderMap, Method, Version};
 
 use super::Limits;
 use super::access::{Admitted, Question};
 use super::caller::Caller;
 use super::request_id::RequestId;
-
-/// How much of a body over the limit is read and thrown away, in limits: a client that is still
-/// sending would not read the answer.
-const OVERLONG_BODY_LIMITS: usize = 8;
 
 /// One request.
 #[derive(Debug)]
@@ -168,7 +164,6 @@ impl Call {
         let looking = async {
             while let Some(Ok(frame)) = body.frame().await {
                 if frame.data_ref().is_some_and(|data| !data.is_empty()) {
-                    discard(body, limits.body_bytes_max).await;
                     let allowed = "no body with DELETE";
                     return Err(Problem::invalid_parameter("body", "is not empty", allowed));
                 }
@@ -191,14 +186,10 @@ impl Call {
     /// broke off.
     pub(super) async fn body(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
         require_json(&self.parts.method, &self.parts.headers)?;
-        let expects = self.parts.headers.contains_key(EXPECT);
         let body = self.take_body();
-        tokio::time::timeout(
-            limits.body_timeout,
-            read_body(body, limits.body_bytes_max, expects),
-        )
-        .await
-        .unwrap_or_else(|_| Err(Problem::request_timeout()))
+        tokio::time::timeout(limits.body_timeout, read_body(body, limits.body_bytes_max))
+            .await
+            .unwrap_or_else(|_| Err(Problem::request_timeout()))
     }
 }
 
@@ -289,13 +280,9 @@ fn is_of(content_type: &str, media_type: &str) -> bool {
         })
 }
 
-async fn read_body(mut body: Body, bytes_max: usize, expects: bool) -> Result<Bytes, Problem> {
+async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
     if announced > bytes_max {
-        // One that asked first has not begun to send, and is told before it does.
-        if !expects {
-            discard(body, bytes_max).await;
-        }
         return Err(too_large(bytes_max));
     }
     // Most bodies come in one piece, which is taken as it is.
@@ -309,7 +296,6 @@ async fn read_body(mut body: Body, bytes_max: usize, expects: bool) -> Result<By
             continue;
         };
         if first.len().max(joined.len()) + data.len() > bytes_max {
-            discard(body, bytes_max).await;
             return Err(too_large(bytes_max));
         }
         if first.is_empty() {
@@ -327,17 +313,6 @@ async fn read_body(mut body: Body, bytes_max: usize, expects: bool) -> Result<By
     } else {
         joined.freeze()
     })
-}
-
-/// Reads on, within bounds, so that a client which sends first and reads then gets to its answer.
-async fn discard(mut body: Body, bytes_max: usize) {
-    let mut left = bytes_max.saturating_mul(OVERLONG_BODY_LIMITS);
-    while let Some(Ok(frame)) = body.frame().await {
-        left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
-        if left == 0 {
-            return;
-        }
-    }
 }
 
 fn too_large(bytes_max: usize) -> Problem {

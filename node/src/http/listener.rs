@@ -19,9 +19,9 @@ use std::time::Duration;
 use api::problem::{Code, MEDIA_TYPE, Problem};
 use axum::Router;
 use axum::body::Body;
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
@@ -33,8 +33,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::either::Either;
 use tower::ServiceExt;
 
-use super::Limits;
 use super::caller::Caller;
+use super::{Limits, unread};
 use crate::tls::{Connection, Door, Refused, certificate_of};
 
 /// Rest after an accept that failed for want of descriptors or memory: trying again at once would
@@ -80,17 +80,17 @@ pub(super) async fn run(
                 set_options(&stream, from, limits);
                 let (builder, router) = (builder.clone(), router.clone());
                 let (door, watcher) = (door.clone(), graceful.watcher());
-                let header_timeout = limits.header_timeout;
+                let limits = limits.clone();
                 tasks.spawn(async move {
                     let opened = match door {
                         None => Some(Either::Right(stream)),
-                        Some(door) => timeout(header_timeout, opened(&door, stream, from))
+                        Some(door) => timeout(limits.header_timeout, opened(&door, stream, from))
                             .await
                             .ok()
                             .flatten(),
                     };
                     if let Some(stream) = opened {
-                        serve(builder, stream, from, router, header_timeout, watcher).await;
+                        serve(builder, stream, from, router, &limits, watcher).await;
                     }
                     drop(slot);
                 });
@@ -190,7 +190,7 @@ async fn serve(
     stream: Connection,
     from: SocketAddr,
     router: Router,
-    header_timeout: Duration,
+    limits: &Limits,
     watcher: Watcher,
 ) {
     let caller = Caller::new(from, certificate_of(&stream).as_ref());
@@ -198,15 +198,23 @@ async fn serve(
     let has_asked = &has_asked;
     let answering = service_fn(|request: Request<Incoming>| {
         has_asked.store(true, Ordering::Relaxed);
+        let (request, unread) = unread::lend(request, limits);
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller.clone());
         let answering = router.clone().oneshot(request);
-        async { Ok::<_, Infallible>(answering.await.unwrap_or_else(|never| match never {})) }
+        async {
+            let Ok(response) = answering.await;
+            // A body that was too slow has had its time.
+            if response.status() != StatusCode::REQUEST_TIMEOUT {
+                unread.discard().await;
+            }
+            Ok::<_, Infallible>(response)
+        }
     });
     let serving = builder.serve_connection(TokioIo::new(stream), answering);
     // hyper's own time-out begins once it knows the version of HTTP, which takes the first bytes.
     let is_silent = async {
-        sleep(header_timeout).await;
+        sleep(limits.header_timeout).await;
         if has_asked.load(Ordering::Relaxed) {
             pending::<()>().await;
         }

@@ -24,6 +24,7 @@ mod request_id;
 mod router;
 mod server;
 mod tell;
+mod unread;
 mod watch;
 mod write;
 

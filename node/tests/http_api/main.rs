@@ -6,6 +6,7 @@ mod all_tenants;
 mod bad_input;
 mod contract;
 mod dry_runs;
+mod early_answers;
 mod edge;
 mod edits;
 mod handouts;

@@ -13,8 +13,11 @@ use crate::endpoints::Schedule;
 use crate::error::{unexpected, unknown};
 use crate::last_word::LastWord;
 use crate::request::{Request, Safety};
-use crate::verdict::{Attempt, Verdict, verdict};
+use crate::verdict::{Attempt, Cause, Verdict, verdict};
 use crate::{Answer, Client, Consistency, Error, InvalidOptions, Options, Trust};
+
+/// An attempt with less time than this may time out although its endpoint is well.
+const CUT_SHORT: Duration = Duration::from_millis(500);
 
 /// What clones of a client share.
 #[derive(Debug)]
@@ -219,6 +222,7 @@ impl Client {
         let deadline = Instant::now() + self.deadline;
         let mut schedule = shared.schedule();
         let (mut perhaps_done, mut last_word) = (false, LastWord::default());
+        let mut not_connected: Option<(&String, Cause)> = None;
         loop {
             let (index, at) = schedule.next();
             pause_until(at.min(deadline)).await;
@@ -269,10 +273,17 @@ impl Client {
                 let error = if perhaps_done {
                     unknown(endpoint, again.cause)
                 } else {
-                    last_word.told(endpoint, again.cause)
+                    // An attempt that the deadline cut tells less than the failed handshake before it.
+                    let is_cut = timeout < CUT_SHORT
+                        && matches!(&again.cause, Cause::Connection(error) if error.is_timeout());
+                    let before = not_connected.filter(|_| is_cut);
+                    let (endpoint, cause) = before.unwrap_or((endpoint, again.cause));
+                    last_word.told(endpoint, cause)
                 };
                 return Err(failed(error, perhaps_done));
             }
+            not_connected = matches!(&again.cause, Cause::Connection(error) if error.is_connect())
+                .then_some((endpoint, again.cause));
         }
     }
 }

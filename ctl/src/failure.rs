@@ -159,10 +159,9 @@ impl Failure {
             Self::Client(client::Error::Unreachable { source, .. }) if !source.is_connect() => {
                 Some("something listens there and did not answer in time; --timeout waits longer".to_owned())
             }
-            Self::Client(client::Error::Unreachable { .. }) => Some(
-                "check that a node listens there; the address comes from --endpoint, IPAMCTL_ENDPOINTS or the configuration file"
-                    .to_owned(),
-            ),
+            Self::Client(client::Error::Unreachable { source, .. }) => {
+                Some(hint_of_connection(source).to_owned())
+            }
             Self::Client(client::Error::OutcomeUnknown { .. }) => {
                 Some("check whether it was done; a claim can be repeated with the same name".to_owned())
             }
@@ -206,6 +205,23 @@ fn print_problem(problem: &Problem, to: &mut impl Write) -> io::Result<()> {
         )?;
     }
     Ok(())
+}
+
+/// The HTTP library wraps the errors of TLS in several layers, so they are known by their words.
+fn hint_of_connection(error: &dyn std::error::Error) -> &'static str {
+    let causes = std::iter::successors(Some(error), |cause| (*cause).source());
+    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    if cause.contains("not valid for name") {
+        "use a host name or address that the node's certificate names"
+    } else if cause.contains("UnknownIssuer") || cause.contains("BadSignature") {
+        "--ca-file or IPAMCTL_CA_FILE names the authority that signed the node's certificate"
+    } else if cause.contains("invalid peer certificate") {
+        "check the node's certificate, and the clock of this machine"
+    } else if cause.contains("InvalidContentType") {
+        "this port does not speak TLS; check whether the endpoint should begin with http://"
+    } else {
+        "check that a node listens there; the address comes from --endpoint, IPAMCTL_ENDPOINTS or the configuration file"
+    }
 }
 
 fn hint_of_problem(problem: &Problem) -> Option<String> {

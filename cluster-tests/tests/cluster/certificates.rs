@@ -282,3 +282,26 @@ async fn a_client_is_known_by_the_name_in_its_certificate() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ipamctl_says_what_to_do_about_a_failed_handshake() -> Result<()> {
+    let certificates = Certificates::new(&["ours", "theirs"])?;
+    let node = certificates.node("ours", "any", "elsewhere.example")?;
+    let secure = [
+        "--tls-cert",
+        node.to_str().context("a path")?,
+        "--allow-plain",
+    ];
+    for (switches, trusted, hint) in [
+        (&secure[..], "theirs", "hint: --ca-file"),
+        (&secure[..], "ours", "hint: use a host name"),
+        (&[], "ours", "hint: this port does not speak TLS"),
+    ] {
+        let cluster = TestCluster::prepared(1, switches, None)?.started().await?;
+        let authority = certificates.authority(trusted);
+        let output = ipamctl(&cluster, 1, &authority, &["--timeout", "2", "whoami"])?;
+        let told = String::from_utf8_lossy(&output.stderr);
+        ensure!(told.contains(hint), "{told}");
+    }
+    Ok(())
+}

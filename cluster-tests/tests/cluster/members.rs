@@ -186,6 +186,29 @@ async fn one_node_grows_to_five_by_one_command_for_each() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replacement_whose_node_comes_too_late_names_the_command_that_ends_it() -> Result<()> {
+    let mut cluster = TestCluster::three().await?;
+    let (leader, _) = cluster.leader().await?;
+    let lost = leader % 3 + 1;
+    cluster.kill(lost)?;
+    cluster.wipe(lost)?;
+    let replaced = ipamctl(&cluster, leader, &format!("replace {lost} --yes --wait 0")).await;
+    let rest = format!(
+        "add {lost} --address {} --voter",
+        cluster.peer_address(lost)
+    );
+    let is_named = |said: &anyhow::Error| {
+        said.to_string()
+            .contains(&format!("'ipamctl cluster {rest}'"))
+    };
+    ensure!(replaced.as_ref().is_err_and(is_named), "{replaced:?}");
+    cluster.start(lost)?;
+    ipamctl(&cluster, leader, &format!("{rest} --wait 30")).await?;
+    cluster.ready(lost).await?;
+    Ok(())
+}
+
 /// Waits until a node says that it is refused, and why.
 async fn refused(cluster: &TestCluster, id: u64) -> Result<String> {
     let address = cluster.address(id);

@@ -87,12 +87,22 @@ async fn join(
     let begun = Instant::now();
     let until = begun + Duration::from_secs(patience.wait);
     let client = &context.client;
-    let added = until_accepted(until, "waiting for the node", || {
+    let http_url = member
+        .http_url
+        .as_ref()
+        .map(|url| format!(" --http-url {url}"));
+    let add = format!(
+        "add {id} --address {}{} --voter",
+        member.address,
+        http_url.unwrap_or_default()
+    );
+    let added = until_accepted(until, "waiting for the node", &add, || {
         client.member_add(id, member)
     });
     let note = added.await?.body.note;
     output::note(&format!("member {id} added as a learner"));
-    let promoted = until_accepted(until, "waiting for it to catch up", || {
+    let promote = format!("promote {id}");
+    let promoted = until_accepted(until, "waiting for it to catch up", &promote, || {
         client.member_promote(id)
     });
     let cluster = promoted.await?.body;
@@ -104,10 +114,12 @@ async fn join(
     Ok(cluster)
 }
 
-/// Asks until the cluster no longer refuses for a reason that passes, and says once what is waited for.
+/// Asks until the cluster no longer refuses for a reason that passes, and says once what is waited for. If the time runs
+/// out, the steps before stay done: `rest` is the command for the others.
 async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
     until: Instant,
     waiting: &str,
+    rest: &str,
     mut ask: impl FnMut() -> F,
 ) -> Result<Answer<Cluster>, Failure> {
     let mut told = String::new();
@@ -116,9 +128,15 @@ async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
             Ok(answer) => return Ok(answer),
             Err(error) => error,
         };
-        let Some(problem) = passing(&error).filter(|_| Instant::now() < until) else {
+        let Some(problem) = passing(&error) else {
             return Err(error.into());
         };
+        if Instant::now() >= until {
+            output::note(&format!(
+                "stopped {waiting}; go on later with 'ipamctl cluster {rest}'"
+            ));
+            return Err(error.into());
+        }
         if told.is_empty() {
             told.clone_from(&problem.detail);
             output::note(&format!("{waiting}: {told}"));

@@ -13,11 +13,8 @@ use crate::endpoints::Schedule;
 use crate::error::{unexpected, unknown};
 use crate::last_word::LastWord;
 use crate::request::{Request, Safety};
-use crate::verdict::{Attempt, Cause, Verdict, verdict};
+use crate::verdict::{Attempt, Verdict, verdict};
 use crate::{Answer, Client, Consistency, Error, InvalidOptions, Options, Trust};
-
-/// An attempt with less time than this may time out although its endpoint is well.
-const CUT_SHORT: Duration = Duration::from_millis(500);
 
 /// What clones of a client share.
 #[derive(Debug)]
@@ -222,7 +219,6 @@ impl Client {
         let deadline = Instant::now() + self.deadline;
         let mut schedule = shared.schedule();
         let (mut perhaps_done, mut last_word) = (false, LastWord::default());
-        let mut not_connected: Option<(&String, Cause)> = None;
         loop {
             let (index, at) = schedule.next();
             pause_until(at.min(deadline)).await;
@@ -267,23 +263,16 @@ impl Client {
                 Verdict::Again(again) => again,
             };
             perhaps_done |= again.perhaps_done;
-            last_word.heard(index, &again.cause);
             schedule.failed(index, again.wait, Instant::now());
             if schedule.next().1 >= deadline {
                 let error = if perhaps_done {
                     unknown(endpoint, again.cause)
                 } else {
-                    // An attempt that the deadline cut tells less than the failed handshake before it.
-                    let is_cut = timeout < CUT_SHORT
-                        && matches!(&again.cause, Cause::Connection(error) if error.is_timeout());
-                    let before = not_connected.filter(|_| is_cut);
-                    let (endpoint, cause) = before.unwrap_or((endpoint, again.cause));
-                    last_word.told(endpoint, cause)
+                    last_word.told(endpoint, again.cause, timeout)
                 };
                 return Err(failed(error, perhaps_done));
             }
-            not_connected = matches!(&again.cause, Cause::Connection(error) if error.is_connect())
-                .then_some((endpoint, again.cause));
+            last_word.heard(endpoint, again.cause);
         }
     }
 }

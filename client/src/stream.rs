@@ -64,11 +64,11 @@ impl Client {
                 }
                 Verdict::Again(again) => again,
             };
-            last_word.heard(index, &again.cause);
             schedule.failed(index, again.wait, Instant::now());
             if schedule.next().1 >= deadline {
-                return Err(last_word.told(endpoint, again.cause));
+                return Err(last_word.told(endpoint, again.cause, opening.attempt_timeout));
             }
+            last_word.heard(endpoint, again.cause);
         }
     }
 }

@@ -121,6 +121,10 @@ fn rejections() -> Vec<Rejection> {
             field: "prefixLength".to_owned(),
         },
         Rejection::GenerationStale {
+            given: 9,
+            current: Some(5),
+        },
+        Rejection::GenerationStale {
             given: 3,
             current: Some(5),
         },
@@ -287,7 +291,7 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
             There is no claim c in tenant acme.
             {"claim":"c","tenant":"acme"}
         404 claim_not_found
-            There is no claim c in tenant acme. Its last holding, 10.0.0.7/32 with generation 17, has ended, and none came after it.
+            There is no claim c in tenant acme. Its last holding was 10.0.0.7/32 with generation 17; there was none with a later generation.
             {"claim":"c","ended":{"labels":{},"name":"c","pool":"p","prefixLength":32,"status":{"address":"10.0.0.7/24","allocatedAt":"2026-03-01T12:00:00.000Z","allocatedCIDR":"10.0.0.7/32","conditions":[{"lastTransitionTime":"2026-03-01T12:00:01.000Z","message":"10.0.0.7/32 went back to pool p","reason":"Released","status":"False","type":"Allocated"}],"firstAllocatedAt":"2026-03-01T12:00:00.000Z","generation":17,"phase":"Released","pool":"p","reclaimAt":"2026-03-01T12:00:01.000Z","releasedAt":"2026-03-01T12:00:01.000Z","returned":false,"revision":41,"subnet":"10.0.0.0/24"}},"tenant":"acme"}
         404 allocation_not_found
             Nothing is held at 10.0.0.0/24 in space default.
@@ -298,6 +302,9 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
         409 claim_mismatch
             The claim c exists and differs in prefixLength.
             {"claim":"c","field":"prefixLength"}
+        412 generation_stale
+            Its holding has generation 5; there was none with generation 9.
+            {"current":5,"given":9}
         412 generation_stale
             The generation is 5, not 3.
             {"current":5,"given":3}

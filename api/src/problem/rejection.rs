@@ -110,7 +110,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         } => {
             let detail = match ended {
                 Some(ended) => format!(
-                    "There is no claim {claim} in tenant {tenant}. Its last holding, {} with generation {}, has ended, and none came after it.",
+                    "There is no claim {claim} in tenant {tenant}. Its last holding was {} with generation {}; there was none with a later generation.",
                     ended.block, ended.generation
                 ),
                 None => format!("There is no claim {claim} in tenant {tenant}."),
@@ -139,6 +139,10 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         }
         Rejection::GenerationStale { given, current } => {
             let detail = match current {
+                // Generations only grow.
+                Some(current) if given > current => format!(
+                    "Its holding has generation {current}; there was none with generation {given}."
+                ),
                 Some(current) => {
                     format!("The generation is {current}, not {given}.")
                 }

@@ -229,7 +229,10 @@ impl Settings {
         )?;
         Ok(Self {
             node_id,
-            data_dir: required(told.data_dir, "data-dir")?,
+            data_dir: required(
+                told.data_dir.filter(|path| !path.as_os_str().is_empty()),
+                "data-dir",
+            )?,
             listen,
             peer_listen,
             cluster,

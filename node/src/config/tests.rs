@@ -208,6 +208,14 @@ fn every_switch_has_its_variable_and_its_key() {
 }
 
 #[test]
+fn an_empty_data_directory_is_a_missing_one() {
+    let others = COMPLETE.lines().filter(|line| !line.contains("data-dir"));
+    let lines: Vec<&str> = others.chain(["data-dir = ''"]).collect();
+    let error = with_file(&[], &lines.join("\n")).unwrap_err().to_string();
+    assert!(error.contains("data-dir is missing"), "{error}");
+}
+
+#[test]
 fn a_wrong_setting_is_refused_by_name() {
     let cases: &[(&[&str], &str, &str)] = &[
         (&[], "colour = 1", "unknown field `colour`"),

@@ -16,7 +16,7 @@ impl Seen<'_> {
     }
 
     /// Whether some text of it passes a test: its name, owner, description, and what its labels and annotations say.
-    pub fn any_text(&self, test: &mut dyn FnMut(&str) -> bool) -> bool {
+    pub fn any_text(&self, test: &mut impl FnMut(&str) -> bool) -> bool {
         if test(self.name.as_str()) || self.owner.is_some_and(&mut *test) || test(self.description)
         {
             return true;
@@ -35,7 +35,7 @@ impl Seen<'_> {
     }
 
     /// Whether some block of it passes a test.
-    pub fn any_block(&self, test: &mut dyn FnMut(Prefix) -> bool) -> bool {
+    pub fn any_block(&self, test: &mut impl FnMut(Prefix) -> bool) -> bool {
         self.first.is_some_and(&mut *test) || self.others.iter().any(|block| test(block.cidr))
     }
 }

@@ -31,7 +31,7 @@ pub use lists::{
 pub use map::Map;
 use parameters::Parameters;
 pub use removal::{Cascade, PoolDelete};
-pub use search::Search;
+pub use search::{Search, SearchKey};
 pub use watch::Watch;
 
 pub use crate::routes::LIMIT_MAX;

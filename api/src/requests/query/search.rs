@@ -7,7 +7,21 @@ use super::{List, PageKey};
 use crate::problem::Problem;
 
 /// What is looked for: all of these words.
-pub type Search = List<Vec<String>, SearchPlace>;
+pub type Search = List<Vec<String>, SearchKey>;
+
+/// Where a hit stands among all hits.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SearchKey {
+    /// Exact names and addresses have the lower ones.
+    pub rank: u8,
+    /// Orders the hits of one rank.
+    pub place: SearchPlace,
+}
+
+impl SearchKey {
+    /// The rank of a hit that is no exact name or address.
+    pub const INEXACT: u8 = u8::MAX;
+}
 
 /// Most bytes of what is looked for.
 const QUERY_BYTES_MAX: usize = 256;
@@ -31,16 +45,23 @@ impl Search {
     }
 }
 
-impl PageKey for SearchPlace {
+/// A key without a rank is inexact: nodes of the release before write and read it so.
+impl PageKey for SearchKey {
     fn to_text(&self) -> String {
-        format!("{} {}", self.table, self.index)
+        let SearchPlace { table, index } = self.place;
+        match self.rank {
+            Self::INEXACT => format!("{table} {index}"),
+            rank => format!("{table} {index} {rank}"),
+        }
     }
 
     fn from_text(text: &str) -> Option<Self> {
-        let (table, index) = text.split_once(' ')?;
-        Some(Self {
-            table: table.parse().ok()?,
-            index: index.parse().ok()?,
-        })
+        let mut parts = text.splitn(3, ' ');
+        let place = SearchPlace {
+            table: parts.next()?.parse().ok()?,
+            index: parts.next()?.parse().ok()?,
+        };
+        let rank = parts.next().map_or(Ok(Self::INEXACT), str::parse).ok()?;
+        Some(Self { rank, place })
     }
 }

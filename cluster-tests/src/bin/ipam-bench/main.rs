@@ -25,7 +25,7 @@ use report::{Report, Table, line};
 use rounds::Rounds;
 use rows::{
     access, against, batches, claims, endurance, expiry, far_apart, full, leader_kill, overload,
-    pods, reads, users, watchers,
+    pods, reads, search, users, watchers,
 };
 
 /// How long the disk has before each benchmark.
@@ -71,6 +71,8 @@ enum Benchmark {
     Reads,
     /// Claims, memory and a restart with a million held, and host-local
     Full,
+    /// Searches through a million claims, and claims beside them
+    Search,
     /// Minutes of claims and releases with a million held: speed, memory, disk
     Endurance,
     /// Time without service after the leader is killed
@@ -132,6 +134,7 @@ async fn main() -> Result<()> {
             Benchmark::Batches => vec![batches::measure(rounds).await?],
             Benchmark::Reads => vec![reads::measure(rounds, etcd).await?],
             Benchmark::Full => vec![full::measure(rounds, program(Peer::HostLocal)).await?],
+            Benchmark::Search => vec![search::measure(rounds).await?],
             Benchmark::Endurance => endurance::measure(arguments.minutes).await?,
             Benchmark::LeaderKill => vec![leader_kill::measure().await?],
             Benchmark::Overload => overload::measure(rounds).await?,

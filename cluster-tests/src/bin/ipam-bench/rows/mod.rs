@@ -12,5 +12,6 @@ pub(crate) mod leader_kill;
 pub(crate) mod overload;
 pub(crate) mod pods;
 pub(crate) mod reads;
+pub(crate) mod search;
 pub(crate) mod users;
 pub(crate) mod watchers;

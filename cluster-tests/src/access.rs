@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cluster::{READY_WITHIN, TestCluster};
+use crate::http::Connection;
 use crate::{binary, wait};
 
 /// The first administrator's token of [`closed`].
@@ -33,6 +35,15 @@ pub async fn closed(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)>
         .await?;
     }
     Ok((cluster, folder))
+}
+
+/// Makes a token; its secret.
+pub async fn token(admin: &mut Connection, name: &str, roles: Value) -> Result<String> {
+    let body = json!({ "name": name, "roles": roles });
+    let made = admin.post("/v1/tokens", &body).await?.expect(201)?;
+    let token = made["token"].as_str().context("a token")?;
+    ensure!(token.starts_with("ipam_") && token.len() == 69, "{token}");
+    Ok(token.to_owned())
 }
 
 /// Authorities, and the certificates that they have signed.

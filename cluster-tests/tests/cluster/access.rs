@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use api::headers::{IF_MIN_REVISION, IPAM_REVISION};
 use api::openapi::examples;
 use api::routes::{Method, Needs, Operation, operations};
 use bytes::Bytes;
 use cluster_tests::TestCluster;
-use cluster_tests::access::{FIRST_TOKEN, closed};
+use cluster_tests::access::{FIRST_TOKEN, closed, token};
 use cluster_tests::cluster::READY_WITHIN;
 use cluster_tests::http::{Connection, Reply};
 use cluster_tests::wait;
@@ -18,15 +19,7 @@ use hyper::Method as HttpMethod;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::sync::Barrier;
-use tokio::time::timeout;
-
-async fn token(admin: &mut Connection, name: &str, roles: Value) -> Result<String> {
-    let body = json!({ "name": name, "roles": roles });
-    let made = admin.post("/v1/tokens", &body).await?.expect(201)?;
-    let token = made["token"].as_str().context("a token")?;
-    ensure!(token.starts_with("ipam_") && token.len() == 69, "{token}");
-    Ok(token.to_owned())
-}
+use tokio::time::{sleep, timeout};
 
 /// Asks for it, without changing anything.
 async fn tried(connection: &mut Connection, operation: &Operation, tenant: &str) -> Result<Reply> {
@@ -43,6 +36,9 @@ async fn tried(connection: &mut Connection, operation: &Operation, tenant: &str)
         path.push_str("?dryRun=true");
     } else if operation.id.starts_with("object_search") {
         path.push_str("?q=a");
+    } else if operation.id.starts_with("event_watch") {
+        // A watch has no end. This one is refused by its handler, so only after it was let in.
+        path.push_str("?unknown=1");
     }
     let method = match operation.method {
         Method::Get => HttpMethod::GET,
@@ -91,6 +87,10 @@ async fn each_route_lets_in_whom_the_table_names() -> Result<()> {
             ));
         }
     }
+    // No example is about its machine.
+    let roles = json!([{ "role": "node", "tenant": "own", "node": "elsewhere" }]);
+    let machine = token(&mut admin, "node", roles).await?;
+    tokens.push(("node", Some("own"), Some(machine)));
     let rank = |role: &str| ranks.iter().position(|known| *known == role);
     let mut asked = 0;
     for (role, place, token) in &tokens {
@@ -98,16 +98,15 @@ async fn each_route_lets_in_whom_the_table_names() -> Result<()> {
         if let Some(token) = token {
             connection = connection.with_token(token);
         }
-        // A watch has no end: it is asked for in a test of its own.
-        let operations = operations().filter(|one| !one.id.starts_with("event_watch"));
-        for operation in operations {
+        for operation in operations() {
             let is_of_tenant = operation.path.contains("{tenant}");
             for tenant in ["own", "shared", "foreign"] {
                 let needed = match operation.needs {
                     Needs::Nothing | Needs::Pass => None,
                     Needs::Deed(deed) => rank(deed.role().as_str()),
                 };
-                let may = rank(role) >= needed;
+                let may = rank(role) >= needed
+                    || (*role == "node" && matches!(operation.id, "pool_show" | "claim_show"));
                 let is_there = place.is_none() || (is_of_tenant && *place == Some(tenant));
                 let expected = match (operation.needs, token) {
                     (Needs::Nothing, _) | (Needs::Pass, Some(_)) => "",
@@ -161,6 +160,27 @@ async fn each_route_lets_in_whom_the_table_names() -> Result<()> {
     let missing = user.get("/v1/tenants/nowhere/pools").await?.json();
     let told = hidden.to_string().replace("foreign", "nowhere");
     ensure!(told.parse::<Value>()? == missing, "{hidden} and {missing}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_or_watch_that_waits_while_its_token_is_revoked_sees_nothing() -> Result<()> {
+    let (cluster, _folder) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    for (number, path) in ["/v1/watch", "/v1/pools", "/v1/tenants"].iter().enumerate() {
+        let secret = token(&mut admin, "ci", json!([{ "role": "viewer" }])).await?;
+        let mut viewer = cluster.connection(1).with_token(&secret);
+        let revision = viewer.get("/v1/pools").await?.header_number(IPAM_REVISION);
+        let next = (revision.context("a revision")? + 1).to_string();
+        let (seen, revoked) = tokio::join!(viewer.get_with(path, IF_MIN_REVISION, &next), async {
+            sleep(Duration::from_millis(200)).await;
+            admin.delete("/v1/tokens/ci").await?;
+            let tenant = json!({ "name": format!("later-{number}") });
+            admin.post("/v1/tenants", &tenant).await?.expect(201)
+        });
+        revoked?;
+        seen.and_then(|seen| seen.expect(401)).context(*path)?;
+    }
     Ok(())
 }
 

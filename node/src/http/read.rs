@@ -129,7 +129,13 @@ async fn ready_reached(
     };
     let deadline = server.limits().request_deadline;
     let ready = server.replica().read_ready(consistency, deadline);
-    Ok(ready.await?)
+    let granted = ready.await?;
+    // The pass was looked at before the wait, in an older state than the one that is read.
+    if call.admitted.is_revoked(server.replica().applied()) {
+        let detail = "What let this request in was revoked meanwhile.";
+        return Err(Problem::unauthenticated(detail));
+    }
+    Ok(granted)
 }
 
 impl From<ReadError> for Problem {

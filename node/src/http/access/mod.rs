@@ -29,8 +29,10 @@ use api::problem::{Code, Problem, Viewer};
 use api::routes::Needs;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
+use raft_store::AppliedState;
 use raft_store::env::Env;
 use ring::digest;
+use tokio::sync::Semaphore;
 
 use self::first_token::FirstToken;
 pub use self::first_token::{FirstTokenError, first_token_if_needed};
@@ -100,6 +102,18 @@ pub(super) struct Admitted {
     pub(super) identity: Option<Arc<Identity>>,
     /// For the state machine; `None` while access control is off.
     pub(super) pass: Option<ShownPass>,
+}
+
+impl Admitted {
+    /// What let the request in is gone from this node's state.
+    pub(super) fn is_revoked(&self, applied: &AppliedState) -> bool {
+        let is_gone = |id| applied.is_closed() && !applied.read(|state| state.pass_stands(id));
+        match (&self.pass, &self.identity) {
+            (Some(pass), _) => is_gone(pass.id),
+            (None, Some(identity)) => identity.passes.iter().any(|pass| is_gone(pass.id)),
+            (None, None) => false,
+        }
+    }
 }
 
 impl Identity {

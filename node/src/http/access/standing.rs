@@ -14,11 +14,12 @@ use super::Admitted;
 pub(in crate::http) struct Standing {
     pass: Option<ShownPass>,
     ends: Option<Instant>,
-    looked: (u64, u64),
+    /// `None` at first: the pass may have gone while the request waited.
+    looked: Option<(u64, u64)>,
 }
 
 impl Standing {
-    pub(in crate::http) fn of(admitted: &Admitted, applied: &AppliedState, wall_ms: u64) -> Self {
+    pub(in crate::http) fn of(admitted: &Admitted, wall_ms: u64) -> Self {
         let identity = admitted.identity.as_ref();
         // While access control is off, nothing depends on what somebody shows.
         let ends_at_ms = identity
@@ -28,7 +29,7 @@ impl Standing {
         Self {
             pass: admitted.pass.clone(),
             ends: ends_at_ms.and_then(|end| Instant::now().checked_add(left(end))),
-            looked: applied.access_epoch(),
+            looked: None,
         }
     }
 
@@ -37,7 +38,7 @@ impl Standing {
         let Some(pass) = &self.pass else {
             return !applied.is_closed();
         };
-        let epoch = applied.access_epoch();
+        let epoch = Some(applied.access_epoch());
         if self.looked != epoch {
             self.looked = epoch;
             if !applied.read(|state| state.pass_stands(pass.id)) {

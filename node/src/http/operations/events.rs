@@ -50,7 +50,7 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
         return Err(Problem::from_rejection(&rejection, revision, Viewer::Tenant(tenant)).into());
     }
     kept.map_err(|compacted| Problem::compacted(after.revision, compacted.oldest))?;
-    let standing = Standing::of(&call.admitted, applied, server.access().wall_ms());
+    let standing = Standing::of(&call.admitted, server.access().wall_ms());
     let events = watch::stream(
         server,
         watch.filter,

@@ -136,7 +136,7 @@ catalogue! {
     NotApplied "not_applied" 424 false "Another operation of the batch was refused"
         "The operation was not at fault, but its batch is atomic and was refused; `failedIndex` of the answer is the first culprit. Correct that one and send the whole batch again.";
     TooBusy "too_busy" 429 true "Too many requests"
-        "The node has as much in flight as it takes. Nothing was done; try again after `Retry-After` seconds.";
+        "The node is full, or this tenant or token is above its share or rate. Nothing was done; try again after `Retry-After` seconds.";
     HeadersTooLarge "headers_too_large" 431 false "The headers are too large"
         "The request line or the headers are larger than the server takes. Send fewer or shorter ones.";
     InternalError "internal_error" 500 false "The server failed"

@@ -401,8 +401,8 @@ constant_problems! {
     too_many_watches TooBusy "This node has no room for another watch. Try again later, or ask another node.";
     /// The rest of the request did not come in time.
     request_timeout RequestTimeout "The rest of the request did not arrive in time.";
-    /// The node has as much in flight as it takes.
-    too_busy TooBusy "This node has no room for another request. Try again later, or ask another node.";
+    /// The node is full, or a share or rate is used up.
+    too_busy TooBusy "This node has no room for another request, or none for your tenant or token. Try again later, or ask another node.";
     /// A fault of the server. What it was stands in its log only.
     internal_error InternalError "The server failed to answer. Its log says why.";
     /// No leader before the deadline; nothing was proposed.

@@ -16,6 +16,7 @@ mod grace;
 mod health;
 mod identities;
 mod members;
+mod neighbours;
 mod pools;
 mod recipes;
 mod round_trip;

@@ -217,10 +217,12 @@ impl Settings {
             }
             None => advertise_default(tls.is_some(), listen, host.as_deref()),
         };
-        let tenant_rate_max = told.tenant_rate_max;
-        if tenant_rate_max == Some(0) {
-            return Err(out_of_bounds("tenant-rate-max", &0, "1 or more"));
-        }
+        let rate = |name, told| match told {
+            Some(0) => Err(out_of_bounds(name, &0, "1 or more")),
+            rate => Ok(rate),
+        };
+        let tenant_rate_max = rate("tenant-rate-max", told.tenant_rate_max)?;
+        let token_rate_max = rate("token-rate-max", told.token_rate_max)?;
         let bounds = limits(
             told.request_timeout_ms,
             told.requests_in_flight_max,
@@ -250,6 +252,7 @@ impl Settings {
             stop_wait: stop_wait(told.stop_wait_ms)?,
             limits: Limits {
                 tenant_rate_max,
+                token_rate_max,
                 test_clock,
                 ..bounds
             },

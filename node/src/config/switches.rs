@@ -114,6 +114,9 @@ pub struct ServeSwitches {
     /// Requests a second of one tenant, at each node; more are answered 429 [default: no bound]
     #[arg(long, env = "IPAMD_TENANT_RATE_MAX", value_name = "COUNT")]
     pub tenant_rate_max: Option<u32>,
+    /// Requests a second of one token in one tenant, at each node; more are answered 429 [default: no bound]
+    #[arg(long, env = "IPAMD_TOKEN_RATE_MAX", value_name = "COUNT")]
+    pub token_rate_max: Option<u32>,
     /// HTTP connections open at once; more wait to be accepted [default: 16384]
     #[arg(long, env = "IPAMD_CONNECTIONS_MAX", value_name = "COUNT")]
     pub connections_max: Option<usize>,
@@ -178,6 +181,7 @@ impl ServeSwitches {
             request_timeout_ms,
             requests_in_flight_max,
             tenant_rate_max,
+            token_rate_max,
             connections_max,
             watches_max,
             exit_with_parent,
@@ -211,6 +215,7 @@ impl ServeSwitches {
             request_timeout_ms: self.request_timeout_ms.or(request_timeout_ms),
             requests_in_flight_max: self.requests_in_flight_max.or(requests_in_flight_max),
             tenant_rate_max: self.tenant_rate_max.or(tenant_rate_max),
+            token_rate_max: self.token_rate_max.or(token_rate_max),
             connections_max: self.connections_max.or(connections_max),
             watches_max: self.watches_max.or(watches_max),
             exit_with_parent: self.exit_with_parent.or(exit_with_parent),

@@ -233,6 +233,8 @@ fn a_wrong_setting_is_refused_by_name() {
             "",
             "requests-in-flight-max is 0",
         ),
+        (&["--tenant-rate-max", "0"], "", "tenant-rate-max is 0"),
+        (&[], "token-rate-max = 0", "token-rate-max is 0"),
         (&["--connections-max", "0"], "", "connections-max is 0"),
         (
             &["--connections-max", "18446744073709551615"],

@@ -74,6 +74,12 @@ impl Call {
             .expect("a handler asks for parameters of its own route")
     }
 
+    /// The tenant in the path, decoded.
+    pub(super) fn tenant_named(&self) -> Option<&str> {
+        let found = self.path.iter().find(|(name, _)| *name == "tenant");
+        found.map(|(_, value)| value)
+    }
+
     /// What decides who may ask.
     pub(super) fn question<'a>(&'a self, operation: &'a str) -> Question<'a> {
         let name = |wanted: &[&str]| {

@@ -21,6 +21,7 @@ use super::access::{Admitted, Shown};
 use super::answer::{self, Answered, Failure, Stamp};
 use super::call::{self, Call};
 use super::caller::Caller;
+use super::neighbours::{self, Place};
 use super::request_id::RequestId;
 use super::server::Server;
 use super::tell::TOLD;
@@ -73,49 +74,29 @@ pub(super) async fn serve(server: Server, route: Arc<Route>, request: Request) -
     let request_id = RequestId::given(request.headers()).unwrap_or_else(|| server.request_id());
     let caller = request.extensions().get::<Caller>().cloned();
     let uri = request.uri().clone();
-    let is_alone = request.version() <= Version::HTTP_11;
-    let mut share = None;
-    if route.kind != Kind::Probe {
-        match server.neighbours().place(tenant_of(uri.path())).await {
-            Ok(place) => share = Some(place),
-            Err(_) => return flooded(&server, &route, request_id, arrived),
-        }
-    }
-    let mut slot = server.slot();
-    if slot.is_none() && route.kind != Kind::Probe {
-        // In a box, so that the rest does not carry it along.
-        slot = Box::pin(slot_in_line(
-            &server,
-            caller.as_ref().filter(|_| is_alone),
-            arrived,
-        ))
-        .await;
-    }
+    let body_bytes = call::announced_bytes(&request);
     let (mut parts, body) = request.into_parts();
     let params = RawPathParams::from_request_parts(&mut parts, &()).await;
     let request = Request::from_parts(parts, body);
+    let begun = begin(&server, &route, params, request, &request_id, arrived);
     let mut actor = Box::default();
     let mut is_turned_away = false;
-    let answered = match begin(&server, &route, slot, params, request, &request_id, arrived) {
-        Ok((mut call, _place)) => match prepare(&server, &route, &mut call).await {
-            Ok(()) => {
-                actor = Box::from(call.actor());
-                let answering = (route.handler)(&server, call);
-                guarded(answering, route.operation, request_id.as_str()).await
-            }
-            Err(problem) => {
-                actor = Box::from(call.actor());
-                is_turned_away = matches!(problem.status, 401 | 403 | 404);
-                if let Some(share) = &share
-                    && matches!(problem.status, 401 | 404)
-                {
-                    share.give_back();
-                }
-                Err(problem.into())
-            }
-        },
-        Err(problem) => Err(problem.into()),
-    };
+    let answered = async {
+        let mut call = begun?;
+        let admitted = admit(&server, &route, &mut call).await;
+        actor = Box::from(call.actor());
+        admitted
+            .inspect_err(|problem| is_turned_away = matches!(problem.status, 401 | 403 | 404))?;
+        let _place = match route.kind {
+            Kind::Probe => None,
+            _ => Some(place(&server, &call).await.ok_or_else(Problem::too_busy)?),
+        };
+        let _room = server.body_room(body_bytes).ok_or_else(Problem::too_busy)?;
+        call.require_no_body_to_delete(server.limits()).await?;
+        let answering = (route.handler)(&server, call);
+        guarded(answering, route.operation, request_id.as_str()).await
+    }
+    .await;
     if answered.is_ok()
         && route.kind.is_mutation()
         && !TOLD.contains(&route.operation)
@@ -153,38 +134,33 @@ pub(super) async fn serve(server: Server, route: Arc<Route>, request: Request) -
     response
 }
 
-/// The tenant in a path. What has none is divided like what one tenant asks.
-fn tenant_of(path: &str) -> &str {
-    let rest = path.strip_prefix("/v1/tenants/").unwrap_or_default();
-    let tenant = rest.split('/').next().unwrap_or_default();
-    // A name needs no encoding; by writing one in many ways nobody gets more.
-    if tenant.contains('%') { "" } else { tenant }
-}
-
-/// Answers a request for which its tenant has no place.
-fn flooded(server: &Server, route: &Route, id: RequestId, arrived: Duration) -> Response {
-    let response = finish(server, Err(Problem::too_busy().into()), id);
-    let duration = server.now().saturating_sub(arrived);
-    route.metrics.answered(response.status().as_u16(), duration);
-    response
-}
-
 fn is_dry_run(uri: &Uri) -> bool {
     let parameters = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let mut dry = parameters.filter(|(name, value)| name == "dryRun" && value == "true");
     dry.next().is_some()
 }
 
+/// A place in the shares of tenant and token, and one among the requests in flight; `None` if the node is too busy.
+async fn place<'a>(server: &'a Server, call: &Call) -> Option<(Place<'a>, SemaphorePermit<'a>)> {
+    let token = call.admitted.identity.as_ref().map(|known| known.party());
+    let share = server.neighbours().place(call.tenant_named(), token).await;
+    let share = share.ok()?;
+    // What waits is in a box, so that the rest does not carry it along.
+    let slot = match server.slot() {
+        Some(slot) => slot,
+        None if share.is_owed() => Box::pin(server.slot_within(neighbours::WAIT)).await?,
+        None => Box::pin(slot_in_line(server, call)).await?,
+    };
+    Some((share, slot))
+}
+
 /// A place for a request that found none. The first on a connection is refused at once. Who then comes again sooner than it was
 /// told waits for a place until that time: refusing it as often as it likes to ask would take from those who are worked
 /// on, and all that is kept of it is its head.
-async fn slot_in_line<'a>(
-    server: &'a Server,
-    caller: Option<&Caller>,
-    arrived: Duration,
-) -> Option<SemaphorePermit<'a>> {
-    let caller = caller?;
-    let early = caller.returns_at().saturating_sub(arrived);
+async fn slot_in_line<'a>(server: &'a Server, call: &Call) -> Option<SemaphorePermit<'a>> {
+    let caller = call.parts.extensions.get::<Caller>();
+    let caller = caller.filter(|_| call.parts.version <= Version::HTTP_11)?;
+    let early = caller.returns_at().saturating_sub(call.arrived);
     let slot = if early.is_zero() {
         None
     } else {
@@ -196,27 +172,18 @@ async fn slot_in_line<'a>(
     slot
 }
 
-/// A place among the requests in flight, and the room of its body; free again when it is dropped.
-type Place<'a> = (Option<SemaphorePermit<'a>>, SemaphorePermit<'a>);
-
 /// What every operation asks of a request before its handler sees it.
-fn begin<'a>(
-    server: &'a Server,
+fn begin(
+    server: &Server,
     route: &Route,
-    slot: Option<SemaphorePermit<'a>>,
     params: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
     request_id: &RequestId,
     arrived: Duration,
-) -> Result<(Call, Place<'a>), Problem> {
-    if slot.is_none() && route.kind != Kind::Probe {
-        return Err(Problem::too_busy());
-    }
+) -> Result<Call, Problem> {
     if route.is_of_the_state && server.replica().is_damaged() {
         return Err(Problem::state_damaged());
     }
-    let room = server.body_room(call::announced_bytes(&request));
-    let room = room.ok_or_else(Problem::too_busy)?;
     call::require_head_within(&request, server.limits())?;
     call::require_host(&request)?;
     let if_match = request.headers().get(IF_MATCH);
@@ -230,31 +197,25 @@ fn begin<'a>(
             request.headers().contains_key(api::headers::IF_REVISION),
         )?;
     }
-    let call = Call::new(request, params, request_id.clone(), arrived)?;
-    Ok((call, (slot, room)))
+    Call::new(request, params, request_id.clone(), arrived)
 }
 
-/// What has to be waited for before the handler: who asks, and whether he may.
-async fn prepare(server: &Server, route: &Route, call: &mut Call) -> Result<(), Problem> {
-    if route.needs != Needs::Nothing {
-        let mut admitted = Admitted::default();
-        let outcome = {
-            let question = call.question(route.operation);
-            let caller = call.parts.extensions.get::<Caller>();
-            let shown = Shown {
-                certificate_name: caller.and_then(Caller::certificate_name),
-                last_token: caller.map(Caller::last_token),
-            };
-            let access = server.access();
-            let headers = &call.parts.headers;
-            access
-                .admit(headers, shown, route.needs, &question, &mut admitted)
-                .await
-        };
-        call.admitted = admitted;
-        outcome?;
-    }
-    call.require_no_body_to_delete(server.limits()).await
+/// Finds out who asks, and whether he may.
+async fn admit(server: &Server, route: &Route, call: &mut Call) -> Result<(), Problem> {
+    let mut admitted = Admitted::default();
+    let question = call.question(route.operation);
+    let caller = call.parts.extensions.get::<Caller>();
+    let shown = Shown {
+        certificate_name: caller.and_then(Caller::certificate_name),
+        last_token: caller.map(Caller::last_token),
+    };
+    let headers = &call.parts.headers;
+    let outcome = server
+        .access()
+        .admit(headers, shown, route.needs, &question, &mut admitted)
+        .await;
+    call.admitted = admitted;
+    outcome
 }
 
 /// The handler's answer; a problem where it panicked, so that one request's bug ends one request.

@@ -17,6 +17,8 @@ pub struct Limits {
     pub requests_in_flight_max: usize,
     /// Requests a second of one tenant; more are answered 429.
     pub tenant_rate_max: Option<u32>,
+    /// The same of one token in one tenant.
+    pub token_rate_max: Option<u32>,
     /// Connections open at once.
     pub connections_max: usize,
     /// Requests that one HTTP/2 connection may have open.
@@ -47,6 +49,7 @@ impl Default for Limits {
             bodies_bytes_max: 64 << 20,
             requests_in_flight_max: 1_024,
             tenant_rate_max: None,
+            token_rate_max: None,
             connections_max: 16_384,
             streams_max: 256,
             header_timeout: Duration::from_mins(1),

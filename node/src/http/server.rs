@@ -65,8 +65,7 @@ impl Server {
         let bodies = Semaphore::new(bodies.min(Semaphore::MAX_PERMITS));
         let feed = Feed::new(limits.watches_max);
         let request_id_prefix = format!("{:016x}-", env.random_u64());
-        let (places, rate) = (limits.requests_in_flight_max, limits.tenant_rate_max);
-        let neighbours = Neighbours::new(places, rate, replica.crowd());
+        let neighbours = Neighbours::new(&limits, replica.crowds());
         let access = Access::new(Arc::clone(&env), replica.clone(), access);
         Ok(Self(Arc::new(Shared {
             access,
@@ -132,7 +131,7 @@ impl Server {
         self.0.replica.applied().at().index.is_some()
     }
 
-    /// The places of each tenant.
+    /// The places of each tenant and token.
     pub(super) fn neighbours(&self) -> &Neighbours {
         &self.0.neighbours
     }

@@ -109,10 +109,12 @@ pub(crate) enum Request {
         /// Its id.
         node: u64,
     },
-    /// Which tenants ask the sender.
+    /// Which tenants and tokens ask the sender.
     Crowd {
         /// See `replica::crowd`.
         tenants: u64,
+        /// Likewise.
+        tokens: u64,
     },
 }
 
@@ -531,7 +533,10 @@ mod tests {
             Request::MayLeave,
             Request::Leaves,
             Request::Lead { node: 2 },
-            Request::Crowd { tenants: 7 },
+            Request::Crowd {
+                tenants: 7,
+                tokens: 1,
+            },
         ]
     }
 

@@ -1,26 +1,47 @@
-//! Which tenants ask, here and at the other nodes: for who divides places among them.
+//! Which tenants and tokens ask, here and at the other nodes. The HTTP server divides its places by that.
 //!
-//! A tenant that floods does so through all nodes, and another one may ask only one of them. So nodes tell each other once a
-//! second who is there: nobody, one tenant, or several.
+//! A flood comes through all nodes, and a neighbour may ask only one of them. So nodes tell each other once a second who is
+//! there: nobody, one, or several.
 
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use twox_hash::XxHash64;
 
-/// For how long a tenant counts as there after it asked.
+/// For how long a party counts as there after it asked.
 const THERE: Duration = Duration::from_secs(1);
 /// For how long the word of another node counts.
 const TOLD: Duration = Duration::from_secs(3);
 
 /// Nobody has asked.
-const NOBODY: u64 = 0;
-/// More than one tenant has.
+pub(super) const NOBODY: u64 = 0;
+/// More than one party has.
 const SEVERAL: u64 = 1;
 
-/// See the module. A tenant is the checksum of its name, above those two.
+/// A tenant or a token: a hash of its name, above those two numbers and the same at every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Party(u64);
+
+impl Party {
+    pub(crate) fn of(name: impl Hash) -> Self {
+        let mut hasher = XxHash64::default();
+        name.hash(&mut hasher);
+        Self(hasher.finish().max(SEVERAL + 1))
+    }
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Crowds {
+    pub(crate) tenants: Crowd,
+    pub(crate) tokens: Crowd,
+}
+
+/// The parties of one kind.
 #[derive(Debug, Default)]
 pub(crate) struct Crowd {
     here: Mutex<Here>,
@@ -30,83 +51,82 @@ pub(crate) struct Crowd {
 
 #[derive(Debug, Default)]
 struct Here {
-    last: Option<(u64, Instant)>,
-    /// When somebody else asked than the one before.
+    last: Option<(Party, Instant)>,
+    /// When somebody else than that one last asked.
     other_at: Option<Instant>,
 }
 
 impl Crowd {
-    /// A tenant asks here; whether no other one has asked lately, at any node.
-    pub(crate) fn is_alone(&self, tenant: &str) -> bool {
-        let tenant = u64::from(crc32c::crc32c(tenant.as_bytes())) + 2;
-        let now = Instant::now();
+    /// A party asks here.
+    pub(crate) fn note(&self, party: Party, now: Instant) {
         let mut here = self.here.lock();
-        if here.last.is_some_and(|(last, _)| last != tenant) {
-            here.other_at = Some(now);
+        if let Some((before, at)) = here.last.replace((party, now))
+            && before != party
+        {
+            here.other_at = Some(at);
         }
-        here.last = Some((tenant, now));
-        let is_alone_here = here.other_at.is_none_or(|other| now - other > THERE);
-        drop(here);
-        let elsewhere = self.elsewhere.load(Ordering::Relaxed);
-        is_alone_here && (elsewhere == NOBODY || elsewhere == tenant)
     }
 
-    /// Who is here, to tell the others; `None` if there is nothing to tell.
-    pub(super) fn to_tell(&self) -> Option<u64> {
+    /// No other party has asked lately, at any node.
+    pub(crate) fn is_alone(&self, party: Party, now: Instant) -> bool {
+        let all = [self.here(now), self.elsewhere.load(Ordering::Relaxed)];
+        all.iter().all(|who| [NOBODY, party.0].contains(who))
+    }
+
+    /// Who has asked here lately.
+    pub(super) fn here(&self, now: Instant) -> u64 {
         let here = self.here.lock();
-        let is_recent = |at: Instant| at.elapsed() <= THERE;
-        if here.other_at.is_some_and(is_recent) {
-            return Some(SEVERAL);
+        let is_recent = |at: Instant| now - at <= THERE;
+        match here.last {
+            _ if here.other_at.is_some_and(is_recent) => SEVERAL,
+            Some((party, at)) if is_recent(at) => party.0,
+            _ => NOBODY,
         }
-        let (last, _) = here.last.filter(|(_, at)| is_recent(*at))?;
-        Some(last)
     }
 
     /// Another node has told who is there.
-    pub(super) fn told(&self, node: u64, tenants: u64) {
-        self.told.lock().insert(node, (tenants, Instant::now()));
+    pub(super) fn told(&self, node: u64, who: u64) {
+        self.told.lock().insert(node, (who, Instant::now()));
         self.settle();
     }
 
     /// Takes together what the others have told lately.
     pub(super) fn settle(&self) {
         let mut told = self.told.lock();
-        told.retain(|_, (_, at)| at.elapsed() < TOLD);
-        let together = told.values().fold(NOBODY, |all, (tenants, _)| {
-            if all == NOBODY || all == *tenants {
-                *tenants
-            } else {
-                SEVERAL
-            }
-        });
-        self.elsewhere.store(together, Ordering::Relaxed);
+        told.retain(|_, (who, at)| *who != NOBODY && at.elapsed() < TOLD);
+        let all = told.values().map(|(who, _)| *who);
+        let together = all.reduce(|one, other| if one == other { one } else { SEVERAL });
+        self.elsewhere
+            .store(together.unwrap_or(NOBODY), Ordering::Relaxed);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{advance, pause};
+    use tokio::time::advance;
 
     use super::*;
 
-    #[tokio::test]
-    async fn a_tenant_is_alone_while_no_other_asks_at_any_node() {
-        pause();
+    fn asks_alone(crowd: &Crowd, name: &str) -> bool {
+        crowd.note(Party::of(name), Instant::now());
+        crowd.is_alone(Party::of(name), Instant::now())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_party_is_alone_while_no_other_asks_at_any_node() {
         let (one, other) = (Crowd::default(), Crowd::default());
-        let tell = |from: &Crowd, to: &Crowd| {
-            from.to_tell()
-                .into_iter()
-                .for_each(|tenants| to.told(7, tenants));
-        };
-        assert_eq!(one.to_tell(), None);
-        assert!(one.is_alone("loud") && other.is_alone("loud"));
-        tell(&other, &one);
-        assert!(one.is_alone("loud"), "it asks both");
-        assert!(!one.is_alone("quiet"));
+        let tell = |from: &Crowd, to: &Crowd| to.told(7, from.here(Instant::now()));
         tell(&one, &other);
-        assert!(!other.is_alone("loud"), "another one asks there");
+        assert!(asks_alone(&one, "loud") && asks_alone(&other, "loud"));
+        tell(&other, &one);
+        assert!(asks_alone(&one, "loud"), "it asks both");
+        assert!(!asks_alone(&one, "quiet"));
+        tell(&one, &other);
+        assert!(!asks_alone(&other, "loud"), "another one asks there");
         advance(Duration::from_secs(4)).await;
-        other.settle();
-        assert!(other.is_alone("loud"), "it has gone");
+        for crowd in [&one, &other] {
+            crowd.settle();
+            assert!(asks_alone(crowd, "loud"), "the other one has gone");
+        }
     }
 }

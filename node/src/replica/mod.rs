@@ -59,7 +59,7 @@ pub use status::{
     ClusterStatus, Consistency, Health, MemberRole, MemberStatus, Proposed, ReadStamp, Stand,
 };
 
-use self::crowd::Crowd;
+use self::crowd::Crowds;
 use self::freshness::Freshness;
 use self::leave::Leaves;
 use self::own_runtime::OwnRuntime;
@@ -98,7 +98,7 @@ struct Inner {
     clock: Arc<LogClock>,
     reports: Reports,
     leaves: Leaves,
-    crowd: Arc<Crowd>,
+    crowds: Arc<Crowds>,
     check: StateCheck,
     rebuild: Rebuild,
     members: Arc<MemberChanges>,
@@ -319,9 +319,9 @@ impl Replica {
         Ok(*built.map_err(BackupError::Store)?.snapshot)
     }
 
-    /// Which tenants ask, here and elsewhere.
-    pub(crate) fn crowd(&self) -> Arc<Crowd> {
-        Arc::clone(&self.inner.crowd)
+    /// Which tenants and tokens ask, here and elsewhere.
+    pub(crate) fn crowds(&self) -> Arc<Crowds> {
+        Arc::clone(&self.inner.crowds)
     }
 
     /// Nobody may be served from this node's state; [`Replica::health`] says why.

@@ -202,8 +202,9 @@ impl Inner {
                 self.note_leave(peer);
                 Reply::Noted
             }
-            Request::Crowd { tenants } => {
-                self.crowd.told(peer, tenants);
+            Request::Crowd { tenants, tokens } => {
+                self.crowds.tenants.told(peer, tenants);
+                self.crowds.tokens.told(peer, tokens);
                 Reply::Noted
             }
             Request::Lead { node } => self.answer_lead(node).await,

@@ -201,7 +201,7 @@ async fn start(
         clock,
         reports: Reports::default(),
         leaves: Leaves::default(),
-        crowd: Arc::default(),
+        crowds: Arc::default(),
         check: StateCheck::default(),
         rebuild: Rebuild::default(),
         members: Arc::new(MemberChanges::default()),

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::Inner;
+use super::crowd::NOBODY;
 use super::gauges::Gauges;
 use super::leave::ASKED_SINCE;
 use crate::members;
@@ -89,6 +90,8 @@ impl Inner {
         let standing = self.consensus.standing();
         let me = self.local.node_id();
         let others = standing.members.all.iter().filter(|(id, _)| **id != me);
+        let tenants = self.crowds.tenants.here(Instant::now());
+        let tokens = self.crowds.tokens.here(Instant::now());
         let exchanges = others.map(|(id, member)| {
             let target = Target {
                 node: *id,
@@ -97,25 +100,25 @@ impl Inner {
             };
             let link = self.peers.link(&target, LinkKind::Calls);
             let request = Request::Report(self.own_report());
-            let tenants = self.crowd.to_tell();
             let card = self.peers.card(*id);
-            let tenants =
-                tenants.filter(|_| card.is_some_and(|card| card.protocol_max >= ASKED_SINCE));
+            let is_told =
+                tenants != NOBODY && card.is_some_and(|card| card.protocol_max >= ASKED_SINCE);
             async move {
                 let sent = Instant::now();
                 if let Ok(Reply::Report(report)) = link.call(&request, sent + REPORT_MAX).await {
                     // Read half-way between the question and the answer, as far as anyone can tell.
                     self.note_report(*id, report, sent.elapsed() / 2);
                 }
-                if let Some(tenants) = tenants {
-                    let crowd = Request::Crowd { tenants };
+                if is_told {
+                    let crowd = Request::Crowd { tenants, tokens };
                     // Who does not hear it is told again in a second.
                     drop(link.call(&crowd, Instant::now() + REPORT_MAX).await);
                 }
             }
         });
         join_all(exchanges).await;
-        self.crowd.settle();
+        self.crowds.tenants.settle();
+        self.crowds.tokens.settle();
     }
 
     fn settle_clock(&self, apart: &mut bool) {

@@ -44,12 +44,15 @@ pub(super) use self::node_reads::Question;
 pub(super) use self::standing::Standing;
 use self::uses::Uses;
 use crate::metrics::http::anonymous;
+use crate::replica::crowd::Party;
 use crate::replica::{Consistency, Replica};
 
 /// A token of ours begins so, which scanners for secrets look for: then 64 hex digits follow.
 const TOKEN_PREFIX: &str = "ipam_";
 /// How long somebody who is not known here waits until this node has caught up.
 const CATCH_UP_MAX: Duration = Duration::from_millis(500);
+/// How many requests wait for that at once. They have no place among the requests in flight.
+const CATCHING_UP_MAX: usize = 256;
 /// Longest token that is looked at.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// For how long a connection is known by its last token: so late at most does it get what somebody gave it meanwhile.
@@ -74,6 +77,7 @@ pub(super) struct Access {
     issuers: Issuers,
     first_token: FirstToken,
     uses: Uses,
+    catching_up: Semaphore,
 }
 
 /// Somebody who has proved who he is.
@@ -127,6 +131,11 @@ impl Identity {
         self.grants().map(Grant::tenant).collect()
     }
 
+    /// Whose share of the requests in flight he uses. The machines of one service account have one each.
+    pub(super) fn party(&self) -> Party {
+        Party::of((&self.actor, self.node.as_ref().map(Name::as_str)))
+    }
+
     fn shown(&self, pass: &Held) -> ShownPass {
         ShownPass {
             id: pass.id,
@@ -141,6 +150,7 @@ impl Access {
             first_token: FirstToken::new(&replica, options.first_token, options.data_dir),
             issuers: Issuers::new(options.issuers),
             uses: Uses::default(),
+            catching_up: Semaphore::new(CATCHING_UP_MAX),
             env,
             replica,
         }
@@ -371,6 +381,8 @@ impl Access {
         if !here.is_empty() || self.is_open() {
             return Ok(here);
         }
+        let waiting = self.catching_up.try_acquire();
+        let _waiting = waiting.map_err(|_| Problem::too_busy())?;
         let ready = self
             .replica
             .read_ready(Consistency::Linearizable, CATCH_UP_MAX);

@@ -64,14 +64,13 @@ impl Target for Claims {
     type Client = Claimant;
 
     async fn connect(&self, number: usize) -> Result<Claimant> {
-        if number == 0 {
-            LOADS.fetch_add(1, Ordering::Relaxed);
-        }
+        let is_new = u32::from(number == 0);
+        let load = LOADS.fetch_add(is_new, Ordering::Relaxed) + is_new;
         Ok(Claimant {
             http: Http::open_as(self.addresses[number % self.addresses.len()], &self.shown).await?,
             path: self.path.clone(),
             pool: self.pools[number % self.pools.len()].clone(),
-            prefix: format!("l{:03}-{number:04}", LOADS.load(Ordering::Relaxed)),
+            prefix: format!("l{load:03}-{number:04}"),
             claims: 0,
             body: Vec::with_capacity(128),
         })

@@ -1,22 +1,19 @@
-//! What it costs to know who asks, and one tenant beside another that floods.
+//! What it costs to know who asks, and one tenant or token beside another that floods.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cluster_tests::TestCluster;
-use cluster_tests::access::{Certificates, FIRST_TOKEN, closed as closed_cluster};
+use cluster_tests::access::{Certificates, FIRST_TOKEN, closed as closed_cluster, token};
 use cluster_tests::tenant::Tenant;
-use rand::seq::SliceRandom;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::fill;
 use crate::load::{Claims, Closed, Flood, Shown, closed, trusting};
 use crate::report::{Table, Verdicts, decimal, millis};
-use crate::rounds::{Medians, Rounds, Series, median};
+use crate::rounds::{Rounds, median};
 
 const CONNECTIONS: [usize; 2] = [16, 64];
 /// Tokens and tenants of a cluster that has many.
@@ -30,7 +27,27 @@ const LOST_MAX: f64 = 0.1;
 const FLOOD: usize = 768;
 const BESIDE_MS: u128 = 15;
 
-const WAYS: [&str; 4] = ["open", "tokens", "100,000 tokens", "TLS and tokens"];
+/// How a cluster is protected.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Open,
+    Tokens,
+    ManyTokens,
+    Tls,
+}
+
+impl Way {
+    const ALL: [Self; 4] = [Self::Open, Self::Tokens, Self::ManyTokens, Self::Tls];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Tokens => "tokens",
+            Self::ManyTokens => "100,000 tokens",
+            Self::Tls => "TLS and tokens",
+        }
+    }
+}
 
 pub(crate) async fn measure(rounds: Rounds) -> Result<Vec<Table>> {
     let certificates = Certificates::new(&["ours"])?;
@@ -38,32 +55,29 @@ pub(crate) async fn measure(rounds: Rounds) -> Result<Vec<Table>> {
     let node = node.to_str().context("a path")?;
     let secure = ["--tls-cert", node, "--peer-cert", node, "--allow-plain"];
 
-    let mut samples: BTreeMap<(usize, usize), Series> = BTreeMap::new();
-    for _ in 0..rounds.count {
-        let mut order = [0, 1, 2, 3];
-        order.shuffle(&mut rand::rng());
-        for way in order {
-            // One cluster at a time: two would share the machine.
-            let (cluster, _folder) = match way {
-                0 => (TestCluster::three().await?, None),
-                3 => some(closed_cluster(3, &secure).await?),
-                _ => some(closed_cluster(3, &[]).await?),
-            };
-            if way == 2 {
-                many(&cluster).await?;
-            }
-            let shown = Shown {
-                token: (way > 0).then(|| FIRST_TOKEN.to_owned()),
-                tls: (way == 3)
-                    .then(|| trusting(&certificates.authority("ours")))
-                    .transpose()?,
-            };
-            let target = Arc::new(claims(&cluster, shown).await?);
-            for connections in CONNECTIONS {
-                let seen = closed(&target, rounds.closed(connections)).await?;
-                samples.entry((connections, way)).or_default().add(&seen);
-            }
+    // All run from the start and take turns. A new cluster for each turn would end before its first checkpoint, and so
+    // seem faster than the one that had to be filled.
+    let (mut running, mut targets) = (Vec::new(), Vec::new());
+    for way in Way::ALL {
+        let (cluster, folder) = match way {
+            Way::Open => (TestCluster::three().await?, None),
+            Way::Tokens | Way::ManyTokens => some(closed_cluster(3, &[]).await?),
+            Way::Tls => some(closed_cluster(3, &secure).await?),
+        };
+        if way == Way::ManyTokens {
+            many(&cluster).await?;
         }
+        let shown = Shown {
+            token: (way != Way::Open).then(|| FIRST_TOKEN.to_owned()),
+            tls: (way == Way::Tls)
+                .then(|| trusting(&certificates.authority("ours")))
+                .transpose()?,
+        };
+        let tenant = tenant(&cluster, "bench").await?;
+        targets.push(Arc::new(
+            Claims::new(&cluster, &tenant, &["p"]).showing(shown),
+        ));
+        running.push((cluster, folder));
     }
     let mut table = Table::new(
         "access",
@@ -76,32 +90,37 @@ pub(crate) async fn measure(rounds: Rounds) -> Result<Vec<Table>> {
             "of open",
         ],
     );
-    let medians: BTreeMap<_, Medians> = samples
-        .iter()
-        .map(|(key, series)| (*key, series.medians()))
-        .collect();
     let mut verdicts = Verdicts::new("access, by budget");
-    for ((connections, way), seen) in &medians {
-        let share = seen.rate / medians[&(*connections, 0)].rate;
-        let [half, _, nearly_all] = seen.times.map(millis);
-        table.row([
-            connections.to_string(),
-            WAYS[*way].to_owned(),
-            decimal(seen.rate, 0),
-            half,
-            nearly_all,
-            decimal(share, 2),
-        ]);
-        if *way == 1 {
-            verdicts.judge(
-                &format!("claims/s with tokens, {connections} connections, of those without"),
+    for connections in CONNECTIONS {
+        let medians = rounds.in_turn(connections, &targets).await?;
+        for (way, seen) in Way::ALL.into_iter().zip(&medians) {
+            let share = seen.rate / medians[0].rate;
+            let [half, _, nearly_all] = seen.times.map(millis);
+            table.row([
+                connections.to_string(),
+                way.name().to_owned(),
+                decimal(seen.rate, 0),
+                half,
+                nearly_all,
                 decimal(share, 2),
-                decimal(1.0 - LOST_MAX, 2),
-                share >= 1.0 - LOST_MAX,
-            );
+            ]);
+            if matches!(way, Way::Tokens | Way::ManyTokens) {
+                verdicts.judge(
+                    &format!(
+                        "claims/s with {}, {connections} connections, of open",
+                        way.name()
+                    ),
+                    decimal(share, 2),
+                    decimal(1.0 - LOST_MAX, 2),
+                    share >= 1.0 - LOST_MAX,
+                );
+            }
         }
     }
-    beside(rounds, &mut verdicts).await?;
+    drop(running);
+    for is_same_tenant in [false, true] {
+        beside(rounds, is_same_tenant, &mut verdicts).await?;
+    }
     Ok(vec![table, verdicts.table()])
 }
 
@@ -109,11 +128,18 @@ fn some<A, B>((one, other): (A, B)) -> (A, Option<B>) {
     (one, Some(other))
 }
 
-async fn claims(cluster: &TestCluster, shown: Shown) -> Result<Claims> {
+async fn tenant(cluster: &TestCluster, name: &str) -> Result<Tenant> {
     let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/8"] });
-    let tenant = Tenant::with_pool(&mut admin, "bench", &pool).await?;
-    Ok(Claims::new(cluster, &tenant, &["p"]).showing(shown))
+    Tenant::with_pool(&mut admin, name, &pool).await
+}
+
+/// Claims and releases in a tenant, with a new token of that name.
+async fn user(cluster: &TestCluster, tenant: &Tenant, name: &str) -> Result<Arc<Flood>> {
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    let token = Some(token(&mut admin, name, json!([{ "role": "user" }])).await?);
+    let claims = Claims::new(cluster, tenant, &["p"]);
+    Ok(Arc::new(Flood(claims.showing(Shown { token, tls: None }))))
 }
 
 /// Fills a cluster with tokens and tenants.
@@ -150,17 +176,19 @@ async fn many(cluster: &TestCluster) -> Result<()> {
     Ok(())
 }
 
-/// Claims of one connection while another tenant keeps many busy.
-async fn beside(rounds: Rounds, verdicts: &mut Verdicts) -> Result<()> {
+/// Claims of one connection while another token keeps many busy, in the same tenant or in another.
+async fn beside(rounds: Rounds, is_same_tenant: bool, verdicts: &mut Verdicts) -> Result<()> {
+    let neighbour = if is_same_tenant { "token" } else { "tenant" };
     let mut times = Vec::new();
     let mut refused = 0;
     for _ in 0..rounds.count {
-        let cluster = TestCluster::three().await?;
-        let flooding = fill::tenant_with_pool(&cluster).await?;
-        let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/8"] });
-        let quiet = Tenant::with_pool(&mut cluster.connection(1), "quiet", &pool).await?;
-        let flood = Arc::new(Flood(Claims::new(&cluster, &flooding, &["p"])));
-        let alone = Arc::new(Flood(Claims::new(&cluster, &quiet, &["p"])));
+        let (cluster, _folder) = closed_cluster(3, &[]).await?;
+        let (own, other) = (
+            tenant(&cluster, "own").await?,
+            tenant(&cluster, "other").await?,
+        );
+        let flood = user(&cluster, if is_same_tenant { &own } else { &other }, "loud").await?;
+        let alone = user(&cluster, &own, "quiet").await?;
         let load = |connections| Closed {
             lasts: rounds.lasts * 3,
             ..rounds.closed(connections)
@@ -177,7 +205,7 @@ async fn beside(rounds: Rounds, verdicts: &mut Verdicts) -> Result<()> {
     }
     let nearly_all = median(times);
     verdicts.judge(
-        &format!("p99 of one connection while another tenant keeps {FLOOD} busy, ms"),
+        &format!("p99 of one connection while another {neighbour} keeps {FLOOD} busy, ms"),
         millis(nearly_all),
         BESIDE_MS.to_string(),
         nearly_all.as_millis() <= BESIDE_MS,

@@ -4,12 +4,10 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed};
 use cluster_tests::requirements::{Requirement, skipped};
-use cluster_tests::wait;
 use raft_store::env::{Env, RealEnv};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -197,14 +195,19 @@ async fn a_service_account_is_known_by_its_token() -> Result<()> {
         .with_token(&old.token(&address, &person)?);
     person.get("/v1/tenants/acme/pools").await?.expect(200)?;
 
-    // The issuer signs with a key that the node has not seen.
-    *keys.lock().expect("nobody panics with it") = set(&[&old, &new])?;
-    let rotated = new.token(&address, &json!({}))?;
-    wait::until("the new key is known", Duration::from_secs(20), || {
+    // The issuer signs with a key that the node has not seen. It also lists one that is for encryption.
+    let encrypting = Key {
+        id: "encrypting",
+        file: new.file.clone(),
+    };
+    let mut listed = [old.public()?, new.public()?, encrypting.public()?];
+    listed[2]["use"] = json!("enc");
+    *keys.lock().expect("nobody panics with it") = json!({ "keys": listed }).to_string();
+    for (key, status) in [(&new, 200), (&encrypting, 401)] {
+        let rotated = key.token(&address, &json!({}))?;
         let mut pod = cluster.connection(1).with_token(&rotated);
-        async move { (pod.get("/v1/whoami").await.ok()?.status == 200).then_some(()) }
-    })
-    .await?;
+        pod.get("/v1/whoami").await?.expect(status)?;
+    }
     // What it answers makes no sense any more: its keys still count.
     "<html>away</html>".clone_into(&mut keys.lock().expect("nobody panics with it"));
 

@@ -1,10 +1,10 @@
 //! The keys of an issuer: read again and again, and kept while it is away.
 
+use std::mem;
 use std::time::Duration;
 
 use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::JwkSet;
-use parking_lot::Mutex;
+use jsonwebtoken::jwk::{JwkSet, PublicKeyUse};
 use serde::Deserialize;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
@@ -17,11 +17,11 @@ use crate::fetch::{FetchError, Fetcher};
 const FILE_EVERY: Duration = Duration::from_secs(5);
 const ADDRESS_EVERY: Duration = Duration::from_mins(5);
 /// Least time between two looks, whatever tokens name.
-const REST: Duration = Duration::from_secs(5);
+const REST: Duration = Duration::from_secs(1);
 /// How long a request waits for a key that is not known yet.
 const WAIT: Duration = Duration::from_secs(3);
-/// How many do: others are refused at once, so that strangers cannot take all places.
-const WAITING_MAX: usize = 8;
+/// How many do. They have no place among the requests in flight.
+const WAITING_MAX: usize = 256;
 
 /// Why there are no new keys.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +42,13 @@ struct Key {
     key: DecodingKey,
 }
 
+#[derive(Debug, Default)]
+struct Known {
+    keys: Vec<Key>,
+    /// When the last look that has ended began, whatever came of it.
+    looked: Option<Instant>,
+}
+
 /// Where an issuer has its keys (`OpenID` Connect Discovery §4).
 #[derive(Deserialize)]
 struct Discovery {
@@ -52,39 +59,36 @@ struct Discovery {
 #[derive(Debug)]
 pub(super) struct Keys {
     issuer: Issuer,
-    known: watch::Sender<Vec<Key>>,
+    known: watch::Sender<Known>,
     wanted: Notify,
     waiting: Semaphore,
-    looked: Mutex<Option<Instant>>,
 }
 
 impl Keys {
     pub(super) fn of(issuer: Issuer) -> Self {
         Self {
             issuer,
-            known: watch::Sender::new(Vec::new()),
+            known: watch::Sender::default(),
             wanted: Notify::new(),
             waiting: Semaphore::new(WAITING_MAX),
-            looked: Mutex::default(),
         }
     }
 
-    /// The keys of that id; all, where a token names none. One that came lately is looked for.
+    /// The keys of that id; all, where a token names none. For an unknown id the issuer is asked first, so that
+    /// the first token of a new key counts.
     pub(super) async fn named(&self, id: Option<&str>) -> Vec<DecodingKey> {
         let found = self.find(id);
-        let is_fresh = self
-            .looked
-            .lock()
-            .is_some_and(|looked| looked.elapsed() < REST);
-        if !found.is_empty() || is_fresh {
+        if !found.is_empty() {
             return found;
         }
         let Ok(_waiting) = self.waiting.try_acquire() else {
             return found;
         };
+        let asked = Some(Instant::now());
         let mut changes = self.known.subscribe();
         self.wanted.notify_one();
-        timeout(WAIT, changes.changed()).await.ok();
+        let looked = changes.wait_for(|known| known.looked >= asked);
+        drop(timeout(WAIT, looked).await);
         self.find(id)
     }
 
@@ -92,6 +96,7 @@ impl Keys {
         let known = self.known.borrow();
         let is_meant = |key: &&Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
         known
+            .keys
             .iter()
             .filter(is_meant)
             .map(|key| key.key.clone())
@@ -107,15 +112,13 @@ impl Keys {
         };
         let mut is_away = false;
         loop {
+            let looked = Some(Instant::now());
             let read = self.read().await;
-            *self.looked.lock() = Some(Instant::now());
+            let was_away = mem::replace(&mut is_away, read.is_err());
             match read {
-                Ok(keys) => {
-                    is_away = false;
-                    self.known.send_replace(keys);
-                }
+                Ok(keys) => drop(self.known.send_replace(Known { keys, looked })),
                 Err(error) => {
-                    if !is_away {
+                    if !was_away {
                         let error = anyhow::Error::new(error);
                         tracing::warn!(
                             issuer = self.issuer.name,
@@ -123,8 +126,7 @@ impl Keys {
                             "an issuer has no new keys; those from before still count"
                         );
                     }
-                    is_away = true;
-                    self.known.send_modify(|_| {});
+                    self.known.send_modify(|known| known.looked = looked);
                 }
             }
             sleep(REST).await;
@@ -147,7 +149,14 @@ impl Keys {
             None => self.fetch().await?,
         };
         let set: JwkSet = serde_json::from_slice(&bytes).map_err(KeysError::Nonsense)?;
-        let keys = set.keys.iter().filter_map(|key| {
+        // Keycloak lists its keys for encryption, too. They sign nothing (RFC 7517 §4.2).
+        let signing = set.keys.iter().filter(|key| {
+            matches!(
+                key.common.public_key_use,
+                None | Some(PublicKeyUse::Signature)
+            )
+        });
+        let keys = signing.filter_map(|key| {
             Some(Key {
                 id: key.common.key_id.clone(),
                 key: DecodingKey::from_jwk(key).ok()?,

@@ -244,7 +244,7 @@ async fn an_open_cluster_gets_certificates_without_a_failed_claim() -> Result<()
         b"GET /livez HTTP/1.1\r\nhost: a\r\n\r\n",
     )?;
     ensure!(told.starts_with(b"HTTP/1.1 400"), "HTTP is refused again");
-    Ok(())
+    logged_once(|| nodes[1].printed(), "it speaks without TLS").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -284,7 +284,7 @@ async fn a_client_is_known_by_the_name_in_its_certificate() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ipamctl_says_what_to_do_about_a_failed_handshake() -> Result<()> {
+async fn a_failed_handshake_is_explained_by_ipamctl_and_logged_once() -> Result<()> {
     let certificates = Certificates::new(&["ours", "theirs"])?;
     let node = certificates.node("ours", "any", "elsewhere.example")?;
     let secure = [
@@ -292,16 +292,44 @@ async fn ipamctl_says_what_to_do_about_a_failed_handshake() -> Result<()> {
         node.to_str().context("a path")?,
         "--allow-plain",
     ];
-    for (switches, trusted, hint) in [
-        (&secure[..], "theirs", "hint: --ca-file"),
-        (&secure[..], "ours", "hint: use a host name"),
-        (&[], "ours", "hint: this port does not speak TLS"),
+    for (switches, trusted, hint, reason) in [
+        (&secure[..], "theirs", "hint: --ca-file", "alert"),
+        (
+            &secure[..],
+            "ours",
+            "hint: use a host name",
+            "BadCertificate",
+        ),
+        (
+            &[],
+            "ours",
+            "hint: this port does not speak TLS",
+            "--tls-cert",
+        ),
     ] {
         let cluster = TestCluster::prepared(1, switches, None)?.started().await?;
         let authority = certificates.authority(trusted);
-        let output = ipamctl(&cluster, 1, &authority, &["--timeout", "2", "whoami"])?;
-        let told = String::from_utf8_lossy(&output.stderr);
-        ensure!(told.contains(hint), "{told}");
+        for _ in 0..2 {
+            let output = ipamctl(&cluster, 1, &authority, &["--timeout", "1", "whoami"])?;
+            let told = String::from_utf8_lossy(&output.stderr);
+            ensure!(told.contains(hint), "{told}");
+        }
+        logged_once(|| cluster.printed(1), reason).await?;
     }
+    Ok(())
+}
+
+/// The log has one line about a refused connection, with this reason.
+async fn logged_once(log: impl Fn() -> String, reason: &str) -> Result<()> {
+    const REFUSED: &str = "a client's connection was refused";
+    let logged = wait::until(REFUSED, READY_WITHIN, || async {
+        Some(log()).filter(|log| log.contains(REFUSED))
+    });
+    let log = logged.await?;
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains(REFUSED)).collect();
+    ensure!(
+        matches!(lines[..], [line] if line.contains(reason)),
+        "{log}"
+    );
     Ok(())
 }

@@ -7,9 +7,12 @@
 //! 3. A connection whose client does not read what it is sent for [`Limits::unread_timeout`] is cut, so
 //!    that it does not keep its place for ever.
 //! 4. At most [`Limits::connections_max`] connections are open; more wait in the kernel's backlog.
+//! 5. Connections that fail before their first request are logged once a minute: whoever is refused may come again at once.
 
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::future::{Future, pending};
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -35,11 +38,24 @@ use tower::ServiceExt;
 
 use super::caller::Caller;
 use super::{Limits, unread};
-use crate::tls::{Connection, Door, Refused, certificate_of};
+use crate::tls::{Connection, Door, Refused, Seldom, certificate_of};
 
 /// Rest after an accept that failed for want of descriptors or memory: trying again at once would
 /// only burn the processor.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+
+/// When each kind of refused connection was last logged. A frequent kind hides no other.
+#[derive(Default)]
+struct Refusals {
+    handshake: Seldom,
+    protocol: Seldom,
+}
+
+fn refused(kind: &Seldom, from: SocketAddr, reason: impl Display) {
+    if kind.now() {
+        tracing::warn!(%from, reason = reason.to_string(), "a client's connection was refused");
+    }
+}
 
 /// The answer to HTTP on a port of HTTPS.
 fn speaks_https() -> String {
@@ -64,6 +80,7 @@ pub(super) async fn run(
     let graceful = GracefulShutdown::new();
     let connections = Arc::new(Semaphore::new(limits.connections_max));
     let builder = builder(limits);
+    let refusals = Arc::new(Refusals::default());
     let mut tasks = JoinSet::new();
     loop {
         let slot = tokio::select! {
@@ -80,17 +97,17 @@ pub(super) async fn run(
                 set_options(&stream, from, limits);
                 let (builder, router) = (builder.clone(), router.clone());
                 let (door, watcher) = (door.clone(), graceful.watcher());
-                let limits = limits.clone();
+                let (limits, refusals) = (limits.clone(), Arc::clone(&refusals));
                 tasks.spawn(async move {
                     let opened = match door {
                         None => Some(Either::Right(stream)),
-                        Some(door) => timeout(limits.header_timeout, opened(&door, stream, from))
-                            .await
-                            .ok()
-                            .flatten(),
+                        Some(door) => {
+                            let opening = opened(&door, stream, from, &refusals);
+                            timeout(limits.header_timeout, opening).await.ok().flatten()
+                        }
                     };
                     if let Some(stream) = opened {
-                        serve(builder, stream, from, router, &limits, watcher).await;
+                        serve(builder, stream, from, router, &limits, watcher, &refusals).await;
                     }
                     drop(slot);
                 });
@@ -164,14 +181,23 @@ fn unread_timeout(_stream: &TcpStream, _timeout: Duration) -> std::io::Result<()
 }
 
 /// The connection, if it speaks as the port does. Who speaks HTTP to a port of HTTPS is told.
-async fn opened(door: &Door, stream: TcpStream, from: SocketAddr) -> Option<Connection> {
+async fn opened(
+    door: &Door,
+    stream: TcpStream,
+    from: SocketAddr,
+    refusals: &Refusals,
+) -> Option<Connection> {
     match door.open(stream).await {
         Ok(connection) => Some(connection),
         Err(Refused::Failed(error)) => {
-            tracing::debug!(%error, %from, "a TLS handshake failed");
+            // Only rustls says `InvalidData`. A load balancer that connects and leaves is no news.
+            if error.kind() == ErrorKind::InvalidData {
+                refused(&refusals.handshake, from, error);
+            }
             None
         }
         Err(Refused::Plain(mut stream)) => {
+            refused(&refusals.protocol, from, "it speaks without TLS");
             let told = stream.write_all(speaks_https().as_bytes()).await;
             if told.is_ok() && stream.shutdown().await.is_ok() {
                 // Closed with something unread, the connection would be reset, and the answer lost.
@@ -192,8 +218,10 @@ async fn serve(
     router: Router,
     limits: &Limits,
     watcher: Watcher,
+    refusals: &Refusals,
 ) {
     let caller = Caller::new(from, certificate_of(&stream).as_ref());
+    let is_plain = matches!(stream, Either::Right(_));
     let has_asked = AtomicBool::new(false);
     let has_asked = &has_asked;
     let answering = service_fn(|request: Request<Incoming>| {
@@ -223,6 +251,11 @@ async fn serve(
         ended = watcher.watch(serving) => {
             if let Err(error) = ended {
                 tracing::debug!(%error, %from, "a connection ended with an error");
+                let error = error.downcast_ref::<hyper::Error>();
+                let is_no_http = error.is_some_and(|error| error.is_parse() && !error.is_parse_too_large());
+                if is_no_http && is_plain && !has_asked.load(Ordering::Relaxed) {
+                    refused(&refusals.protocol, from, "it does not speak HTTP; for HTTPS a node needs --tls-cert");
+                }
             }
         }
         () = is_silent => tracing::debug!(%from, "a connection sent no request in time"),

@@ -189,7 +189,7 @@ impl<T> Queue<T> {
 mod tests {
     use std::time::Duration;
 
-    use super::super::returns::RETURN_MAX;
+    use super::super::returns::WAIT_FOR_TEN;
     use super::*;
 
     const WAITS: Duration = Duration::from_secs(5);
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn what_waits_when_answers_go_out_waits_for_most_of_those_who_get_them() {
         let now = Instant::now();
-        let within = now + RETURN_MAX / 2;
+        let within = now + WAIT_FOR_TEN / 2;
         // Answered, waiting meanwhile, back with the next command before it goes.
         for (answered, waiting, back) in [
             (1, 0, 1),
@@ -309,7 +309,7 @@ mod tests {
         let now = Instant::now();
         let mut queue = queue(&[1]);
         queue.answered(now, 10);
-        let until = now + RETURN_MAX;
+        let until = now + WAIT_FOR_TEN;
         assert_eq!(queue.ready_at(now), Some(until));
         assert_eq!(taken(&mut queue, until), Some(1));
         queue.finish();

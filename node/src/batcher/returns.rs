@@ -1,7 +1,7 @@
 //! Who was answered and is about to ask again.
 //!
 //! Whoever was answered mostly asks again at once. So what waits when answers go out waits for most of those who get them,
-//! at most [`RETURN_MAX`]: else clients would take turns, each waiting for the others' entry too. A [`FEW`] who have mostly
+//! at most [`longest_wait`]: else clients would take turns, each waiting for the others' entry too. A [`FEW`] who have mostly
 //! been back in time are all waited for, since one who misses an entry waits for two.
 
 use std::ops::RangeInclusive;
@@ -9,8 +9,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long those who were just answered are waited for. A timer is no finer than this.
-pub(super) const RETURN_MAX: Duration = Duration::from_millis(1);
+/// How long ten or fewer who were just answered are waited for. A timer is no finer than this.
+pub(super) const WAIT_FOR_TEN: Duration = Duration::from_millis(1);
+
+/// Answers go out one after the other, so that many take longer to be back.
+fn longest_wait(answered: usize) -> Duration {
+    let answered = u32::try_from(answered).unwrap_or(u32::MAX);
+    WAIT_FOR_TEN * answered.clamp(10, 40) / 10
+}
 
 /// So many can all be back in time. Fewer need no waiting, and that they were back says nothing: others may have asked.
 const FEW: RangeInclusive<usize> = 3..=16;
@@ -52,7 +58,7 @@ impl Returns {
                 self.punctual = (self.punctual * 7 + in_time) / 8;
             }
             (self.answered, self.missing) = (0, 0);
-            self.until = Some(now + RETURN_MAX);
+            self.until = Some(now + longest_wait(count));
         }
         self.answered += count;
         self.missing += count;
@@ -104,7 +110,7 @@ mod tests {
                 (0..back).for_each(|_| returns.asked(now));
                 // Who is late has not come back in time; when nobody is, the next are answered at once.
                 if back < answered {
-                    now += RETURN_MAX;
+                    now += longest_wait(answered);
                     (back..answered).for_each(|_| returns.asked(now));
                 }
             }
@@ -112,7 +118,17 @@ mod tests {
             (1..answered).for_each(|_| returns.asked(now));
             let gathered_at = returns.gathered_at(now, answered - 1);
             assert_eq!(gathered_at > now, is_awaited, "{case}");
-            assert!(gathered_at <= now + RETURN_MAX, "{case}");
+            assert!(gathered_at <= now + longest_wait(answered), "{case}");
+        }
+    }
+
+    #[test]
+    fn many_are_waited_for_longer_but_never_for_long() {
+        for (answered, micros) in [(3, 1_000), (10, 1_000), (25, 2_500), (1_000, 4_000)] {
+            let (mut returns, now) = (Returns::default(), Instant::now());
+            returns.answered(now, answered);
+            let waited = returns.gathered_at(now, 1) - now;
+            assert_eq!(waited, Duration::from_micros(micros), "{answered}");
         }
     }
 }

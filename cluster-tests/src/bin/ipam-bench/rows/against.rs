@@ -1,6 +1,6 @@
 //! The same claims from this `ipamd` and from another one, in turn: whether a release is slower than the one before.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::far_apart::{self, RATE_BUDGET, ROUND_TRIP};
 use super::watchers::{self, WATCHERS};
 use crate::fill;
-use crate::load::{Claims, closed};
+use crate::load::Claims;
 use crate::report::{Table, Verdicts, decimal, line, millis};
 use crate::rounds::{Medians, Rounds, Series, median};
 
@@ -27,7 +27,8 @@ const WATCHED_BUDGET: Duration = Duration::from_millis(5);
 /// What one program has shown.
 #[derive(Debug, Default)]
 struct Shown {
-    claims: [Series; CONNECTIONS.len()],
+    /// For each of [`CONNECTIONS`].
+    claims: Vec<Medians>,
     /// p50 of the claims beside the watchers, by round.
     watched: Vec<Duration>,
     far_apart: Series,
@@ -38,8 +39,9 @@ pub(crate) async fn measure(rounds: Rounds, other: &Path) -> Result<Table> {
         .canonicalize()
         .with_context(|| other.display().to_string())?;
     let programs = [other, binary::ipamd()?];
+    let mut shown = [Shown::default(), Shown::default()];
+    claims(&programs, rounds, &mut shown).await?;
     let shown = watchers::with_readers(async |readers| {
-        let mut shown = [Shown::default(), Shown::default()];
         for round in 1..=rounds.count {
             for (shown, program) in shown.iter_mut().zip(&programs) {
                 turn(program, rounds, readers, shown).await?;
@@ -51,14 +53,30 @@ pub(crate) async fn measure(rounds: Rounds, other: &Path) -> Result<Table> {
     Ok(judge(&shown.await?))
 }
 
-/// One round of one program.
+/// Both clusters run from the start, so that their turns are seconds apart: a virtual machine's speed changes in less than a
+/// minute.
+async fn claims(programs: &[PathBuf], rounds: Rounds, shown: &mut [Shown]) -> Result<()> {
+    let (mut running, mut targets) = (Vec::new(), Vec::new());
+    for program in programs {
+        let cluster = prepared(program)?.started().await?;
+        let tenant = fill::tenant_with_pool(&cluster).await?;
+        targets.push(Arc::new(Claims::new(&cluster, &tenant, &["p"])));
+        running.push(cluster);
+    }
+    for connections in CONNECTIONS {
+        let medians = rounds.in_turn(connections, &targets).await?;
+        for (shown, medians) in shown.iter_mut().zip(medians) {
+            shown.claims.push(medians);
+        }
+    }
+    Ok(())
+}
+
+/// One round of one program, beside watchers and far apart.
 async fn turn(program: &Path, rounds: Rounds, readers: &Handle, shown: &mut Shown) -> Result<()> {
     let cluster = prepared(program)?.started().await?;
     let tenant = fill::tenant_with_pool(&cluster).await?;
     let claims = Arc::new(Claims::new(&cluster, &tenant, &["p"]));
-    for (connections, series) in CONNECTIONS.into_iter().zip(&mut shown.claims) {
-        series.add(&closed(&claims, rounds.closed(connections)).await?);
-    }
     let (watched, _) = watchers::watched(readers, &cluster, &tenant, &claims).await?;
     let [half] = watched.percentiles([50]);
     shown.watched.push(half);
@@ -91,7 +109,7 @@ fn judge([other, this]: &[Shown; 2]) -> Table {
     let rate = |medians: Medians| medians.rate;
     let slowest = |medians: Medians| medians.times[2].as_secs_f64() * 1_000.0;
     for (place, connections) in CONNECTIONS.into_iter().enumerate() {
-        let [other, this] = [other, this].map(|shown| shown.claims[place].medians());
+        let [other, this] = [other, this].map(|shown| shown.claims[place]);
         verdicts.judge(
             &format!("claims/s at {connections} connections: the other, this"),
             compare(rate(other), rate(this), 0),

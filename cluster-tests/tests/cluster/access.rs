@@ -21,6 +21,15 @@ use tempfile::TempDir;
 use tokio::sync::Barrier;
 use tokio::time::{sleep, timeout};
 
+/// What the role `node` may ask about a pool, and about a claim that no other machine has.
+const OF_A_MACHINE: [&str; 5] = [
+    "pool_show",
+    "claim_show",
+    "claim_release",
+    "claim_confirm",
+    "claim_renew",
+];
+
 /// Asks for it, without changing anything.
 async fn tried(connection: &mut Connection, operation: &Operation, tenant: &str) -> Result<Reply> {
     let bodies: BTreeMap<&str, Value> = examples::bodies().into_iter().collect();
@@ -106,7 +115,7 @@ async fn each_route_lets_in_whom_the_table_names() -> Result<()> {
                     Needs::Deed(deed) => rank(deed.role().as_str()),
                 };
                 let may = rank(role) >= needed
-                    || (*role == "node" && matches!(operation.id, "pool_show" | "claim_show"));
+                    || (*role == "node" && OF_A_MACHINE.contains(&operation.id));
                 let is_there = place.is_none() || (is_of_tenant && *place == Some(tenant));
                 let expected = match (operation.needs, token) {
                     (Needs::Nothing, _) | (Needs::Pass, Some(_)) => "",

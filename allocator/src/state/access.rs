@@ -60,6 +60,21 @@ impl State {
         self.index.passes.serials.contains_key(&id)
     }
 
+    /// The first revision that a pass sees of a tenant, or of all. A role in one tenant sees nothing of an earlier or later
+    /// tenant of that name. `None` if the pass is revoked or has no role there.
+    pub fn pass_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
+        let pass = self.pass_record(*self.index.passes.serials.get(&id)?);
+        let from = |grant: &Grant| match grant.tenant() {
+            None => Some(0),
+            Some(own) if Some(own) == tenant => {
+                let own = self.tenant_find(own).ok()?;
+                Some(self.tables.tenant(own).created_revision)
+            }
+            Some(_) => None,
+        };
+        self.grants_now(pass).filter_map(from).min()
+    }
+
     /// Passes of a kind by name.
     pub fn passes(
         &self,

@@ -18,6 +18,8 @@ use cluster_tests::wait;
 use hyper::Method as HttpMethod;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::sync::Barrier;
 use tokio::time::{sleep, timeout};
 
@@ -189,6 +191,69 @@ async fn a_read_or_watch_that_waits_while_its_token_is_revoked_sees_nothing() ->
         });
         revoked?;
         seen.and_then(|seen| seen.expect(401)).context(*path)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_tenants_of_one_name_see_nothing_of_each_other() -> Result<()> {
+    const ACME: &str = "/v1/tenants/acme";
+    let (cluster, _folder) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    let everywhere = token(&mut admin, "auditor", json!([{ "role": "viewer" }])).await?;
+    let (mut watched, mut held_at) = (Vec::new(), Vec::new());
+    for name in ["earlier", "later"] {
+        let tenant = json!({ "name": "acme" });
+        admin.post("/v1/tenants", &tenant).await?.expect(201)?;
+        let roles = json!([{ "role": "operator", "tenant": "acme" }]);
+        let secret = token(&mut admin, name, roles).await?;
+        let mut own = cluster.connection(1).with_token(&secret);
+        let pool = json!({ "name": name, "cidrs": ["10.0.0.0/24"] });
+        own.post(&format!("{ACME}/pools"), &pool)
+            .await?
+            .expect(201)?;
+        let claim = json!({ "name": name, "pool": name, "cidr": "10.0.0.7/32" });
+        let made = own.post(&format!("{ACME}/claims"), &claim).await?;
+        held_at.extend(made.header_number(IPAM_REVISION));
+        made.expect(201)?;
+        let mut watch = TcpStream::connect(cluster.address(1)).await?;
+        let head = format!(
+            "GET {ACME}/watch?fromRevision=1 HTTP/1.0\r\nauthorization: Bearer {secret}\r\n\r\n"
+        );
+        watch.write_all(head.as_bytes()).await?;
+        let mut told = Vec::new();
+        while !String::from_utf8_lossy(&told).contains("10.0.0.7") {
+            let read = timeout(READY_WITHIN, watch.read_buf(&mut told)).await??;
+            ensure!(read > 0, "{}", String::from_utf8_lossy(&told));
+        }
+        watched.push((watch, told));
+        for path in [
+            format!("{ACME}/claims/{name}"),
+            format!("{ACME}/pools/{name}"),
+        ] {
+            own.delete(&path).await?.expect(200)?;
+        }
+
+        let lookups = held_at
+            .iter()
+            .map(|at| format!("{ACME}/lookup/10.0.0.7?at={at}"));
+        let paths: Vec<String> = lookups.chain([format!("{ACME}/history")]).collect();
+        let mut auditor = cluster.connection(1).with_token(&everywhere);
+        for (connection, sees_earlier) in [(&mut own, name == "earlier"), (&mut auditor, true)] {
+            let mut seen = String::new();
+            for path in &paths {
+                seen += &connection.get(path).await?.expect(200)?.to_string();
+            }
+            ensure!(seen.contains(name), "{seen}");
+            ensure!(seen.contains("earlier") == sees_earlier, "{seen}");
+        }
+        admin.delete(ACME).await?.expect(200)?;
+    }
+    for ((mut watch, mut told), other) in watched.into_iter().zip(["later", "earlier"]) {
+        let ended = timeout(READY_WITHIN, watch.read_to_end(&mut told)).await;
+        ended.context("a watch ends with its tenant")??;
+        let told = String::from_utf8_lossy(&told);
+        ensure!(!told.contains(other), "{told}");
     }
     Ok(())
 }

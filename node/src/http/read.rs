@@ -131,10 +131,7 @@ async fn ready_reached(
     let ready = server.replica().read_ready(consistency, deadline);
     let granted = ready.await?;
     // The pass was looked at before the wait, in an older state than the one that is read.
-    if call.admitted.is_revoked(server.replica().applied()) {
-        let detail = "What let this request in was revoked meanwhile.";
-        return Err(Problem::unauthenticated(detail));
-    }
+    call.admitted.require_standing(server.replica().applied())?;
     Ok(granted)
 }
 

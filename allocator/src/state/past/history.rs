@@ -44,6 +44,12 @@ impl State {
         pager.page(flow.is_break())
     }
 
+    /// The place in the history behind all holdings that were gone before a revision.
+    pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
+        let first = self.tables.ended.first_after(|ended| ended.gone < revision);
+        first.checked_sub(1).map(HistoryKey::Ended)
+    }
+
     fn history_ended(
         &self,
         filter: &HistoryFilter,

@@ -6,6 +6,7 @@
 //! 3. A write is looked at once more by the state machine, so that one of a revoked pass is done on no node.
 //! 4. No secret stands in a log, an error, a metric or a `Debug`.
 
+mod admitted;
 mod first_token;
 mod issuer;
 mod jwt;
@@ -22,18 +23,18 @@ use std::time::Duration;
 
 use allocator::State;
 use allocator::access::{Bearer, Deed, Grant, ShownPass, TokenHash};
-use allocator::answer::Rejection;
 use allocator::name::Name;
 use allocator::state::Held;
-use api::problem::{Code, Problem, Viewer};
+use api::problem::{Code, Problem};
 use api::routes::Needs;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
-use raft_store::AppliedState;
 use raft_store::env::Env;
 use ring::digest;
 use tokio::sync::Semaphore;
 
+pub(super) use self::admitted::Admitted;
+use self::admitted::hidden;
 use self::first_token::FirstToken;
 pub use self::first_token::{FirstTokenError, first_token_if_needed};
 pub use self::issuer::{InvalidIssuer, Issuer};
@@ -98,26 +99,6 @@ pub(super) struct Shown<'a> {
     /// The common name of its certificate.
     pub(super) certificate_name: Option<&'a str>,
     pub(super) last_token: Option<&'a LastToken>,
-}
-
-/// What let a request in.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Admitted {
-    pub(super) identity: Option<Arc<Identity>>,
-    /// For the state machine; `None` while access control is off.
-    pub(super) pass: Option<ShownPass>,
-}
-
-impl Admitted {
-    /// What let the request in is gone from this node's state.
-    pub(super) fn is_revoked(&self, applied: &AppliedState) -> bool {
-        let is_gone = |id| applied.is_closed() && !applied.read(|state| state.pass_stands(id));
-        match (&self.pass, &self.identity) {
-            (Some(pass), _) => is_gone(pass.id),
-            (None, Some(identity)) => identity.passes.iter().any(|pass| is_gone(pass.id)),
-            (None, None) => false,
-        }
-    }
 }
 
 impl Identity {
@@ -211,6 +192,7 @@ impl Access {
         let identity = admitted.identity.insert(identity);
         if let Needs::Deed(deed) = needs {
             admitted.pass = Some(self.covering(identity, deed, question)?);
+            admitted.tenant.clone_from(&question.tenant);
         }
         Ok(())
     }
@@ -251,10 +233,7 @@ impl Access {
         }
         let is_seen = |tenant: &&Name| identity.tenants().is_none_or(|seen| seen.contains(tenant));
         if let Some(tenant) = tenant.filter(|tenant| !is_seen(tenant)) {
-            let tenant = tenant.clone();
-            let hidden = Rejection::TenantNotFound { tenant };
-            let revision = self.replica.applied().at().revision;
-            return Err(Problem::from_rejection(&hidden, revision, Viewer::Admin));
+            return Err(hidden(tenant, self.replica.applied().at().revision));
         }
         Err(Problem::forbidden(deed.role(), tenant))
     }

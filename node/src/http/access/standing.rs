@@ -3,7 +3,6 @@
 use std::future::pending;
 use std::time::Duration;
 
-use allocator::access::ShownPass;
 use raft_store::AppliedState;
 use tokio::time::{Instant, sleep_until};
 
@@ -12,7 +11,7 @@ use super::Admitted;
 /// See the module.
 #[derive(Debug)]
 pub(in crate::http) struct Standing {
-    pass: Option<ShownPass>,
+    admitted: Admitted,
     ends: Option<Instant>,
     /// `None` at first: the pass may have gone while the request waited.
     looked: Option<(u64, u64)>,
@@ -27,7 +26,7 @@ impl Standing {
             .and_then(|identity| identity.ends_at_ms);
         let left = |end: u64| Duration::from_millis(end.saturating_sub(wall_ms));
         Self {
-            pass: admitted.pass.clone(),
+            admitted: admitted.clone(),
             ends: ends_at_ms.and_then(|end| Instant::now().checked_add(left(end))),
             looked: None,
         }
@@ -35,15 +34,15 @@ impl Standing {
 
     /// It still counts here.
     pub(in crate::http) fn holds(&mut self, applied: &AppliedState) -> bool {
-        let Some(pass) = &self.pass else {
+        if self.admitted.pass.is_none() {
             return !applied.is_closed();
-        };
+        }
         let epoch = Some(applied.access_epoch());
         if self.looked != epoch {
-            self.looked = epoch;
-            if !applied.read(|state| state.pass_stands(pass.id)) {
+            if self.admitted.require_standing(applied).is_err() {
                 return false;
             }
+            self.looked = epoch;
         }
         self.ends.is_none_or(|end| end > Instant::now())
     }

@@ -2,6 +2,7 @@
 
 use allocator::answer::Rejection;
 use allocator::name::Name;
+use allocator::view::EventId;
 use api::headers::LAST_EVENT_ID;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Reading, Watch};
@@ -35,7 +36,9 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
     let applied = server.replica().applied();
     // One that goes on is told the end of a tenant, too, and may know more than this node does.
     let (after, there, kept) = applied.read(|state| {
+        let hidden = call.admitted.sees_from(state).checked_sub(1);
         let after = asked.unwrap_or_else(|| state.events_end());
+        let after = hidden.map_or(after, |hidden| after.max(EventId::end_of(hidden)));
         let there = tenant.is_none_or(|tenant| match asked {
             Some(after) => after.revision > state.revision() || state.tenant_is_known(tenant),
             None => state.tenant(tenant).is_ok(),

@@ -34,7 +34,8 @@ async fn list(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered {
             let tenant = tenant.clone();
             return Err(Rejection::TenantNotFound { tenant });
         }
-        Ok(state.history(&list.filter, after, limit))
+        let hidden = state.history_before(call.admitted.sees_from(state));
+        Ok(state.history(&list.filter, after.max(hidden.as_ref()), limit))
     };
     let (page, stamp) = read_page(server, call, list.reading, viewer, wanted, look).await?;
     let shown = |view: &_| Holding::of(view, viewer);

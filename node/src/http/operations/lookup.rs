@@ -83,7 +83,15 @@ async fn past(
         Moment::Time(_) => None,
     };
     let (past, stamp) = read_reached(server, call, lookup.reading, reached, viewer, |state| {
-        Ok(state.lookup_at(tenant, &lookup.space, cidr, at))
+        let look = |at| state.lookup_at(tenant, &lookup.space, cidr, at);
+        let from = call.admitted.sees_from(state);
+        Ok(look(at).and_then(|mut past| {
+            if past.revision < from {
+                // Before its tenant was made, a role sees what the tenant began with: nothing.
+                past.lookup = look(Moment::Revision(from))?.lookup;
+            }
+            Ok(past)
+        }))
     })
     .await?;
     let past = past.map_err(|error| {

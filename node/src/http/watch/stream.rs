@@ -95,7 +95,8 @@ impl Watcher {
                     continue;
                 }
             };
-            if !bytes.is_empty() {
+            // The pass is looked at again, since the bytes may be of a newer state than the one above.
+            if !bytes.is_empty() && self.standing.holds(self.replica.applied()) {
                 self.bookmark_at = Instant::now() + self.bookmark_every;
                 return Some(bytes);
             }

@@ -1,0 +1,68 @@
+//! What let a request in, and how far that still counts when the state is read.
+
+use std::sync::Arc;
+
+use allocator::State;
+use allocator::access::ShownPass;
+use allocator::answer::Rejection;
+use allocator::name::Name;
+use api::problem::{Problem, Viewer};
+use raft_store::AppliedState;
+
+use super::Identity;
+
+/// A revision that never comes.
+const NEVER: u64 = u64::MAX;
+
+/// What let a request in.
+#[derive(Debug, Clone, Default)]
+pub(in crate::http) struct Admitted {
+    pub(in crate::http) identity: Option<Arc<Identity>>,
+    /// For the state machine; `None` while access control is off.
+    pub(in crate::http) pass: Option<ShownPass>,
+    /// The tenant for which the pass was shown.
+    pub(super) tenant: Option<Name>,
+}
+
+impl Admitted {
+    /// Looks at the pass again, in a state that may be newer than the one that let the request in.
+    ///
+    /// # Errors
+    /// `unauthenticated` if it was revoked; `tenant_not_found` if its role has ended with its tenant.
+    pub(in crate::http) fn require_standing(&self, applied: &AppliedState) -> Result<(), Problem> {
+        let Some(identity) = self.identity.as_ref().filter(|_| applied.is_closed()) else {
+            return Ok(());
+        };
+        let shown = self.pass.as_ref().map(|pass| pass.id);
+        let passes = identity.passes.iter().map(|pass| pass.id);
+        let mut used = passes.filter(|id| shown.is_none_or(|shown| shown == *id));
+        applied.read(|state| {
+            if !used.all(|id| state.pass_stands(id)) {
+                let detail = "What let this request in was revoked meanwhile.";
+                return Err(Problem::unauthenticated(detail));
+            }
+            match &self.tenant {
+                Some(tenant) if self.sees_from(state) == NEVER => {
+                    Err(hidden(tenant, state.revision()))
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// The first revision that the request may see. An earlier one may be of another tenant of the same name.
+    pub(in crate::http) fn sees_from(&self, state: &State) -> u64 {
+        let from = |pass: &ShownPass| state.pass_sees_from(pass.id, self.tenant.as_ref());
+        self.pass.as_ref().map_or(Some(0), from).unwrap_or(NEVER)
+    }
+}
+
+/// A tenant that somebody may not see is answered like one that does not exist.
+pub(super) fn hidden(tenant: &Name, revision: u64) -> Problem {
+    let tenant = tenant.clone();
+    Problem::from_rejection(
+        &Rejection::TenantNotFound { tenant },
+        revision,
+        Viewer::Admin,
+    )
+}

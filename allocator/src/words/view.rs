@@ -316,6 +316,14 @@ pub struct AllocationView {
     pub revision: u64,
 }
 
+impl AllocationView {
+    /// The tenant of its claim or child pool; `None` for what its pool withholds.
+    pub fn holder_tenant(&self) -> Option<&Name> {
+        let holder = self.claim.as_ref().or(self.child.as_ref());
+        holder.map(|(tenant, _)| tenant)
+    }
+}
+
 /// What a full pool will have again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ComingFree {

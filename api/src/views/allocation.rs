@@ -72,10 +72,8 @@ pub struct Allocation {
 impl Allocation {
     /// As `viewer` may see it.
     pub fn of(view: &AllocationView, viewer: Viewer<'_>) -> Self {
-        let holder = view.claim.as_ref().or(view.child.as_ref());
-        let holder = holder.map(|(tenant, _)| tenant);
-        let hidden = holder.filter(|tenant| !viewer.sees(tenant));
-        let whose = holder.unwrap_or(&view.tenant);
+        let hidden = view.holder_tenant().filter(|tenant| !viewer.sees(tenant));
+        let whose = view.holder_tenant().unwrap_or(&view.tenant);
         let name_in = |holder: &Option<(Name, Name)>| match hidden {
             None => holder.as_ref().map(|(_, name)| name.clone()),
             Some(_) => None,

@@ -69,11 +69,8 @@ impl Lookup {
                 .filter(|claim| viewer.sees(&claim.spec.tenant))
                 .map(Claim::from),
             by: actor(view.by.as_ref()).filter(|_| {
-                let holder = view
-                    .allocation
-                    .as_ref()
-                    .map(|allocation| &allocation.tenant);
-                holder.is_some_and(|tenant| viewer.sees(tenant))
+                let held = view.allocation.as_ref();
+                held.is_some_and(|held| viewer.sees(held.holder_tenant().unwrap_or(&held.tenant)))
             }),
             elsewhere: Vec::new(),
             revision,

@@ -196,6 +196,61 @@ async fn a_read_or_watch_that_waits_while_its_token_is_revoked_sees_nothing() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shared_pool_shows_its_owner_tenants_and_its_users_nobody() -> Result<()> {
+    let (cluster, _folder) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    let mut operator = async |tenant: &str| -> Result<Connection> {
+        let made = admin
+            .post("/v1/tenants", &json!({ "name": tenant }))
+            .await?;
+        made.expect(201)?;
+        let roles = json!([{ "role": "operator", "tenant": tenant }]);
+        let secret = token(&mut admin, &format!("of-{tenant}"), roles).await?;
+        Ok(cluster.connection(1).with_token(&secret))
+    };
+    let mut lender = operator("lender").await?;
+    let mut first = operator("first").await?;
+    let mut second = operator("second").await?;
+    let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "sharedWith": ["first", "second"] });
+    lender
+        .post("/v1/tenants/lender/pools", &pool)
+        .await?
+        .expect(201)?;
+    let from = json!({ "tenant": "lender", "name": "p" });
+    let claim = json!({ "name": "c", "pool": from, "cidr": "10.0.0.7/32" });
+    let mut own = claim.clone();
+    own["owner"] = json!("host-of-first");
+    first
+        .post("/v1/tenants/first/claims", &own)
+        .await?
+        .expect(201)?;
+
+    for query in ["", "?at=2999-01-01T00:00:00Z"] {
+        let path = |tenant| format!("/v1/tenants/{tenant}/lookup/10.0.0.7{query}");
+        let seen = first.get(&path("first")).await?.expect(200)?;
+        ensure!(seen["by"] == "token:of-first", "{seen}");
+        let seen = lender.get(&path("lender")).await?.expect(200)?;
+        ensure!(seen["allocation"]["tenant"] == "first", "{seen}");
+        ensure!(!seen.to_string().contains("of-first"), "{seen}");
+    }
+    let batch = |atomic| json!({ "atomic": atomic, "operations": [{ "createClaim": claim }] });
+    for (path, body) in [
+        ("/v1/tenants/second/claims", claim.clone()),
+        ("/v1/tenants/second/batch", batch(true)),
+        ("/v1/tenants/second/batch", batch(false)),
+    ] {
+        let told = second.post(path, &body).await?.json().to_string();
+        ensure!(
+            told.contains("address_taken") && !told.contains("first"),
+            "{told}"
+        );
+        let told = admin.post(path, &body).await?.json().to_string();
+        ensure!(told.contains(r#""tenant":"first""#), "{told}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_tenants_of_one_name_see_nothing_of_each_other() -> Result<()> {
     const ACME: &str = "/v1/tenants/acme";
     let (cluster, _folder) = closed(1, &[]).await?;

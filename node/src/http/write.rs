@@ -146,13 +146,16 @@ pub(super) async fn write(
     } else {
         server.replica().propose(envelope, deadline).await
     };
-    let Proposed { answer, leader, .. } = proposed.map_err(|error| match error {
+    let Proposed {
+        mut answer, leader, ..
+    } = proposed.map_err(|error| match error {
         ProposeError::OutcomeUnknown if once => Problem::outcome_unknown_once(),
         other => undecided(&other),
     })?;
     if !dry_run {
         life::swept(&answer.swept);
     }
+    call.admitted.conceal(&mut answer.result);
     let room = answer.result.as_ref().err();
     let room = room.and_then(|refused| NoRoom::of(server, refused, selector));
     Ok(Written {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allocator::State;
 use allocator::access::ShownPass;
-use allocator::answer::Rejection;
+use allocator::answer::{Outcome, Rejection};
 use allocator::name::Name;
 use api::problem::{Problem, Viewer};
 use raft_store::AppliedState;
@@ -54,6 +54,36 @@ impl Admitted {
     pub(in crate::http) fn sees_from(&self, state: &State) -> u64 {
         let from = |pass: &ShownPass| state.pass_sees_from(pass.id, self.tenant.as_ref());
         self.pass.as_ref().map_or(Some(0), from).unwrap_or(NEVER)
+    }
+
+    /// Takes third tenants out of refusals. Users of a shared pool know its owner, and not each other.
+    pub(in crate::http) fn conceal(&self, result: &mut Result<Outcome, Rejection>) {
+        match result {
+            Ok(Outcome::Batch(results)) => results.iter_mut().for_each(|one| self.conceal(one)),
+            Ok(_) => {}
+            Err(refusal) => self.conceal_holder(refusal),
+        }
+    }
+
+    fn conceal_holder(&self, refusal: &mut Rejection) {
+        let Some(identity) = self.identity.as_ref().filter(|_| self.pass.is_some()) else {
+            return;
+        };
+        match refusal {
+            Rejection::BatchRefused { reasons, .. } => {
+                for reason in reasons {
+                    self.conceal_holder(reason);
+                }
+            }
+            Rejection::AddressTaken { held, .. } | Rejection::NotReleased { held } => {
+                let is_third = |holder: &Name| *holder != held.tenant && !identity.sees(holder);
+                if !identity.sees(&held.tenant) && held.holder_tenant().is_some_and(is_third) {
+                    (held.claim, held.child) = (None, None);
+                    (held.owner, held.reason) = (None, None);
+                }
+            }
+            _ => {}
+        }
     }
 }
 

@@ -112,6 +112,12 @@ impl Identity {
         self.grants().map(Grant::tenant).collect()
     }
 
+    /// He has a role in that tenant.
+    fn sees(&self, tenant: &Name) -> bool {
+        let mut tenants = self.grants().map(Grant::tenant);
+        tenants.any(|own| own.is_none_or(|own| own == tenant))
+    }
+
     /// Whose share of the requests in flight he uses. The machines of one service account have one each.
     pub(super) fn party(&self) -> Party {
         Party::of((&self.actor, self.node.as_ref().map(Name::as_str)))
@@ -231,8 +237,7 @@ impl Access {
         if let Some(pass) = node_pass {
             return Ok(identity.shown(pass));
         }
-        let is_seen = |tenant: &&Name| identity.tenants().is_none_or(|seen| seen.contains(tenant));
-        if let Some(tenant) = tenant.filter(|tenant| !is_seen(tenant)) {
+        if let Some(tenant) = tenant.filter(|tenant| !identity.sees(tenant)) {
             return Err(hidden(tenant, self.replica.applied().at().revision));
         }
         Err(Problem::forbidden(deed.role(), tenant))

@@ -42,10 +42,20 @@ pub struct Page(pub(crate) Body);
 
 impl Page {
     /// The first version of the state that has such pages; their records may need a later one.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn since(&self) -> u32 {
         match self.0 {
             Body::Passes(_) => 3,
-            _ => 1,
+            Body::Meta(_)
+            | Body::Tenants(_)
+            | Body::Pools(_)
+            | Body::Contents(_)
+            | Body::Holds(_)
+            | Body::Texts(_)
+            | Body::Events(_)
+            | Body::Ended(_)
+            | Body::Scopes(_)
+            | Body::Suspects(_) => 1,
         }
     }
 }

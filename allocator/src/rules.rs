@@ -5,6 +5,7 @@
 //! | 1 | The first released one. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim may state that it is no reservation. Any command may depend on a revision. The state knows since when a version counts. |
 //! | 3 | Access control: `Command::PassCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. |
 //!
 //! A version is switched on by an entry of the log, so that every node changes over at the same command, and a log that is
 //! applied again is decided as it was then. Until that entry nothing that is stored or sent differs from the version before.
@@ -18,7 +19,7 @@ use crate::words::{Command, Operation, PoolChange};
 /// The version of a state before the first entry.
 pub const FIRST: u32 = 1;
 /// The newest version that this program knows.
-pub const NEWEST: u32 = 3;
+pub const NEWEST: u32 = 4;
 
 /// A rule that did not count from the beginning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +44,7 @@ impl Rule {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 impl Command {
     /// The first version of the state that has this command; a field of it may need a later one.
     pub fn since(&self) -> u32 {
@@ -61,7 +63,26 @@ impl Command {
                 .map(PoolChange::since)
                 .max()
                 .unwrap_or(FIRST),
-            _ => FIRST,
+            Self::Tick
+            | Self::Form { .. }
+            | Self::TenantCreate(_)
+            | Self::TenantDelete { .. }
+            | Self::TenantEdit(_)
+            | Self::PoolCreate(_)
+            | Self::PoolDelete { .. }
+            | Self::PoolCascade(_)
+            | Self::ClaimEdit(_)
+            | Self::ClaimCreate(_)
+            | Self::ClaimRelease(_)
+            | Self::ClaimConfirm(_)
+            | Self::ClaimRenew(_)
+            | Self::AllocationReclaim(_)
+            | Self::OwnerRelease(_)
+            | Self::OwnersReconcile(_)
+            | Self::Expire { .. }
+            | Self::ClockAdvance { .. }
+            | Self::SettingsEdit(_)
+            | Self::Batch { .. } => FIRST,
         }
     }
 
@@ -71,25 +92,55 @@ impl Command {
         if version >= 2 {
             return;
         }
-        match self {
-            Self::ClaimCreate(spec) => spec.ordinary = false,
-            Self::Batch { operations, .. } => {
-                for operation in operations {
-                    if let Operation::CreateClaim(spec) = operation {
-                        spec.ordinary = false;
-                    }
+        if let Self::ClaimCreate(spec) = self {
+            spec.ordinary = false;
+        } else if let Self::Batch { operations, .. } = self {
+            for operation in operations {
+                if let Operation::CreateClaim(spec) = operation {
+                    spec.ordinary = false;
                 }
             }
-            _ => {}
         }
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 impl PoolChange {
     fn since(&self) -> u32 {
         match self {
             Self::KeepEmptySeconds(_) => 3,
-            _ => FIRST,
+            Self::Name(_)
+            | Self::Space(_)
+            | Self::Family(_)
+            | Self::Parent(_)
+            | Self::PrefixLength(_)
+            | Self::Cidr(_)
+            | Self::Owner(_)
+            | Self::Cidrs(_)
+            | Self::MinPrefixLength(_)
+            | Self::MaxPrefixLength(_)
+            | Self::DefaultPrefixLength(_)
+            | Self::Strategy(_)
+            | Self::UsableOnly(_)
+            | Self::PrivateOnly(_)
+            | Self::Drain(_)
+            | Self::SharedWith(_)
+            | Self::Priority(_)
+            | Self::Exclude(_)
+            | Self::Subnet(_)
+            | Self::Gateway(_)
+            | Self::Routes(_)
+            | Self::Dns(_)
+            | Self::Mtu(_)
+            | Self::Parameters(_)
+            | Self::GraceSeconds(_)
+            | Self::ReclaimPolicy(_)
+            | Self::MaxGraceSeconds(_)
+            | Self::AllowRetain(_)
+            | Self::MaxTtlSeconds(_)
+            | Self::Labels(_)
+            | Self::Annotations(_)
+            | Self::Description(_) => FIRST,
         }
     }
 }

@@ -93,7 +93,7 @@ macro_rules! versions {
     };
 }
 
-versions! { v2: "+2" "-2", v3: "+3" "-3" }
+versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4" }
 
 fn field_write<T, S>(names: &Names, value: &T, serializer: S) -> Result<S::Ok, S::Error>
 where

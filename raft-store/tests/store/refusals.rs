@@ -80,7 +80,7 @@ fn a_directory_of_another_format() {
         &world,
         world.options(),
         &expect![
-            "the data directory /node/data has format 9, but this program knows formats 2 to 4; use the version of ipamd that wrote it"
+            "the data directory /node/data has format 9, but this program knows formats 2 to 5; use the version of ipamd that wrote it"
         ],
     );
 }

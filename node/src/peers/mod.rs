@@ -31,4 +31,6 @@ pub(crate) use server::Server;
 pub(crate) use service::{Service, ServiceFuture, SnapshotSink};
 
 #[cfg(test)]
+mod golden;
+#[cfg(test)]
 mod tests;

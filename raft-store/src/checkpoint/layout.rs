@@ -169,4 +169,10 @@ mod tests {
         assert_eq!(Key::decode(b"m123"), None);
         assert_eq!(Key::decode(b""), None);
     }
+
+    #[test]
+    fn records_match_their_golden_bytes() {
+        crate::codec::golden::check::<CurrentRecord>();
+        crate::codec::golden::check::<ManifestRecord>();
+    }
 }

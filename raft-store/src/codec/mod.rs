@@ -13,6 +13,8 @@
 //! 4. Bytes that do not decode are an error of the disk or the peer, never a panic.
 
 mod commands;
+#[cfg(test)]
+pub(crate) mod golden;
 mod records;
 
 use std::cell::Cell;
@@ -328,5 +330,13 @@ mod tests {
                 "a program from before says what it does not know: {refused:?}"
             );
         }
+    }
+
+    #[test]
+    fn records_match_their_golden_bytes() {
+        crate::codec::golden::check::<allocator::command::Entry>();
+        crate::codec::golden::check::<EntryRecord>();
+        crate::codec::golden::check::<VoteRecord>();
+        crate::codec::golden::check::<SnapshotMetaRecord>();
     }
 }

@@ -323,3 +323,14 @@ pub(crate) fn load(snapshot: &SnapshotFile) -> Result<(SnapshotMeta, Loaded), Sn
     };
     Ok((meta, loaded))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_match_their_golden_bytes() {
+        crate::codec::golden::check::<HeaderRecord>();
+        crate::codec::golden::check::<PageRecord>();
+    }
+}

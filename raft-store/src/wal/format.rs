@@ -344,3 +344,14 @@ fn u128_at(bytes: &[u8], at: usize) -> u128 {
             .expect("the range has sixteen bytes"),
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_match_their_golden_bytes() {
+        crate::codec::golden::check::<HeadRecord>();
+        crate::codec::golden::check::<IdRecord>();
+    }
+}

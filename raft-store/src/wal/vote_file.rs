@@ -157,3 +157,13 @@ fn decode(bytes: &[u8]) -> Option<SlotRecord> {
     }
     codec::decode(payload).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_match_their_golden_bytes() {
+        crate::codec::golden::check::<SlotRecord>();
+    }
+}

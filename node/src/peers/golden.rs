@@ -1,0 +1,18 @@
+//! Golden bytes of the messages between nodes.
+
+use raft_store::codec::{Record, STATE_VERSION, decode, encode};
+
+use super::hello::{Hello, Refusal, Welcome};
+use super::wire::{Reply, Request};
+
+#[path = "../../../raft-store/src/codec/golden/mod.rs"]
+mod files;
+
+#[test]
+fn messages_match_their_golden_bytes() {
+    files::check::<Hello>();
+    files::check::<Welcome>();
+    files::check::<Refusal>();
+    files::check::<Request>();
+    files::check::<Reply>();
+}

@@ -32,5 +32,5 @@ mod words;
 pub use state::{State, search};
 pub use words::{
     access, answer, cascade, command, count, edit, filter, handout, history, life, name, owners,
-    prefix, reconcile, settings, view, watch,
+    prefix, reconcile, recovery, settings, view, watch,
 };

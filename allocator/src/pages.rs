@@ -211,7 +211,7 @@ impl Cut {
             table: table::META,
             index: 0,
         };
-        let meta = Page(Body::Meta(Box::new((self.meta, self.digest))));
+        let meta = Page(Body::Meta(Box::new((self.meta.clone(), self.digest))));
         core::iter::once(PageChange::Put(meta_key, meta))
             .chain(changes(table::TENANTS, &self.tenants, epoch, Body::Tenants))
             .chain(changes(table::POOLS, &self.pools, epoch, Body::Pools))

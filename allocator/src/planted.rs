@@ -58,6 +58,8 @@ bugs! {
     WipedMemberVotes => "wiped-member-votes",
     /// An edit of a pool gives one of its holders another holding.
     RenumberedOnEdit => "renumbered-on-edit",
+    /// A restore leaves the pools open.
+    RestoredPoolOpen => "restored-pool-open",
 }
 
 /// Whether a bug is in effect.

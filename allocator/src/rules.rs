@@ -57,6 +57,10 @@ impl Command {
             | Self::AccessBegin { .. }
             | Self::AccessRecover { .. }
             | Self::PassesUsed { .. } => 3,
+            Self::PoolRecover(_)
+            | Self::PoolOpen { .. }
+            | Self::RecoveryReport(_)
+            | Self::RecoveryEnd => 4,
             Self::PoolEdit(edit) => edit
                 .changes
                 .iter()

@@ -267,6 +267,10 @@ fn schemas() -> BTreeMap<String, Value> {
     add::<views::Binding>(&mut schemas, "Binding");
     add::<views::WhoAmI>(&mut schemas, "WhoAmI");
     add::<views::Change>(&mut schemas, "Change");
+    add::<requests::RecoveryReport>(&mut schemas, "RecoveryReport");
+    add::<views::Recovery>(&mut schemas, "Recovery");
+    add::<views::TenantRecovery>(&mut schemas, "TenantRecovery");
+    add::<views::HostReport>(&mut schemas, "HostReport");
     add::<views::Cluster>(&mut schemas, "Cluster");
     add::<views::Digest>(&mut schemas, "Digest");
     add::<views::Health>(&mut schemas, "Health");

@@ -6,8 +6,8 @@ use serde::{Serialize, Serializer};
 
 use crate::problem::{Problem, Viewer};
 use crate::views::{
-    Allocation, BatchResult, Binding, Claim, ClockAdvanced, OwnerReleased, Pool, PoolCascaded,
-    Reconciled, Settings, Tenant, Token,
+    Allocation, BatchResult, Binding, Claim, ClockAdvanced, HostReport, OwnerReleased, Pool,
+    PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
 };
 
 /// A mutation that was done.
@@ -52,6 +52,10 @@ pub enum Body<'a> {
     Token(Box<Token>),
     /// A binding.
     Binding(Box<Binding>),
+    /// A host's report after a restore.
+    HostReport(HostReport),
+    /// The recovery state.
+    Recovery(Recovery),
     /// Nothing but that it was done.
     Done {},
 }
@@ -132,6 +136,10 @@ fn shown<'a>(outcome: &'a Outcome, revision: u64, viewer: Viewer<'a>) -> (u16, B
             let released = OwnerReleased::of(released, revision);
             (200, Body::OwnerReleased(released))
         }
+        Outcome::HostReported(node, report) => {
+            (200, Body::HostReport(HostReport::of(node, report)))
+        }
+        Outcome::RecoveryEnded(view) => (200, Body::Recovery(Recovery::from(view))),
         Outcome::SettingsEdited(settings) => (200, Body::Settings(Settings::from(settings))),
         Outcome::ClockAdvanced { advanced_ms } => {
             let clock = ClockAdvanced {

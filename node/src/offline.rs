@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use allocator::State;
+use allocator::state::RestoreOptions;
 use api::scalar::Time;
 use clap::Args;
 use raft_store::backup::{Backup, DirectoryError, Found};
@@ -145,25 +146,22 @@ pub(crate) fn restore(restore: Restore) -> Result<String, OfflineError> {
     let env = RealEnv::new();
     let from = newest(restore.from)?;
     let mut backup = read(&env, &from)?;
-    let restarted = backup.state_mut().restart(restore.keep_tokens);
-    backup.restore_into(&env, &restore.data_dir)?;
     let mut told = format!("Backup:    {}\n{}", from.display(), of_state(&backup));
+    let restored = backup.state_mut().restore(RestoreOptions {
+        keep_tokens: restore.keep_tokens,
+        random: env.random_u64(),
+        wall_ms: env.wall_ms(),
+    });
+    backup.restore_into(&env, &restore.data_dir)?;
     let mut tell = |line: String| told.push_str(&(line + "\n"));
     tell(format!(
-        "All pools drain, {} of them since now: addresses may have been given out after the backup. Once you have looked at a pool, `ipamctl pool drain NAME --end` opens it.",
-        restarted.drained
+        "All pools ({}) are closed: addresses may have changed hands after the backup. `ipamctl cluster recover` records what is in use and opens them.",
+        restored.closed
     ));
-    if !restarted.draining_before.is_empty() {
-        let names = restarted.draining_before.iter();
-        let names: Vec<_> = names
-            .map(|(tenant, pool)| format!("{tenant}/{pool}"))
-            .collect();
-        tell(format!("These were draining before: {}", names.join(", ")));
-    }
     if backup.state().awaits_first_token() {
         tell(format!(
             "{} tokens were dropped. Access control stays on: start the nodes with --bootstrap-token-file.",
-            restarted.tokens_dropped
+            restored.tokens_dropped
         ));
     }
     tell("Now start this node, and the others with empty directories: they form a new cluster with this state.".to_owned());

@@ -1,13 +1,15 @@
 //! The counters of the state: one record.
 
+use alloc::vec::Vec;
+
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Clock;
 use crate::rules;
-use crate::words::{Activated, EventId, Settings};
+use crate::words::{Activated, EventId, Restore, Settings};
 
 /// What there is once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meta {
     /// The active version of formats and rules.
     pub(crate) version: u32,
@@ -34,6 +36,12 @@ pub(crate) struct Meta {
     /// The revision since which only those are let in who have a pass.
     #[serde(with = "crate::since::v3")]
     pub(crate) access_since: Option<u64>,
+    /// The latest restores, oldest first.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) restores: Vec<Restore>,
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) recovering: bool,
 }
 
 /// How far back events reach: whichever is passed first.
@@ -67,6 +75,8 @@ impl Meta {
             dropped_at_ms: 0,
             activated: None,
             access_since: None,
+            restores: Vec::new(),
+            recovering: false,
         }
     }
 }

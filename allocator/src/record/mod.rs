@@ -22,7 +22,7 @@ pub(crate) use labels::PackedLabels;
 pub(crate) use life::{Kept, Lease, Life, Past, ms};
 pub(crate) use meta::Meta;
 pub(crate) use pass::Pass;
-pub(crate) use pool::{Content, Pool, PoolBlock};
+pub(crate) use pool::{Closure, Content, Pool, PoolBlock};
 pub(crate) use suspect::{ScopeRecord, Suspect};
 pub(crate) use tenant::Tenant;
 

@@ -33,6 +33,20 @@ pub(crate) struct Pool {
     pub(crate) created_revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
+    #[serde(with = "crate::since::v4")]
+    pub(crate) closure: Closure,
+}
+
+/// Whether a restore has closed a pool.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Closure {
+    /// It has always been open.
+    #[default]
+    Never,
+    /// It is closed, since that wall time.
+    Closed { since_ms: u64 },
+    /// It was opened at that time of the log's clock.
+    Reopened { at_ms: u64 },
 }
 
 /// One block of a pool, and what its holders configure.
@@ -65,9 +79,30 @@ pub(crate) struct Content {
 }
 
 impl Pool {
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed_since_ms().is_some()
+    }
+
+    pub(crate) fn closed_since_ms(&self) -> Option<u64> {
+        match self.closure {
+            Closure::Closed { since_ms } => Some(since_ms),
+            Closure::Never | Closure::Reopened { .. } => None,
+        }
+    }
+
+    /// Wall time since which it is draining or closed. Both show the phase `Draining`, which released clients know.
+    pub(crate) fn not_allocating_since_ms(&self) -> Option<u64> {
+        self.draining_since_ms.or(self.closed_since_ms())
+    }
+
+    /// It is a block that a host has of its parent (`nodeBlock`).
+    pub(crate) fn is_host_block(&self) -> bool {
+        self.spec.owner.is_some() && self.spec.keep_empty_seconds.is_some()
+    }
+
     /// When it goes back to its parent, if nothing comes into it.
     pub(crate) fn goes_back_ms(&self, content: Option<&Content>) -> Option<u64> {
-        let since_ms = content?.empty_since_ms?;
+        let since_ms = content?.empty_since_ms.filter(|_| !self.is_closed())?;
         let keep = self.spec.keep_empty_seconds?;
         Some(since_ms.saturating_add(ms(keep)))
     }

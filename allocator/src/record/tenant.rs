@@ -1,10 +1,11 @@
 //! A tenant.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::TenantSpec;
+use crate::words::{HostReport, Name, TenantSpec};
 
 use super::TextId;
 
@@ -20,4 +21,7 @@ pub(crate) struct Tenant {
     pub(crate) created_revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
+    /// The reports of its hosts since the last restore.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) reports: Arc<BTreeMap<Name, HostReport>>,
 }

@@ -9,7 +9,7 @@ use core::ops::Bound;
 
 use crate::record::{Pass, PassId};
 use crate::words::{
-    Bearer, ClaimFrom, ClaimSpec, Command, ENDED_KEPT_MS, EventKind, Grant, Guarded, Name,
+    Bearer, ClaimFrom, ClaimSpec, Command, Deed, ENDED_KEPT_MS, EventKind, Grant, Guarded, Name,
     NodeBlock, NodeGrant, ObjectKind, Operation, Outcome, OwnerHoldings, OwnerMatch, PASSES_MAX,
     Page, PassKind, PassSpec, PassView, PoolRef, PoolSource, Rejection, Role, Scope, ShownPass,
     TokenHash, is_of_node,
@@ -381,6 +381,7 @@ impl State {
                     is_own && self.node_may_use(grant, node, parent)
                 }
             },
+            Command::RecoveryReport(report) => report.node == *node,
             Command::PoolDelete { pool, .. } => self.node_has_pool(tenant, node, pool),
             _ => false,
         }
@@ -413,6 +414,18 @@ impl State {
         self.pool_get(tenant, pool).is_ok_and(|id| {
             let owner = self.tables.pool(id).spec.owner.as_ref();
             owner.is_some_and(|owner| is_of_node(owner, node))
+        })
+    }
+
+    /// The caller may read the whole tenant, or is that host.
+    pub(super) fn may_see_host(&self, caller: &ShownPass, tenant: &Name, host: &Name) -> bool {
+        let id = self.index.passes.serials.get(&caller.id);
+        let mut grants = id
+            .into_iter()
+            .flat_map(|id| self.grants_now(self.pass_record(*id)));
+        grants.any(|grant| match grant {
+            Grant::Role { .. } => grant.covers(Deed::Look, Some(tenant)),
+            Grant::Node(grant) => grant.node.as_ref().or(caller.node.as_ref()) == Some(host),
         })
     }
 

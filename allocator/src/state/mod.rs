@@ -38,8 +38,9 @@ mod layout;
 mod past;
 mod pools;
 mod reads;
+mod recovery;
 mod refusals;
-mod restart;
+mod restore;
 mod settings;
 mod store;
 mod tenant;
@@ -68,7 +69,7 @@ pub use crate::words::history::Compacted;
 pub use access::Held;
 pub use audit::AuditFailure;
 pub use reads::search;
-pub use restart::Restarted;
+pub use restore::{RestoreOptions, Restored};
 
 /// Events that the end of an entry may drop.
 const DROPPED_PER_ENTRY: u64 = 256;
@@ -196,6 +197,10 @@ impl State {
             Command::AccessBegin { hash } => Ok(self.access_begin(who, *hash)),
             Command::AccessRecover { hash } => Ok(self.access_recover(who, *hash)),
             Command::PassesUsed { uses } => Ok(self.passes_used(uses)),
+            Command::PoolRecover(spec) => self.pool_recover(who, spec),
+            Command::PoolOpen { tenant, pool } => self.pool_open(who, tenant, pool),
+            Command::RecoveryReport(report) => self.recovery_report(report),
+            Command::RecoveryEnd => Ok(self.recovery_end(who)),
         };
         self.answer(result)
     }

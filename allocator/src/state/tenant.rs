@@ -46,6 +46,7 @@ impl State {
             text,
             revision,
             created_revision: revision,
+            reports: Arc::default(),
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
         });

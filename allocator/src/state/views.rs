@@ -70,7 +70,8 @@ impl State {
             largest_free_prefix_length: largest,
             out_of_policy: self.out_of_policy(id),
             out_of_policy_since_ms: content.and_then(|content| content.out_of_policy_since_ms),
-            draining_since_ms: pool.draining_since_ms,
+            draining_since_ms: pool.not_allocating_since_ms(),
+            closed_since_ms: pool.closed_since_ms(),
             exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
             children: count(index.held.children.len()),
             claims: index.held.claims,
@@ -291,6 +292,7 @@ fn claim_spec(
         description: extras.map_or_else(|| Box::from(""), |extras| extras.description.clone()),
         ordinary: false,
         node_block: None,
+        recovery: false,
     }
 }
 

@@ -13,6 +13,7 @@ use super::name::Name;
 use super::owners::OwnerReleased;
 use super::prefix::{Address, Family, Prefix};
 use super::reconcile::Reconciled;
+use super::recovery::{HostReport, RecoveryView};
 use super::settings::Settings;
 use super::view::{AllocationView, ClaimView, PoolView, TenantView};
 
@@ -88,6 +89,10 @@ pub enum Outcome {
     PassRepeated(Box<PassView>),
     /// A token or binding is gone; as it last was.
     PassDeleted(Box<PassView>),
+    /// A host's report was recorded. This and what follows: since version 4.
+    HostReported(Name, Box<HostReport>),
+    /// The recovery has ended, now or earlier.
+    RecoveryEnded(RecoveryView),
 }
 
 /// How many holds the log's clock has done something to.
@@ -361,6 +366,13 @@ pub enum Rejection {
         role: Role,
         /// In which tenant; in all, where there is none.
         tenant: Option<Name>,
+    },
+    /// The pool is closed after a restore. This and what follows: since version 4.
+    PoolClosed {
+        /// The pool's tenant.
+        tenant: Name,
+        /// The pool.
+        pool: Name,
     },
 }
 

@@ -57,6 +57,9 @@ pub struct ClaimSpec {
     /// The block is to come from what a machine has of the pool.
     #[serde(with = "crate::since::v3")]
     pub node_block: Option<Box<NodeBlock>>,
+    /// The holder is using `cidr` now: the only kind of claim that a closed pool accepts.
+    #[serde(with = "crate::since::v4")]
+    pub recovery: bool,
 }
 
 /// Blocks that a machine has of a pool for itself: child pools that it owns. One more is carved with the claim that finds them
@@ -166,6 +169,7 @@ impl ClaimSpec {
             description: Box::from(""),
             ordinary: false,
             node_block: None,
+            recovery: false,
         }
     }
 }

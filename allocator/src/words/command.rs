@@ -14,6 +14,7 @@ use super::edit::{ClaimEdit, PoolEdit, TenantEdit};
 use super::name::Name;
 use super::owners::OwnerRelease;
 use super::reconcile::Reconcile;
+use super::recovery::RecoveryReport;
 use super::settings::SettingsEdit;
 
 pub use super::claim::{
@@ -202,6 +203,19 @@ pub enum Command {
         /// At most as many as nodes gather.
         uses: Vec<(u64, u64)>,
     },
+    /// Creates a pool that is in use and that the restored backup lacks. This and what follows: since version 4.
+    PoolRecover(Box<PoolSpec>),
+    /// Opens a pool that a restore closed.
+    PoolOpen {
+        /// Its tenant.
+        tenant: Name,
+        /// Its name.
+        pool: Name,
+    },
+    /// Records that a host has recovered its addresses.
+    RecoveryReport(Box<RecoveryReport>),
+    /// Opens all closed pools and ends the recovery.
+    RecoveryEnd,
 }
 
 impl Command {

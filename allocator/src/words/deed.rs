@@ -22,17 +22,21 @@ impl Command {
             | Self::ClaimRenew(_)
             | Self::OwnerRelease(_)
             | Self::OwnersReconcile(_)
+            | Self::RecoveryReport(_)
             | Self::Batch { .. } => Deed::Hold,
             Self::PoolCreate(_)
             | Self::PoolDelete { .. }
             | Self::PoolCascade(_)
             | Self::PoolEdit(_)
+            | Self::PoolRecover(_)
+            | Self::PoolOpen { .. }
             | Self::AllocationReclaim(_) => Deed::Manage,
             Self::TenantCreate(_)
             | Self::TenantDelete { .. }
             | Self::TenantEdit(_)
             | Self::ClockAdvance { .. }
             | Self::SettingsEdit(_)
+            | Self::RecoveryEnd
             | Self::PassCreate(_)
             | Self::PassDelete { .. } => Deed::Administer,
             Self::IfRevision { change, .. } => match change {
@@ -57,6 +61,7 @@ impl Command {
             | Self::TenantEdit(_)
             | Self::ClockAdvance { .. }
             | Self::SettingsEdit(_)
+            | Self::RecoveryEnd
             | Self::PassCreate(_)
             | Self::PassDelete { .. } => None,
             Self::ClaimCreate(spec) => Some(&spec.tenant),
@@ -66,8 +71,11 @@ impl Command {
             Self::ClaimRenew(renew) => Some(&renew.tenant),
             Self::OwnerRelease(release) => Some(&release.tenant),
             Self::OwnersReconcile(reconcile) => Some(&reconcile.tenant),
-            Self::Batch { tenant, .. } | Self::PoolDelete { tenant, .. } => Some(tenant),
-            Self::PoolCreate(spec) => Some(&spec.tenant),
+            Self::Batch { tenant, .. }
+            | Self::PoolDelete { tenant, .. }
+            | Self::PoolOpen { tenant, .. } => Some(tenant),
+            Self::PoolCreate(spec) | Self::PoolRecover(spec) => Some(&spec.tenant),
+            Self::RecoveryReport(report) => Some(&report.tenant),
             Self::PoolCascade(cascade) => Some(&cascade.tenant),
             Self::PoolEdit(edit) => Some(&edit.tenant),
             Self::AllocationReclaim(reclaim) => Some(&reclaim.tenant),

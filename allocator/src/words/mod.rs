@@ -17,6 +17,7 @@ pub mod owners;
 pub(crate) mod pool;
 pub mod prefix;
 pub mod reconcile;
+pub mod recovery;
 pub(crate) mod selector;
 pub mod settings;
 pub(crate) mod tenant;
@@ -26,5 +27,5 @@ pub mod watch;
 pub(crate) use self::{
     access::*, answer::*, cascade::*, claim::*, command::*, count::*, edit::*, filter::*,
     handout::*, history::*, life::*, name::*, owners::*, pool::*, prefix::*, reconcile::*,
-    selector::*, settings::*, tenant::*, view::*, watch::*,
+    recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
 };

@@ -161,6 +161,9 @@ pub struct PoolView {
     pub exhausted_since_ms: Option<u64>,
     /// Since when nothing new is handed out; `None` while it is.
     pub draining_since_ms: Option<u64>,
+    /// Since when the pool is closed after a restore; `None` while it is open.
+    #[serde(with = "crate::since::v4")]
+    pub closed_since_ms: Option<u64>,
     /// Holders (claims and child pools) that the pool's present policy would not have allowed: of a
     /// length outside of its bounds, or where it withholds.
     pub out_of_policy: u64,

@@ -51,6 +51,8 @@ mod reads;
 #[cfg(test)]
 mod reconcile;
 #[cfg(test)]
+mod recovery;
+#[cfg(test)]
 mod refusals;
 #[cfg(test)]
 mod refused_batches;
@@ -58,7 +60,6 @@ mod refused_batches;
 mod repeats;
 #[cfg(test)]
 mod reservations;
-mod restart;
 #[cfg(test)]
 mod search;
 #[cfg(test)]

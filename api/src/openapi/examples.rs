@@ -74,6 +74,10 @@ pub fn bodies() -> Vec<(&'static str, Value)> {
             "member_add",
             json!({ "address": "10.0.0.4:7401", "httpUrl": "http://10.0.0.4:7400" }),
         ),
+        (
+            "recovery_report",
+            json!({ "node": "worker-7", "restoreRevision": 41_000_000_000_025_u64, "recovered": 12 }),
+        ),
         ("clock_advance", json!({ "ms": 60_000 })),
     ]
 }

@@ -145,6 +145,8 @@ catalogue! {
         "No leader was known before the deadline. Nothing was proposed; try again after `Retry-After` seconds.";
     Stale "stale" 503 true "This node's state cannot be used"
         "The node's state is older than `If-Min-Revision` or `maxStalenessMs` allow, or it is damaged. Ask another node or try again after `Retry-After` seconds.";
+    PoolClosed "pool_closed" 503 true "The pool is closed after a restore"
+        "The block may have changed hands after the backup, so the pool accepts only releases and claims with `recovery: true`. Keep using your block and try again later; leases do not expire meanwhile. An operator opens the pool with `ipamctl cluster recover`.";
     BackupFailed "backup_failed" 503 true "No backup could be written"
         "The node could not write a copy of the state to its own disk; its log says why, usually for want of room. Ask another node.";
     Stopping "stopping" 503 true "This node is stopping"

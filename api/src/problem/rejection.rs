@@ -272,6 +272,10 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             problem!(PoolDraining, "The pool {pool} of tenant {tenant} is draining: it hands out nothing new.";
                 "tenant": tenant, "pool": pool)
         }
+        Rejection::PoolClosed { tenant, pool } => {
+            problem!(PoolClosed, "The pool {pool} of tenant {tenant} is closed after a restore, until an operator opens it with `ipamctl cluster recover`.";
+                "tenant": tenant, "pool": pool)
+        }
         Rejection::EpochStale { given, current } => {
             problem!(EpochStale, "Epoch {given} is too old: the last one of the scope is {current}.";
                 "given": given, "current": current)

@@ -141,6 +141,7 @@ impl ClaimCreate {
             description: description?,
             ordinary: self.purpose == Some(ClaimPurpose::Claim),
             node_block: None,
+            recovery: self.recovery,
         })
     }
 }
@@ -184,6 +185,9 @@ impl ClaimCreate {
         if stated.has("nodeBlock") && !stated.is_null("nodeBlock") {
             let allowed = "only for a new claim";
             check.note("nodeBlock", "is stated for an edit", allowed);
+        }
+        if self.recovery {
+            check.note("recovery", "is stated for an edit", "only for a new claim");
         }
         let spec = self.spec(check, tenant, Ok(claim.clone()), Ok(from));
         let (name, pool, selector, spec) = (name?, pool?, selector?, spec?);

@@ -23,6 +23,7 @@ pub mod path;
 mod pool;
 pub mod query;
 mod reconcile;
+mod recovery;
 mod settings;
 mod tenant;
 
@@ -34,5 +35,6 @@ pub use life::{AllocationReclaim, ClaimConfirm, ClaimRenew, ClockAdvance};
 pub use owners::{HoldingRef, OwnerRelease};
 pub use pool::{PoolCreate, PoolPatch};
 pub use reconcile::{OwnersReconcile, ReconcileScope};
+pub use recovery::RecoveryReport;
 pub use settings::SettingsPatch;
 pub use tenant::{Quota, TenantCreate, TenantPatch};

@@ -10,7 +10,7 @@ use allocator::access::Deed;
 
 use crate::problem::Code;
 
-pub(crate) use parameters::{DRY_RUN, READING};
+pub(crate) use parameters::{DRY_RUN, READING, RECOVERY};
 pub use table::operations;
 
 /// Most items on a page.

@@ -40,6 +40,7 @@ groups! {
     READING = CONSISTENCY MAX_STALENESS IF_MIN_REVISION;
     PAGING = PAGE_LIMIT PAGE_TOKEN;
     DRY_RUN = DRY;
+    RECOVERY = IN_USE;
     IF_REVISION = ONLY_REVISION;
     CASCADE = WITH_CASCADE AS_OF_REVISION CASCADE_LIMIT;
     GENERATION = ONLY_GENERATION;
@@ -73,6 +74,8 @@ parameters! {
         "`nextPageToken` of the page before, with the same filters.";
     DRY Query "dryRun" Flag,
         "Answer exactly as the request would be answered, and change nothing.";
+    IN_USE Query "recovery" Flag,
+        "The pool is in use, and the restored backup lacks it. It starts closed, and may replace the backup's claims in a closed parent.";
     ONLY_REVISION Header "If-Revision" REVISIONS,
         "Only if this is its `status.revision`; otherwise 412.";
     WITH_CASCADE Query "cascade" Flag,

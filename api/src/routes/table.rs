@@ -6,7 +6,7 @@
 use super::parameters::{
     ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, FREE, FROM,
     GENERATION, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
-    POOL_FILTERS, READING, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
+    POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
 };
 use allocator::access::Deed;
 
@@ -98,11 +98,11 @@ operations! {
         fails TenantNotFound RevisionMismatch VersionRefused TenantInUse;
 }
 "Pools" {
-    pool_create Post "/v1/tenants/{tenant}/pools" body PoolCreate needs Manage takes [DRY_RUN]
+    pool_create Post "/v1/tenants/{tenant}/pools" body PoolCreate needs Manage takes [RECOVERY DRY_RUN]
         "Creates a root pool, or a child pool with a block of its parent."
         201 Pool "The pool was created."
         200 Pool "The same pool existed already."
-        fails QuotaExceeded TenantNotFound PoolNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining TooMany
+        fails QuotaExceeded TenantNotFound PoolNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
             PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Look takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."
@@ -142,7 +142,7 @@ operations! {
         "Claims a block. The name is the idempotency key: a repeat answers with the same block."
         201 Claim "The claim got a block."
         200 Claim "The same claim existed already; the answer shows its block."
-        fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimMismatch AddressTaken PoolDraining
+        fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimMismatch AddressTaken PoolDraining PoolClosed
             PrefixLengthOutOfBounds FamilyMismatch PoolExhausted;
     claim_list Get "/v1/tenants/{tenant}/claims" needs Look takes [CLAIM_FILTERS PAGING READING]
         "Lists a tenant's claims by name."
@@ -158,7 +158,7 @@ operations! {
     claim_edit Patch "/v1/tenants/{tenant}/claims/{claim}" body ClaimPatch needs Hold takes [DRY_RUN IF_REVISION]
         "Edits a claim: its lease, grace, labels and description. Its block stays."
         200 Claim "The claim after the edit."
-        fails TenantNotFound ClaimNotFound RevisionMismatch VersionRefused;
+        fails TenantNotFound PoolClosed ClaimNotFound RevisionMismatch VersionRefused;
     claim_release Delete "/v1/tenants/{tenant}/claims/{claim}" needs Hold takes [DRY_RUN IF_REVISION GENERATION]
         "Releases a claim and its block."
         200 Claim "The claim was released, now or before; the answer shows its last state."
@@ -174,14 +174,14 @@ operations! {
     batch_apply Post "/v1/tenants/{tenant}/batch" body Batch needs Hold takes [DRY_RUN]
         "Creates and releases up to 1,000 claims: all or none in one write, or each on its own."
         200 BatchAnswer "One result for each operation. A refused atomic batch answers with status and code of the first refused operation, `failedIndex` and `results`."
-        fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimNotFound ClaimMismatch AddressTaken PoolDraining
+        fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimNotFound ClaimMismatch AddressTaken PoolDraining PoolClosed
             GenerationStale PrefixLengthOutOfBounds FamilyMismatch NotApplied PoolExhausted;
 }
 "Allocations" {
     allocation_list Get "/v1/tenants/{tenant}/allocations" needs Look takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of a tenant's pools, by pool and address."
         200 [Allocation] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound PoolClosed PoolClosed;
     allocation_list_all Get "/v1/allocations" needs Look takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of all tenants, each once: by the holder's tenant, then as in that tenant's own list."
         200 [Allocation] "A page of the list.";
@@ -314,6 +314,27 @@ operations! {
         "Moves the log's clock forward, on a node that was started with `--test-clock`."
         200 ClockAdvanced "The clock was moved."
         fails TestClockOff;
+}
+"Recovery after a restore" {
+    recovery_show Get "/v1/cluster/recovery" needs Look takes [READING]
+        "Shows whether a recovery is active, and lists the restores."
+        200 Recovery "The recovery state.";
+    recovery_end Post "/v1/cluster/recovery/end" needs Administer takes [DRY_RUN]
+        "Opens all closed pools and ends the recovery."
+        200 Recovery "The recovery has ended."
+        fails VersionRefused;
+    tenant_recovery_show Get "/v1/tenants/{tenant}/recovery" needs Look takes [READING]
+        "Shows the last restore, and which of the tenant's hosts have reported since."
+        200 TenantRecovery "The tenant's recovery state."
+        fails TenantNotFound;
+    recovery_report Post "/v1/tenants/{tenant}/recovery/reports" body RecoveryReport needs Hold takes [DRY_RUN]
+        "Reports that a host has recovered the addresses that it uses."
+        200 HostReport "The report was recorded."
+        fails TenantNotFound TooMany VersionRefused;
+    pool_open Post "/v1/tenants/{tenant}/pools/{pool}/open" needs Manage takes [DRY_RUN]
+        "Opens a closed pool, and the blocks that hosts have of it. A pool that was draining before the restore keeps draining."
+        200 Pool "The pool is open."
+        fails TenantNotFound PoolNotFound VersionRefused;
 }
 "Health and documents" {
     livez_show Get "/livez" needs Nothing takes []

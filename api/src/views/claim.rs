@@ -33,6 +33,10 @@ resource! {
         /// machine's pool that it got.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub node_block: Option<NodeBlock>,
+        /// The holder is using `cidr` now. A pool that is closed after a restore accepts only such claims; they replace what the
+        /// backup has at that block or under that name. In an open pool this is an ordinary claim for `cidr`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub recovery: bool,
     }
     /// A claim, or one of its holdings that has ended: at the top what was asked for, in `status` what it got.
     view Claim {

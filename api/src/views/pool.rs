@@ -387,6 +387,17 @@ fn sharing_texts(sharing: &Sharing) -> Vec<String> {
     }
 }
 
+/// The condition of a pool that is closed after a restore.
+const CLOSED: &str = "Closed";
+
+impl Pool {
+    /// The pool is closed after a restore.
+    pub fn is_closed(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|condition| condition.kind == CLOSED)
+    }
+}
+
 fn conditions(view: &PoolView) -> Vec<Condition> {
     let blocks: Vec<String> = view.cidrs.iter().map(|one| one.cidr.to_string()).collect();
     let message = match &view.spec.source {
@@ -401,6 +412,15 @@ fn conditions(view: &PoolView) -> Vec<Condition> {
         message,
         view.created_at_ms,
     )];
+    if let Some(since_ms) = view.closed_since_ms {
+        let message = "only recovery claims are accepted until an operator opens the pool";
+        conditions.push(Condition::holds(
+            CLOSED,
+            "Restored",
+            message.to_owned(),
+            since_ms,
+        ));
+    }
     if let Some(since_ms) = view.draining_since_ms {
         conditions.push(Condition::holds(
             "Draining",

@@ -13,6 +13,7 @@ mod events;
 mod health;
 mod owners;
 mod pools;
+mod recovery;
 mod search;
 mod tenants;
 

@@ -120,11 +120,20 @@ async fn ready_reached(
     reading: Reading,
     reached: Option<u64>,
 ) -> Result<ReadStamp, Problem> {
+    let applied = server.replica().applied();
+    // A client may remember a revision of a lost cluster, which this one never reaches. It gets the newest state instead.
+    let is_lost = |revision: u64| {
+        revision > applied.at().revision
+            && applied.read(|state| state.restore_that_lost(revision).is_some())
+    };
     let consistency = match reading.consistency {
         query::Consistency::Linearizable => Consistency::Linearizable,
-        query::Consistency::Local => Consistency::Local {
-            min_revision: call.header_revision(IF_MIN_REVISION)?.max(reached),
-            max_staleness_ms: reading.max_staleness_ms,
+        query::Consistency::Local => match call.header_revision(IF_MIN_REVISION)?.max(reached) {
+            Some(revision) if is_lost(revision) => Consistency::Linearizable,
+            min_revision => Consistency::Local {
+                min_revision,
+                max_staleness_ms: reading.max_staleness_ms,
+            },
         },
     };
     let deadline = server.limits().request_deadline;

@@ -90,7 +90,9 @@ pub(super) fn tell(server: &Server, call: &Call, outcome: &Outcome, revision: u6
         | Outcome::Batch(_)
         | Outcome::PassCreated(_)
         | Outcome::PassRepeated(_)
-        | Outcome::PassDeleted(_) => {}
+        | Outcome::PassDeleted(_)
+        | Outcome::HostReported(..)
+        | Outcome::RecoveryEnded(_) => {}
     }
 }
 

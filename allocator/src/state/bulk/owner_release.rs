@@ -197,6 +197,13 @@ impl State {
     /// A fence is a revision that the state has had.
     pub(crate) fn fence_check(&self, as_of_revision: u64) -> Result<(), Rejection> {
         let revision = self.meta.revision;
+        if self.restore_that_lost(as_of_revision).is_some() {
+            return Err(invalid(
+                "asOfRevision",
+                "it is a revision of a cluster that was lost before a restore",
+                format!("a revision of this cluster, such as {revision}"),
+            ));
+        }
         if as_of_revision <= revision {
             return Ok(());
         }

@@ -4,11 +4,13 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec;
 
 use crate::record::{
     Asked, Claim, Extras, Hold, HoldId, Holder, PackedLabels, Past, Pool, PoolId, TenantId,
 };
 use crate::state::State;
+use crate::state::pools::closure::open_check;
 use crate::state::pools::fits;
 use crate::state::pools::fits::{drain_check, family_check, length_check, reservation_length};
 use crate::state::refusals::invalid;
@@ -24,6 +26,9 @@ impl State {
         who: Who<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
+        if spec.recovery {
+            return self.claim_recover(who, spec);
+        }
         match &spec.node_block {
             None => self.claim_with_sweep(spec, |state| state.claim_try(who, spec)),
             Some(node) => self.claim_on_node(who, spec, node),
@@ -35,9 +40,14 @@ impl State {
         who: Who<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
-        let id = match self.claim_plan(spec)? {
+        let plan = self.claim_plan(spec)?;
+        Ok(self.claim_do(who, spec, &plan))
+    }
+
+    pub(super) fn claim_do(&mut self, who: Who<'_>, spec: &ClaimSpec, plan: &ClaimPlan) -> Outcome {
+        let id = match *plan {
             ClaimPlan::Repeat(id) => {
-                return Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_of(id))));
+                return Outcome::ClaimRepeated(Box::new(self.claim_view_of(id)));
             }
             ClaimPlan::Return { tenant, kept } => self.return_commit(who, spec, tenant, kept),
             ClaimPlan::Take {
@@ -46,22 +56,17 @@ impl State {
                 block,
             } => self.claim_commit(who, spec, tenant, pool, block),
         };
-        Ok(Outcome::ClaimCreated(Box::new(self.claim_view_of(id))))
+        Outcome::ClaimCreated(Box::new(self.claim_view_of(id)))
     }
 
     fn claim_plan(&self, spec: &ClaimSpec) -> Result<ClaimPlan, Rejection> {
-        if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
-            && cidr.length() != length
-        {
-            return Err(invalid(
-                "prefixLength",
-                "it is not the length of cidr",
-                format!("{} or absent", cidr.length()),
-            ));
-        }
-        fits::check_alone(spec)?;
+        claim_check_alone(spec)?;
         let tenant = self.tenant_find(&spec.tenant)?;
-        if let Some(id) = self.claim_find(tenant, &spec.name) {
+        let existing = self.claim_find(tenant, &spec.name);
+        if self.is_recovering() && !spec.recovery {
+            self.claim_open_check(spec, tenant, existing)?;
+        }
+        if let Some(id) = existing {
             return match self.claim_difference(id, spec) {
                 None => Ok(ClaimPlan::Repeat(id)),
                 Some(field) => Err(Rejection::ClaimMismatch {
@@ -83,6 +88,23 @@ impl State {
         }
     }
 
+    /// Refuses a claim that is, or could be, in a closed pool. A selector does not pass over a closed pool, because the holder
+    /// may have got a block there after the backup.
+    fn claim_open_check(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+        existing: Option<HoldId>,
+    ) -> Result<(), Rejection> {
+        let pools = match (existing, &spec.from) {
+            (Some(id), _) => vec![self.tables.hold(id).pool],
+            (None, ClaimFrom::Pool(pool)) => vec![self.pool_resolve((tenant, &spec.tenant), pool)?],
+            (None, ClaimFrom::Selector(_)) => self.claim_pools(spec)?,
+        };
+        let mut pools = pools.into_iter();
+        pools.try_for_each(|id| open_check(self.tables.pool(id)))
+    }
+
     /// What a claim comes to in one pool.
     pub(crate) fn claim_plan_in(
         &self,
@@ -100,6 +122,9 @@ impl State {
     /// Whether the pool may hand out what is asked for.
     pub(crate) fn claim_check(&self, spec: &ClaimSpec, id: PoolId) -> Result<Wanted, Rejection> {
         let pool = self.tables.pool(id);
+        if !spec.recovery {
+            open_check(pool)?;
+        }
         if spec.reservation && spec.tenant != pool.spec.tenant {
             return Err(invalid(
                 "purpose",
@@ -135,7 +160,7 @@ impl State {
     ) -> Result<ClaimPlan, Rejection> {
         let pool = self.tables.pool(id);
         // Withholding more is what an operator may want of a pool that drains.
-        if !spec.reservation {
+        if !spec.reservation && !pool.is_closed() {
             drain_check(pool)?;
         }
         let block = if let Some(cidr) = spec.cidr {
@@ -203,6 +228,20 @@ impl State {
             life: self.life_begin(spec, &self.tables.pool(pool).spec.life, past),
         }
     }
+}
+
+/// The checks that need no state.
+pub(super) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
+    if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
+        && cidr.length() != length
+    {
+        return Err(invalid(
+            "prefixLength",
+            "it is not the length of cidr",
+            format!("{} or absent", cidr.length()),
+        ));
+    }
+    fits::check_alone(spec)
 }
 
 fn no_pool_matches(spec: &ClaimSpec) -> Rejection {

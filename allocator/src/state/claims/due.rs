@@ -4,11 +4,12 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::iter;
 
 use crate::planted::{Bug, planted};
-use crate::record::{HoldId, PoolId};
+use crate::record::{Closure, HoldId, Holder, Lease, PoolId, ms};
 use crate::state::State;
 use crate::state::store::Who;
 use crate::words::{
@@ -23,6 +24,9 @@ const SWEEP_HOLDS_MAX: usize = 64;
 const SWEEP_EXAMINED_MAX: usize = 1_000;
 /// Holds that the attempts of one command may end and take back in vain.
 const SWEEP_WASTED_MAX: usize = 256;
+
+/// The least by which a closed pool postpones the end of a lease or a grace period.
+const POSTPONED_MS: u64 = 10_000;
 
 /// On whose behalf the clock does what is due.
 const CLOCK: Who<'static> = Who {
@@ -148,7 +152,9 @@ impl State {
 
     /// Does what is due with one hold. The coming end of a lease that is over already is not told.
     fn due_do(&mut self, id: HoldId) {
-        if !self.is_over(id) {
+        if let Some(end_ms) = self.postponed_end_ms(id) {
+            self.postpone(id, end_ms);
+        } else if !self.is_over(id) {
             let wall_ms = self.meta.clock.wall_ms();
             self.life_change(CLOCK, id, EventKind::Expiring, |_, life| {
                 if let Some(lease) = &mut life.lease {
@@ -163,6 +169,43 @@ impl State {
             self.release_commit(CLOCK, id, EventKind::Expired);
             self.swept.expired = self.swept.expired.saturating_add(1);
         }
+    }
+
+    /// The later end of a due lease or grace period, if a restore postpones it. Nothing ends in a closed pool. Holders could not
+    /// renew meanwhile, so each lease lasts at least its full length from the opening.
+    fn postponed_end_ms(&self, id: HoldId) -> Option<u64> {
+        let hold = self.tables.hold(id);
+        let ttl_ms = hold.lease().map(|lease| ms(lease.ttl_seconds));
+        match self.tables.pool(hold.pool).closure {
+            Closure::Never => None,
+            Closure::Closed { .. } => {
+                let wait_ms = ttl_ms.unwrap_or(0).max(POSTPONED_MS);
+                Some(self.meta.clock.now_ms().saturating_add(wait_ms))
+            }
+            Closure::Reopened { at_ms } => {
+                let end_ms = at_ms.saturating_add(ttl_ms?);
+                (Some(end_ms) > hold.end_ms()).then_some(end_ms)
+            }
+        }
+    }
+
+    /// Moves the end of a lease or grace period. This is no event, and the allocation keeps its revision.
+    fn postpone(&mut self, id: HoldId, end_ms: u64) {
+        self.revision_open();
+        let mut hold = self.tables.hold(id).clone();
+        if let Holder::Claim(claim) = &mut hold.holder
+            && let Some(life) = claim.life.as_mut().map(Arc::make_mut)
+        {
+            life.lease = life.lease.map(|lease| Lease {
+                expires_ms: end_ms,
+                told_at_ms: None,
+                ..lease
+            });
+            if let Some(kept) = &mut life.kept {
+                kept.reclaim_ms = Some(end_ms);
+            }
+        }
+        self.hold_replace(id, hold);
     }
 
     /// Attempts what a pool without room refuses: there, holds of it whose time has come are ended

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 
 use crate::record::{Claim, Extras, Hold, HoldId, Holder};
 use crate::state::State;
+use crate::state::pools::closure::open_check;
 use crate::state::pools::difference::same_pool;
 use crate::state::pools::fits;
 use crate::state::refusals::{Problems, labels_check};
@@ -26,6 +27,7 @@ impl State {
         let id = self
             .claim_find(tenant, &edit.name)
             .ok_or_else(|| self.claim_not_found(tenant, &edit.name))?;
+        open_check(self.tables.pool(self.tables.hold(id).pool))?;
         let (extras, asked) = self.claim_changed(id, &edit.changes)?;
         let hold = self.tables.hold(id);
         let claim = hold.claim().expect("a claim's name leads to a claim");

@@ -7,6 +7,7 @@ use alloc::sync::Arc;
 
 use crate::record::{Claim, Hold, HoldId, Holder, Lease, Life, Past, PoolId, TenantId};
 use crate::state::State;
+use crate::state::pools::closure::open_check;
 use crate::state::refusals::invalid;
 use crate::state::store::Who;
 use crate::state::store::index::life::LifeIndex;
@@ -89,6 +90,7 @@ impl State {
             .claim_find(tenant, name)
             .ok_or_else(|| self.claim_not_found(tenant, name))?;
         let hold = self.tables.hold(id);
+        open_check(self.tables.pool(hold.pool))?;
         if hold.claim().and_then(Claim::owner) != owner {
             return Err(Rejection::NotTheHolder {
                 claim: name.clone(),

@@ -6,6 +6,7 @@ pub(super) mod edit;
 pub(super) mod life;
 pub(super) mod on_node;
 pub(super) mod plan;
+pub(super) mod recover;
 pub(super) mod release;
 pub(super) mod repeat;
 pub(super) mod select;

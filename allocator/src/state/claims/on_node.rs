@@ -24,7 +24,7 @@ impl State {
         spec: &ClaimSpec,
         node: &NodeBlock,
     ) -> Result<Outcome, Rejection> {
-        check_alone(spec, node)?;
+        node_block_check(spec, node)?;
         let full = match self.claim_with_sweep(spec, |state| state.claim_try(who, spec)) {
             Err(
                 full @ (Rejection::PoolExhausted { .. }
@@ -82,7 +82,11 @@ impl State {
 
     /// One more block for a machine. Grace and leases are as the parent has them. Where its holders share a link, no host
     /// can have the network's address or the broadcast address.
-    fn block_to_carve(&self, spec: &ClaimSpec, node: &NodeBlock) -> Result<PoolSpec, Rejection> {
+    pub(super) fn block_to_carve(
+        &self,
+        spec: &ClaimSpec,
+        node: &NodeBlock,
+    ) -> Result<PoolSpec, Rejection> {
         let tenant = self.tenant_find(&spec.tenant)?;
         let ClaimFrom::Pool(parent) = &spec.from else {
             return Err(needs_pool());
@@ -123,7 +127,7 @@ fn owner_of(node: &Name) -> Owner {
 }
 
 /// A refusal of the block, in the words of the claim.
-fn of_the_block(mut refused: Rejection) -> Rejection {
+pub(super) fn of_the_block(mut refused: Rejection) -> Rejection {
     if let Rejection::PrefixLengthOutOfBounds { field, .. } = &mut refused {
         *field = String::from("nodeBlock.prefixLength");
     }
@@ -139,13 +143,13 @@ fn needs_pool() -> Rejection {
 }
 
 /// What can be told without the state.
-fn check_alone(spec: &ClaimSpec, node: &NodeBlock) -> Result<(), Rejection> {
+pub(super) fn node_block_check(spec: &ClaimSpec, node: &NodeBlock) -> Result<(), Rejection> {
     if matches!(spec.from, ClaimFrom::Selector(_)) {
         return Err(needs_pool());
     }
     let mut problems = Problems::default();
     for (field, is_stated) in [
-        ("cidr", spec.cidr.is_some()),
+        ("cidr", spec.cidr.is_some() && !spec.recovery),
         ("within", !spec.within.is_empty()),
         ("purpose", spec.reservation),
     ] {

@@ -390,9 +390,12 @@ impl State {
         (event.generation == generation && hold.generation == generation).then_some(hold)
     }
 
-    /// The last generation that was given when an event happened: it has the low half of it.
+    /// The last generation that was given when an event happened: it has the low half of it. The counter skips at a restore, so
+    /// the high half of an earlier event follows from the backup's last generation.
     fn given_by(&self, event: &Event) -> u64 {
-        let now = self.meta.generation;
+        let mut restores = self.meta.restores.iter();
+        let next = restores.find(|restore| event.revision < restore.revision);
+        let now = next.map_or(self.meta.generation, |restore| restore.backup_generation);
         now.saturating_sub(u64::from(low_half(now).wrapping_sub(event.given)))
     }
 
@@ -402,6 +405,13 @@ impl State {
             let oldest = dropped.revision.saturating_add(1);
             PastError::Compacted(Compacted { oldest })
         };
+        let lost = match moment {
+            Moment::Revision(revision) => self.restore_that_lost(revision),
+            Moment::Time(at_ms) => self.restore_that_lost_time(at_ms),
+        };
+        if let Some(restore) = lost {
+            return Err(PastError::Compacted(self.lost_with(restore)));
+        }
         let ring = &self.tables.events;
         let last_before = |number: u64| ring.get(number.checked_sub(1)?);
         match moment {

@@ -26,8 +26,11 @@ impl State {
     /// No event after that place has been dropped.
     ///
     /// # Errors
-    /// [`Compacted`] where one has.
+    /// [`Compacted`] where one has, or where only a lost cluster had that revision.
     pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
+        if let Some(restore) = self.restore_that_lost(after.revision) {
+            return Err(self.lost_with(restore));
+        }
         match self.meta.dropped {
             Some(dropped) if after < dropped => Err(Compacted {
                 oldest: dropped.revision.saturating_add(1),

@@ -20,6 +20,7 @@ use crate::words::{
     PoolRef, PoolSource, PoolSpec, PoolView, Prefix, Rejection, count,
 };
 
+use super::closure::{Origin, open_check};
 use super::fields::{Bounds, Parent};
 use super::fits::{drain_check, family_check, length_check};
 use super::handout::check_handout;
@@ -52,19 +53,32 @@ impl State {
         who: Who<'_>,
         spec: &PoolSpec,
     ) -> Result<Outcome, Rejection> {
-        match self.pool_plan(spec)? {
+        self.pool_create_as(who, spec, Origin::Request)
+    }
+
+    pub(crate) fn pool_create_as(
+        &mut self,
+        who: Who<'_>,
+        spec: &PoolSpec,
+        origin: Origin,
+    ) -> Result<Outcome, Rejection> {
+        match self.pool_plan(spec, origin)? {
             PoolPlan::Repeat(id) => Ok(Outcome::PoolRepeated(Box::new(self.pool_view(id)))),
             PoolPlan::Make(make) => {
-                let id = self.pool_commit(who, spec, *make);
+                let id = self.pool_commit(who, spec, *make, origin);
                 Ok(Outcome::PoolCreated(Box::new(self.pool_view(id))))
             }
         }
     }
 
-    fn pool_plan(&self, spec: &PoolSpec) -> Result<PoolPlan, Rejection> {
+    fn pool_plan(&self, spec: &PoolSpec, origin: Origin) -> Result<PoolPlan, Rejection> {
         fields::check_alone(spec)?;
         let tenant = self.tenant_find(&spec.tenant)?;
         if let Some(id) = self.pool_find(tenant, &spec.name) {
+            if let (Some((parent, _)), Origin::Request) = (self.tables.pool(id).parent, origin) {
+                // Like a repeated claim: the block may have changed hands.
+                open_check(self.tables.pool(parent))?;
+            }
             return match difference::difference(self.tables.pool(id), spec) {
                 None => Ok(PoolPlan::Repeat(id)),
                 Some(field) => Err(Rejection::AlreadyExists {
@@ -90,7 +104,9 @@ impl State {
                     withheld,
                 }
             }
-            PoolSource::Child { parent, block } => self.child_plan(spec, tenant, parent, *block)?,
+            PoolSource::Child { parent, block } => {
+                self.child_plan(spec, tenant, parent, *block, origin)?
+            }
         };
         Ok(PoolPlan::Make(Box::new(make)))
     }
@@ -101,6 +117,7 @@ impl State {
         tenant: TenantId,
         parent: &PoolRef,
         asked: ChildBlock,
+        origin: Origin,
     ) -> Result<Make, Rejection> {
         let parent_id = self.pool_resolve((tenant, &spec.tenant), parent)?;
         let parent = self.tables.pool(parent_id);
@@ -117,7 +134,12 @@ impl State {
         // The bounds follow from the length of the block: they are checked before it is chosen.
         Bounds::of(spec, parent.family, length)?;
         check_handout(&spec.handout, parent.family)?;
-        drain_check(parent)?;
+        if origin == Origin::Request {
+            open_check(parent)?;
+        }
+        if !parent.is_closed() {
+            drain_check(parent)?;
+        }
         // A block that is next in line has to be found before its gateway and exclusions can be judged;
         // that there is none comes after the quota all the same.
         let block = match asked {
@@ -165,7 +187,8 @@ impl State {
         }
     }
 
-    fn pool_commit(&mut self, who: Who<'_>, spec: &PoolSpec, make: Make) -> PoolId {
+    fn pool_commit(&mut self, who: Who<'_>, spec: &PoolSpec, make: Make, origin: Origin) -> PoolId {
+        let closure = self.closure_of_new(spec, make.carve.map(|(parent, _)| parent), origin);
         let revision = self.revision_open();
         let wall_ms = self.meta.clock.wall_ms();
         let text = self.text_intern(spec.name.as_str());
@@ -208,6 +231,7 @@ impl State {
             created_revision: revision,
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
+            closure,
         });
         assert!(id == pool, "a pool gets the id that its hold was given");
         for (block, reason) in make.withheld {

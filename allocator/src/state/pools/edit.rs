@@ -52,6 +52,9 @@ impl State {
                 self.renumber(who, id)?;
             }
         }
+        if edit.changes.contains(&PoolChange::Drain(false)) {
+            self.pool_open_commit(who, id);
+        }
         Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
     }
 

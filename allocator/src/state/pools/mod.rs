@@ -1,6 +1,7 @@
 //! Pools, and which block they hand out. Never names claims.
 
 pub(super) mod choose;
+pub(super) mod closure;
 pub(super) mod create;
 pub(super) mod difference;
 pub(super) mod edit;

@@ -228,7 +228,7 @@ impl State {
     fn pool_phase(&self, id: PoolId) -> PoolPhase {
         let exhausted = self.tables.contents.get(id);
         PoolPhase::of(
-            self.tables.pool(id).draining_since_ms,
+            self.tables.pool(id).not_allocating_since_ms(),
             exhausted.and_then(|content| content.exhausted_since_ms),
         )
     }

@@ -19,7 +19,7 @@ impl State {
         Meta {
             events: (self.tables.events.first(), self.tables.events.end()),
             ended: (self.tables.ended.first(), self.tables.ended.end()),
-            ..self.meta
+            ..self.meta.clone()
         }
     }
 

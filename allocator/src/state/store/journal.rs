@@ -100,7 +100,7 @@ impl State {
         let outer = self.attempting.then_some(self.journal.len());
         let savepoint = Savepoint {
             digest: self.digest(),
-            meta: self.meta,
+            meta: self.meta.clone(),
             revision_open: self.revision_open,
             ordinal: self.ordinal,
             swept: self.swept,
@@ -128,7 +128,7 @@ impl State {
         {
             self.undo(undo);
         }
-        self.meta = savepoint.meta;
+        self.meta.clone_from(&savepoint.meta);
         self.revision_open = savepoint.revision_open;
         self.ordinal = savepoint.ordinal;
         self.swept = savepoint.swept;

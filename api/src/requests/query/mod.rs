@@ -22,7 +22,7 @@ use serde::Deserialize;
 use super::page::{ListIdentity, not_a_token};
 use crate::parse;
 use crate::problem::Problem;
-use crate::routes::{DRY_RUN, READING};
+use crate::routes::{DRY_RUN, READING, RECOVERY};
 pub use access::{ChangeList, PassList};
 pub use history::{HistoryList, Lookup};
 pub use lists::{
@@ -78,6 +78,26 @@ impl Mutation {
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         Ok(Self {
             dry_run: Parameters::parse(query, &[DRY_RUN])?.flag("dryRun"),
+        })
+    }
+}
+
+/// Parameters of `pool_create`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PoolCreation {
+    /// `dryRun`.
+    pub dry_run: bool,
+    /// `recovery`: the pool is in use, and the restored backup lacks it.
+    pub recovery: bool,
+}
+
+impl PoolCreation {
+    /// The parameters of a query string.
+    pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
+        let parameters = Parameters::parse(query, &[RECOVERY, DRY_RUN])?;
+        Ok(Self {
+            dry_run: parameters.flag("dryRun"),
+            recovery: parameters.flag("recovery"),
         })
     }
 }

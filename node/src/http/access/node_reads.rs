@@ -36,6 +36,7 @@ impl Question<'_> {
                     || grant.pools.contains(pool)
                     || owner().is_some_and(|owner| is_own(&owner))
             }
+            ("tenant_recovery_show", _) => true,
             ("claim_show", Some(claim)) => {
                 applied.read(|state| state.node_holds(&grant.tenant, node, claim))
             }

@@ -43,6 +43,9 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
             Some(after) => after.revision > state.revision() || state.tenant_is_known(tenant),
             None => state.tenant(tenant).is_ok(),
         });
+        // A lost revision may lie before what the caller can see.
+        let lost = asked.filter(|asked| state.restore_that_lost(asked.revision).is_some());
+        let after = lost.unwrap_or(after);
         (after, there, state.events_reach(after))
     });
     let revision = applied.at().revision;

@@ -1,8 +1,9 @@
 //! Pools.
 
+use allocator::command::Command;
 use api::headers::IF_REVISION;
 use api::problem::Viewer;
-use api::requests::query::{self, Mutation, PoolDelete, PoolList, Reading};
+use api::requests::query::{self, Mutation, PoolCreation, PoolDelete, PoolList, Reading};
 use api::requests::{PoolCreate, PoolPatch};
 use api::scalar::{Cidr, Decimal};
 use api::views::{Free, Pool, PoolMap, PoolTree};
@@ -17,9 +18,12 @@ use crate::http::write::write;
 
 pub(super) async fn pool_create(server: &Server, mut call: Call) -> Answered {
     let tenant = call.path_name("tenant")?;
-    let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let PoolCreation { dry_run, recovery } = PoolCreation::parse(call.query())?;
     let body = call.body(server.limits()).await?;
-    let command = PoolCreate::parse(&body, &tenant)?;
+    let command = match PoolCreate::parse(&body, &tenant)? {
+        Command::PoolCreate(spec) if recovery => Command::PoolRecover(spec),
+        command => command,
+    };
     write(server, &call, command, dry_run)
         .await?
         .reply(Viewer::Tenant(&tenant))

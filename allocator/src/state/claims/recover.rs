@@ -1,0 +1,244 @@
+//! Recovery claims: "I am using this block now".
+//!
+//! Invariants:
+//! 1. In a closed pool, a recovery claim replaces the backup's claims at its block and under its name. It never replaces another
+//!    recovered claim, a reservation or a child pool, except another host's block in which nothing was recovered.
+//! 2. In an open pool it is an ordinary claim for an exact block, and replaces nothing.
+//! 3. A refused one changes nothing.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::ControlFlow;
+
+use crate::record::{HoldId, Holder, PoolId, TenantId};
+use crate::state::State;
+use crate::state::pools::closure::Origin;
+use crate::state::refusals::{invalid, number_check};
+use crate::state::store::Who;
+use crate::words::{
+    ChildBlock, ClaimFrom, ClaimSpec, EventKind, NodeBlock, Outcome, PoolSource, PoolSpec, Prefix,
+    Purpose, Rejection, count,
+};
+
+use super::create::claim_check_alone;
+use super::on_node::{node_block_check, of_the_block};
+
+/// Most allocations that one recovery claim or pool replaces.
+const REPLACED_MAX: u64 = 65_536;
+
+impl State {
+    pub(super) fn claim_recover(
+        &mut self,
+        who: Who<'_>,
+        spec: &ClaimSpec,
+    ) -> Result<Outcome, Rejection> {
+        self.all_or_nothing(|state| state.claim_recover_attempt(who, spec))
+    }
+
+    /// Creates a pool that is in use and that the backup lacks. In a closed parent it replaces the backup's claims.
+    pub(crate) fn pool_recover(
+        &mut self,
+        who: Who<'_>,
+        spec: &PoolSpec,
+    ) -> Result<Outcome, Rejection> {
+        self.all_or_nothing(|state| {
+            if let PoolSource::Child { parent, block } = &spec.source {
+                let ChildBlock::Cidr(cidr) = *block else {
+                    return Err(needs_cidr());
+                };
+                let tenant = state.tenant_find(&spec.tenant)?;
+                let parent = state.pool_resolve((tenant, &spec.tenant), parent)?;
+                if state.pool_find(tenant, &spec.name).is_none() {
+                    state.block_vacate(who, parent, cidr)?;
+                }
+            }
+            state.pool_create_as(who, spec, Origin::Recovery)
+        })
+    }
+
+    fn all_or_nothing(
+        &mut self,
+        attempt: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let savepoint = self.savepoint();
+        let result = attempt(self);
+        match result {
+            Ok(_) => self.savepoint_keep(&savepoint),
+            Err(_) => self.savepoint_restore(&savepoint),
+        }
+        result
+    }
+
+    fn claim_recover_attempt(
+        &mut self,
+        who: Who<'_>,
+        spec: &ClaimSpec,
+    ) -> Result<Outcome, Rejection> {
+        let cidr = spec.cidr.ok_or_else(needs_cidr)?;
+        if let Some(node) = &spec.node_block {
+            node_block_check(spec, node)?;
+        }
+        claim_check_alone(spec)?;
+        let tenant = self.tenant_find(&spec.tenant)?;
+        if let Some(id) = self.claim_find(tenant, &spec.name) {
+            let hold = self.tables.hold(id);
+            let is_from_backup =
+                self.tables.pool(hold.pool).is_closed() && !self.is_recovered(hold);
+            match self.claim_difference(id, spec) {
+                None => {
+                    if is_from_backup {
+                        // The holder keeps its generation; the new revision marks the claim as recovered.
+                        self.life_change(who, id, EventKind::ClaimChanged, |_, _| {});
+                    }
+                    return Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_of(id))));
+                }
+                Some(_) if is_from_backup => self.end_commit(who, id, EventKind::Released),
+                // Planning the claim reports the difference.
+                Some(_) => return self.claim_try(who, spec),
+            }
+        }
+        let pool = match &spec.node_block {
+            Some(node) => Some(self.host_block_recover(who, spec, tenant, node, cidr)?),
+            None => self.claim_pool_around(spec, cidr)?,
+        };
+        match pool {
+            Some(pool) => {
+                self.block_vacate(who, pool, cidr)?;
+                let plan = self.claim_plan_in(spec, tenant, pool)?;
+                Ok(self.claim_do(who, spec, &plan))
+            }
+            None => self.claim_try(who, spec),
+        }
+    }
+
+    /// The innermost of the claim's pools that contains the block.
+    fn claim_pool_around(
+        &self,
+        spec: &ClaimSpec,
+        cidr: Prefix,
+    ) -> Result<Option<PoolId>, Rejection> {
+        let pools = self.claim_pools(spec)?.into_iter().rev();
+        let around = pools.filter(|id| self.tables.pool(*id).block_of(cidr).is_some());
+        Ok(around.max_by_key(|id| self.tables.pool(*id).depth))
+    }
+
+    /// The host's block around an address, which is created if the backup lacks it.
+    fn host_block_recover(
+        &mut self,
+        who: Who<'_>,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+        node: &NodeBlock,
+        cidr: Prefix,
+    ) -> Result<PoolId, Rejection> {
+        if let Some(id) = self.claim_pool_around(spec, cidr)? {
+            return Ok(id);
+        }
+        let around = Prefix::around(cidr.first(), node.prefix_length);
+        let (Some(around), ClaimFrom::Pool(parent)) =
+            (around.filter(|around| around.contains(cidr)), &spec.from)
+        else {
+            let problem = "a block of this length cannot contain cidr";
+            let allowed = format!("0 to {}", cidr.length());
+            return Err(invalid("nodeBlock.prefixLength", problem, allowed));
+        };
+        let source = PoolSource::Child {
+            parent: parent.clone(),
+            block: ChildBlock::Cidr(around),
+        };
+        let block = PoolSpec {
+            source,
+            ..self.block_to_carve(spec, node)?
+        };
+        self.pool_recover(who, &block).map_err(of_the_block)?;
+        let id = self.pool_find(tenant, &block.name);
+        Ok(id.expect("the block was just created"))
+    }
+
+    /// In a closed pool, ends the backup's allocations that overlap a block. Refuses if one of them has to stay.
+    fn block_vacate(&mut self, who: Who<'_>, pool: PoolId, cidr: Prefix) -> Result<(), Rejection> {
+        if !self.tables.pool(pool).is_closed() {
+            return Ok(());
+        }
+        for id in self.holds_overlapping(pool, cidr)? {
+            let hold = self.tables.hold(id);
+            match hold.holder {
+                Holder::Claim(_) if self.is_replaceable(id) => self.replaced_end(who, id),
+                Holder::Child { pool: child } if self.is_abandoned(child)? => {
+                    for claim in self.claims_in_block(child)? {
+                        self.replaced_end(who, claim);
+                    }
+                    self.pool_delete_commit(who, child);
+                }
+                Holder::Claim(_) | Holder::Child { .. } | Holder::Reservation { .. } => {
+                    let held = Box::new(self.allocation_view(id));
+                    return Err(Rejection::AddressTaken { cidr, held });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_replaceable(&self, id: HoldId) -> bool {
+        let hold = self.tables.hold(id);
+        hold.purpose() == Purpose::Claim && !self.is_recovered(hold)
+    }
+
+    /// It is a host's block from the backup, and that host has recovered nothing in it.
+    fn is_abandoned(&self, id: PoolId) -> Result<bool, Rejection> {
+        let pool = self.tables.pool(id);
+        if !pool.is_host_block() || !pool.is_closed() {
+            return Ok(false);
+        }
+        let claims = self.claims_in_block(id)?;
+        Ok(claims.into_iter().all(|id| self.is_replaceable(id)))
+    }
+
+    /// All allocations of a child pool but its own reservations.
+    fn claims_in_block(&self, id: PoolId) -> Result<Vec<HoldId>, Rejection> {
+        let block = self.tables.pool(id).blocks.first();
+        let block = block.expect("a child has its block").cidr;
+        let mut holds = self.holds_overlapping(id, block)?;
+        holds.retain(|id| !self.tables.hold(*id).is_own_reservation());
+        Ok(holds)
+    }
+
+    /// Ends a claim without a grace period: its holder had given it up before the cluster was lost.
+    fn replaced_end(&mut self, who: Who<'_>, id: HoldId) {
+        let kind = match self.tables.hold(id).kept() {
+            Some(_) => EventKind::Reclaimed,
+            None => EventKind::Released,
+        };
+        self.end_commit(who, id, kind);
+    }
+
+    fn holds_overlapping(&self, pool: PoolId, cidr: Prefix) -> Result<Vec<HoldId>, Rejection> {
+        let nodes = &self.index.nodes;
+        let trie = self.inside_check("cidr", pool, cidr)?;
+        let first = trie.overlapping(nodes, cidr);
+        let mut holds = Vec::new();
+        if let Some(first) = first.map(|id| self.tables.hold(id).block.first()) {
+            let _end = trie.holds_from(nodes, Some(first), &mut |id| {
+                if self.tables.hold(id).block.first() > cidr.last()
+                    || count(holds.len()) > REPLACED_MAX
+                {
+                    return ControlFlow::Break(());
+                }
+                holds.push(id);
+                ControlFlow::Continue(())
+            });
+        }
+        number_check("allocations to replace", count(holds.len()), REPLACED_MAX)?;
+        Ok(holds)
+    }
+}
+
+fn needs_cidr() -> Rejection {
+    invalid(
+        "cidr",
+        "it is missing, and a recovery names the block that is in use",
+        String::from("an address or a CIDR"),
+    )
+}

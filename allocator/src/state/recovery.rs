@@ -1,0 +1,127 @@
+//! The recovery after a restore: its state, the hosts' reports, and revisions that only a lost cluster had.
+//!
+//! Closed pools are in [`super::pools::closure`], recovery claims in [`super::claims::recover`].
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::record::{Hold, Tenant};
+use crate::words::{
+    CONFLICT_MESSAGES_MAX, Compacted, HostReport, Name, Outcome, REPORTS_MAX, RecoveryReport,
+    RecoveryView, Rejection, Restore, ShownPass, count,
+};
+
+use super::State;
+use super::refusals::{invalid, number_check};
+
+/// No member lags this many revisions behind its cluster.
+const LAG_MAX: u64 = 1 << 32_u32;
+
+impl State {
+    /// The recovery state. Walks through all pools while a recovery is active.
+    pub fn recovery(&self) -> RecoveryView {
+        let pools = self
+            .tables
+            .pools
+            .iter()
+            .take_while(|_| self.is_recovering());
+        RecoveryView {
+            active: self.is_recovering(),
+            restores: self.meta.restores.clone(),
+            closed_pools: count(pools.filter(|(_, pool)| pool.is_closed()).count()),
+        }
+    }
+
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    pub fn is_recovering(&self) -> bool {
+        self.meta.recovering
+    }
+
+    /// The latest restores, oldest first.
+    pub fn restores(&self) -> &[Restore] {
+        &self.meta.restores
+    }
+
+    /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller
+    /// with the role `node` sees only its own.
+    pub fn host_reports(
+        &self,
+        tenant: &Name,
+        caller: Option<&ShownPass>,
+    ) -> Vec<(Name, HostReport)> {
+        let id = self.tenant_find(tenant).ok();
+        let reports = id.iter().flat_map(|id| &*self.tables.tenant(*id).reports);
+        reports
+            .filter(|(node, _)| caller.is_none_or(|caller| self.may_see_host(caller, tenant, node)))
+            .map(|(node, report)| (node.clone(), report.clone()))
+            .collect()
+    }
+
+    /// The restore that lost this revision, if only another cluster can have had it: it lies in the range that a restore
+    /// skipped, or far ahead, where another restore of the same backup began.
+    pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
+        let restores = &self.meta.restores;
+        if revision.saturating_sub(self.meta.revision) > LAG_MAX {
+            return restores.last();
+        }
+        // A cursor just before the first revision after a restore is valid: clients resume there.
+        restores.iter().find(|restore| {
+            restore.backup_revision < revision && revision.saturating_add(1) < restore.revision
+        })
+    }
+
+    /// The restore that lost this wall time: it lies between a backup and its restore.
+    pub(super) fn restore_that_lost_time(&self, at_ms: u64) -> Option<&Restore> {
+        let mut restores = self.meta.restores.iter();
+        restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
+    }
+
+    /// The history that a restore lost, as an error that names the revision to resume from.
+    pub(super) fn lost_with(&self, restore: &Restore) -> Compacted {
+        let kept = self.meta.dropped.map(|id| id.revision.saturating_add(1));
+        Compacted {
+            oldest: restore.revision.max(kept.unwrap_or(0)),
+        }
+    }
+
+    /// Its holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a live allocation.
+    pub(super) fn is_recovered(&self, hold: &Hold) -> bool {
+        let restore = self.meta.restores.last();
+        hold.kept().is_none() && restore.is_none_or(|restore| hold.revision >= restore.revision)
+    }
+
+    pub(super) fn recovery_report(
+        &mut self,
+        report: &RecoveryReport,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.tenant_find(&report.tenant)?;
+        let last = self.meta.restores.last().map(|restore| restore.revision);
+        if last != Some(report.restore_revision) {
+            let allowed = last.map_or_else(
+                || String::from("none: the cluster was never restored"),
+                |revision| format!("{revision}"),
+            );
+            let problem = "it is not the revision of the last restore";
+            return Err(invalid("restoreRevision", problem, allowed));
+        }
+        let mut tenant: Tenant = self.tables.tenant(id).clone();
+        let reports = Arc::make_mut(&mut tenant.reports);
+        reports.remove(&report.node);
+        number_check("hosts", count(reports.len()).saturating_add(1), REPORTS_MAX)?;
+        let stored: usize = reports.values().map(|other| other.messages.len()).sum();
+        let room = CONFLICT_MESSAGES_MAX.saturating_sub(stored);
+        let host = HostReport {
+            at_ms: self.meta.clock.wall_ms(),
+            recovered: report.recovered,
+            conflicts: count(report.conflicts.len()),
+            messages: report.conflicts.iter().take(room).cloned().collect(),
+        };
+        reports.insert(report.node.clone(), host.clone());
+        self.revision_open();
+        self.tenant_replace(id, tenant);
+        Ok(Outcome::HostReported(report.node.clone(), Box::new(host)))
+    }
+}

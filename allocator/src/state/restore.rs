@@ -1,0 +1,158 @@
+//! Turns the state in a backup into the first state of a new cluster.
+//!
+//! The lost cluster may have run on after its backup, and the same backup may have been restored before. So the counters skip
+//! a random distance, and every pool is closed (see [`super::recovery`]).
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::planted::{Bug, planted};
+use crate::record::{Closure, Tenant};
+use crate::rules;
+use crate::words::{Activated, Command, Envelope, Name, PassKind, Restore};
+
+use super::State;
+use super::store::Who;
+
+/// Counters stay below this, so that JSON numbers represent them exactly.
+const COUNTER_END: u64 = 1 << 53_u32;
+/// The least that a counter skips: more than the lost cluster can have used after its backup.
+const SKIP_MIN: u64 = 1_000_000_000_000;
+/// The random part of a skip is at most the remaining range divided by this. That leaves room for 200 successive restores.
+const SKIP_SHARE: u64 = 32;
+/// Most restores that the state lists.
+const RESTORES_MAX: usize = 64;
+/// The actor in the history.
+const ACTOR: &str = "restore";
+/// The value of `access_since` while access control is on and there is no token yet.
+const AWAITS_TOKEN: u64 = 0;
+
+/// The inputs of a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RestoreOptions {
+    /// The backup's tokens stay valid.
+    pub keep_tokens: bool,
+    /// Random bits, which decide how far the counters skip.
+    pub random: u64,
+    /// The wall time now.
+    pub wall_ms: u64,
+}
+
+/// What a restore changed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Restored {
+    /// Number of pools that were closed.
+    pub closed: u64,
+    /// Number of tokens that were revoked.
+    pub tokens_dropped: u64,
+}
+
+impl State {
+    /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
+    /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
+    pub fn restore(&mut self, options: RestoreOptions) -> Restored {
+        let secured_since = self.meta.access_since;
+        self.counters_skip(options);
+        self.meta.cluster_id = None;
+        self.meta.clock = self.meta.clock.of_another_cluster();
+        self.meta.recovering = true;
+        // The following commands need no credential.
+        self.meta.access_since = None;
+
+        let tokens_dropped = if options.keep_tokens {
+            0
+        } else {
+            self.tokens_drop()
+        };
+        self.reports_drop();
+        let closed = self.pools_close(options.wall_ms);
+        self.meta.access_since = if options.keep_tokens {
+            secured_since
+        } else {
+            secured_since.map(|_| AWAITS_TOKEN)
+        };
+        Restored {
+            closed,
+            tokens_dropped,
+        }
+    }
+
+    /// Access control is on, and nobody has a token yet: the first one is to come, as in a new cluster.
+    pub fn awaits_first_token(&self) -> bool {
+        self.meta.access_since == Some(AWAITS_TOKEN)
+    }
+
+    fn counters_skip(&mut self, options: RestoreOptions) {
+        let meta = &mut self.meta;
+        let used = meta.revision.max(meta.generation).max(meta.serial);
+        let range = COUNTER_END.saturating_sub(used).checked_div(SKIP_SHARE);
+        let random = range.and_then(|range| options.random.checked_rem(range));
+        let skip = SKIP_MIN.saturating_add(random.unwrap_or(0));
+        let restore = Restore {
+            backup_revision: meta.revision,
+            backup_generation: meta.generation,
+            backup_at_ms: meta.clock.wall_ms(),
+            revision: meta.revision.saturating_add(skip).saturating_add(1),
+            at_ms: options.wall_ms,
+        };
+        if meta.restores.len() >= RESTORES_MAX {
+            meta.restores.remove(0);
+        }
+        meta.restores.push(restore);
+        meta.revision = restore.revision;
+        meta.generation = meta.generation.saturating_add(skip);
+        meta.serial = meta.serial.saturating_add(skip);
+        if meta.version < rules::NEWEST {
+            meta.version = rules::NEWEST;
+            meta.activated = Some(Activated {
+                revision: restore.revision,
+                at_ms: options.wall_ms,
+            });
+        }
+    }
+
+    fn tokens_drop(&mut self) -> u64 {
+        let names = self.index.passes.names.keys();
+        let tokens = names.filter(|(kind, _)| *kind == PassKind::Token);
+        let tokens: Vec<Name> = tokens.map(|(_, name)| name.clone()).collect();
+        let mut dropped = 0_u64;
+        for name in tokens {
+            let kind = PassKind::Token;
+            let answer = self.command_apply(&Envelope {
+                actor: Box::from(ACTOR),
+                ..Envelope::of_node(Command::PassDelete { kind, name })
+            });
+            assert!(answer.result.is_ok(), "an existing token can be revoked");
+            dropped = dropped.saturating_add(1);
+        }
+        dropped
+    }
+
+    /// Drops the hosts' reports about the previous restore.
+    fn reports_drop(&mut self) {
+        let tenants = self.tables.tenants.iter();
+        let reported = tenants.filter(|(_, tenant)| !tenant.reports.is_empty());
+        let reported: Vec<_> = reported.map(|(id, tenant)| (id, tenant.clone())).collect();
+        for (id, tenant) in reported {
+            let reports = Arc::default();
+            self.tenant_replace(id, Tenant { reports, ..tenant });
+        }
+    }
+
+    fn pools_close(&mut self, since_ms: u64) -> u64 {
+        if planted(Bug::RestoredPoolOpen) {
+            return 0;
+        }
+        let who = Who {
+            actor: ACTOR,
+            source: "",
+        };
+        let pools: Vec<_> = self.tables.pools.iter().map(|(id, _)| id).collect();
+        for id in &pools {
+            self.revision_open = false;
+            self.closure_set(who, *id, Closure::Closed { since_ms });
+        }
+        crate::words::count(pools.len())
+    }
+}

@@ -1,0 +1,69 @@
+//! Types of the recovery after a restore: the list of restores, and the reports of hosts.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::name::Name;
+
+/// Most hosts whose reports a tenant keeps: as many as a Kubernetes cluster can have.
+pub const REPORTS_MAX: u64 = 5_000;
+/// Most conflict messages that a tenant keeps, over all its hosts. Further conflicts are only counted.
+pub const CONFLICT_MESSAGES_MAX: usize = 1_000;
+/// Longest conflict message, in bytes.
+pub const CONFLICT_MESSAGE_BYTES_MAX: usize = 256;
+
+/// A restore from a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restore {
+    /// The last revision in the backup.
+    pub backup_revision: u64,
+    /// The last generation in the backup.
+    pub backup_generation: u64,
+    /// Wall time of the backup.
+    pub backup_at_ms: u64,
+    /// The first revision after the restore. It identifies the restore.
+    pub revision: u64,
+    /// Wall time of the restore.
+    pub at_ms: u64,
+}
+
+/// The recovery state of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryView {
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    pub active: bool,
+    /// The latest restores, oldest first.
+    pub restores: Vec<Restore>,
+    /// Number of closed pools.
+    pub closed_pools: u64,
+}
+
+/// A host's report that it has recovered its addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryReport {
+    /// The tenant of the host's claims.
+    pub tenant: Name,
+    /// The host.
+    pub node: Name,
+    /// [`Restore::revision`] of the restore that the host recovered from.
+    pub restore_revision: u64,
+    /// Number of addresses that it recovered.
+    pub recovered: u64,
+    /// One message for each address that it could not recover.
+    pub conflicts: Vec<Box<str>>,
+}
+
+/// A report as it is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostReport {
+    /// Wall time of the report.
+    pub at_ms: u64,
+    /// Number of addresses that the host recovered.
+    pub recovered: u64,
+    /// Number of addresses that it could not recover.
+    pub conflicts: u64,
+    /// The messages about them, within [`CONFLICT_MESSAGES_MAX`].
+    pub messages: Vec<Box<str>>,
+}

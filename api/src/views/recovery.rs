@@ -1,0 +1,93 @@
+//! The recovery after a restore.
+
+use allocator::name::Name;
+use allocator::recovery;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::scalar::Time;
+
+/// The recovery state of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Recovery {
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    pub active: bool,
+    /// Number of pools that are closed.
+    pub closed_pools: u64,
+    /// The last 64 restores, oldest first.
+    pub restores: Vec<Restore>,
+}
+
+/// A restore from a backup. The revisions between `backupRevision` and `revision` were skipped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Restore {
+    /// The last revision in the backup.
+    pub backup_revision: u64,
+    /// When the backup was taken.
+    pub backup_at: Time,
+    /// The first revision after the restore.
+    pub revision: u64,
+    /// When the backup was restored.
+    pub restored_at: Time,
+}
+
+/// The recovery state of a tenant.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TenantRecovery {
+    /// The cluster was restored, and no operator has ended the recovery yet.
+    pub active: bool,
+    /// The first revision after the last restore, which identifies it. Absent if the cluster was never restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_revision: Option<u64>,
+    /// The hosts that have reported since then, by name. The role `node` sees only its own host.
+    pub hosts: Vec<HostReport>,
+}
+
+/// A host's report that it has recovered its addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HostReport {
+    /// The host.
+    #[schema(value_type = String)]
+    pub node: Name,
+    /// When it last reported.
+    pub reported_at: Time,
+    /// Number of addresses that it recovered.
+    pub recovered: u64,
+    /// Number of addresses that it uses and could not recover.
+    pub conflict_count: u64,
+    /// The messages about those addresses. A tenant keeps at most 1,000 for all its hosts.
+    pub conflicts: Vec<String>,
+}
+
+impl From<&recovery::RecoveryView> for Recovery {
+    fn from(view: &recovery::RecoveryView) -> Self {
+        let restore = |restore: &recovery::Restore| Restore {
+            backup_revision: restore.backup_revision,
+            backup_at: Time(restore.backup_at_ms),
+            revision: restore.revision,
+            restored_at: Time(restore.at_ms),
+        };
+        Self {
+            active: view.active,
+            closed_pools: view.closed_pools,
+            restores: view.restores.iter().map(restore).collect(),
+        }
+    }
+}
+
+impl HostReport {
+    /// The stored report of a host.
+    pub fn of(node: &Name, report: &recovery::HostReport) -> Self {
+        Self {
+            node: node.clone(),
+            reported_at: Time(report.at_ms),
+            recovered: report.recovered,
+            conflict_count: report.conflicts,
+            conflicts: report.messages.iter().map(ToString::to_string).collect(),
+        }
+    }
+}

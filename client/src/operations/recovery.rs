@@ -1,0 +1,59 @@
+//! The recovery after a restore. A recovery claim is a claim with `recovery: true`.
+
+use allocator::name::Name;
+use api::requests::{PoolCreate, RecoveryReport};
+use api::views::{HostReport, Pool, Recovery, TenantRecovery};
+
+use crate::request::{Request, Safety};
+use crate::{Answer, Client, Error};
+
+impl Client {
+    /// Shows whether a recovery is active, and lists the restores.
+    pub async fn recovery_show(&self) -> Result<Answer<Recovery>, Error> {
+        self.read(Request::get("/v1/cluster/recovery".to_owned()))
+            .await
+    }
+
+    /// Opens all closed pools and ends the recovery.
+    pub async fn recovery_end(&self) -> Result<Answer<Recovery>, Error> {
+        let path = "/v1/cluster/recovery/end".to_owned();
+        self.mutate(Request::post(path, Safety::Repeatable)).await
+    }
+
+    /// Shows the last restore, and which of a tenant's hosts have reported since.
+    pub async fn tenant_recovery_show(
+        &self,
+        tenant: &Name,
+    ) -> Result<Answer<TenantRecovery>, Error> {
+        self.read(Request::get(format!("/v1/tenants/{tenant}/recovery")))
+            .await
+    }
+
+    /// Reports that a host has recovered its addresses.
+    pub async fn recovery_report(
+        &self,
+        tenant: &Name,
+        report: &RecoveryReport,
+    ) -> Result<Answer<HostReport>, Error> {
+        let path = format!("/v1/tenants/{tenant}/recovery/reports");
+        self.mutate(Request::post(path, Safety::Repeatable).json(report)?)
+            .await
+    }
+
+    /// Creates a pool that is in use and that the backup lacks. It starts closed while a recovery is active.
+    pub async fn pool_recover(
+        &self,
+        tenant: &Name,
+        pool: &PoolCreate,
+    ) -> Result<Answer<Pool>, Error> {
+        let request = Request::post(format!("/v1/tenants/{tenant}/pools"), Safety::Repeatable);
+        self.mutate(request.query("recovery", Some(true)).json(pool)?)
+            .await
+    }
+
+    /// Opens a closed pool, and the blocks that hosts have of it.
+    pub async fn pool_open(&self, tenant: &Name, pool: &Name) -> Result<Answer<Pool>, Error> {
+        let path = format!("/v1/tenants/{tenant}/pools/{pool}/open");
+        self.mutate(Request::post(path, Safety::Repeatable)).await
+    }
+}

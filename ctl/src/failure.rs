@@ -358,6 +358,7 @@ mod tests {
             1 internal_error
             8 no_leader
             8 stale
+            8 pool_closed
             8 backup_failed
             8 stopping
             8 outcome_unknown

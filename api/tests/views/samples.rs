@@ -135,6 +135,7 @@ pub(crate) fn root() -> PoolView {
         largest_free_prefix_length: Some(17),
         exhausted_since_ms: None,
         draining_since_ms: None,
+        closed_since_ms: None,
         out_of_policy: 0,
         out_of_policy_since_ms: None,
         children: 0,

@@ -1,5 +1,6 @@
 //! Requests to somebody else, each over a connection of its own, bounded in size and time.
 
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,8 +8,8 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, USER_AGENT};
-use hyper::{Method, Request, StatusCode, Uri};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, USER_AGENT};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
@@ -22,34 +23,108 @@ use crate::tls::{TlsError, trusting};
 
 const BYTES_MAX: usize = 1 << 20;
 const TIME_MAX: Duration = Duration::from_secs(10);
+const REDIRECTS_MAX: usize = 5;
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// It leads nowhere.
-    #[error("{0} is no http or https address")]
+    /// The URL is not valid.
+    #[error("{0} is not an http or https URL")]
     Address(String),
-    /// There is nothing to show.
-    #[error("cannot read {}", .0.display())]
-    Token(PathBuf, #[source] io::Error),
-    /// There is no authority.
-    #[error("nobody is trusted")]
-    Authorities(#[source] TlsError),
-    /// Nobody listens there, or not as one who is trusted.
+    /// The token file cannot be read.
+    #[error("{}", text_file::unreadable(.0, .1))]
+    Token(PathBuf, io::Error),
+    /// The token file has something else in it.
+    #[error("{} does not contain a token: it must have one line without spaces", .0.display())]
+    NoToken(PathBuf),
+    /// The CA file cannot be used.
+    #[error(transparent)]
+    Authorities(TlsError),
+    /// The connection or the TLS handshake failed.
     #[error("no connection")]
     Connection(#[source] io::Error),
     /// The exchange broke off.
     #[error("the exchange broke off")]
     Http(#[source] hyper::Error),
-    /// It was another answer than wanted.
-    #[error("the answer was {0}")]
-    Status(StatusCode),
-    /// Its body broke off or is too long.
-    #[error("the answer broke off or is too long")]
+    /// The response was not 200.
+    #[error("the response was {status}")]
+    Status {
+        /// Its status.
+        status: StatusCode,
+        /// The URL, if there is a token and it was not sent there.
+        token_withheld_from: Option<String>,
+    },
+    /// A redirect leaves https.
+    #[error("it redirects to {0:?}, which is not an https URL")]
+    InsecureRedirect(String),
+    /// The redirects do not end.
+    #[error("it redirects more than {REDIRECTS_MAX} times")]
+    TooManyRedirects,
+    /// The body broke off or is too long.
+    #[error("the response broke off or is larger than 1 MiB")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// It took too long.
-    #[error("it takes longer than {TIME_MAX:?}")]
+    /// It timed out.
+    #[error("no response within {TIME_MAX:?}")]
     Slow,
+}
+
+/// Scheme, host and port of an http or https URL (RFC 6454).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Origin {
+    is_https: bool,
+    /// In lower case; an IPv6 address is in brackets.
+    host: String,
+    port: u16,
+}
+
+impl Origin {
+    pub(crate) fn of(url: &str) -> Option<Self> {
+        let uri: Uri = url.parse().ok()?;
+        let (is_https, default_port) = match uri.scheme_str()? {
+            "https" => (true, 443),
+            "http" => (false, 80),
+            _ => return None,
+        };
+        Some(Self {
+            is_https,
+            host: uri.host()?.to_ascii_lowercase(),
+            port: uri.port_u16().unwrap_or(default_port),
+        })
+    }
+
+    /// Nobody on the network can change its responses: it uses https, or is on loopback.
+    pub(crate) fn is_safe(&self) -> bool {
+        self.is_https || matches!(&*self.host, "127.0.0.1" | "[::1]" | "localhost")
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.is_https { "https" } else { "http" }
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}:{}", self.scheme(), self.host, self.port)
+    }
+}
+
+/// The absolute URL to which a response from `url` redirects, if it may be followed.
+fn redirect_target(url: &str, location: &str) -> Option<String> {
+    let from = Origin::of(url)?;
+    let location = location.split('#').next()?;
+    let target = if location.starts_with("//") {
+        format!("{}:{location}", from.scheme())
+    } else if location.starts_with('/') {
+        format!("{from}{location}")
+    } else if location.split(['/', '?']).next()?.contains(':') {
+        location.to_owned()
+    } else {
+        let uri: Uri = url.parse().ok()?;
+        let (directory, _) = uri.path().rsplit_once('/')?;
+        format!("{from}{directory}/{location}")
+    };
+    let to = Origin::of(&target)?;
+    (to.is_https || (!from.is_https && to.is_safe())).then_some(target)
 }
 
 /// Asks others.
@@ -63,7 +138,12 @@ impl Fetcher {
     pub(crate) fn new(authority: Option<&Path>, token: Option<&Path>) -> Result<Self, FetchError> {
         let read = |path: &Path| {
             let text = text_file::read(path);
-            text.map_err(|error| FetchError::Token(path.to_owned(), error))
+            let text = text.map_err(|error| FetchError::Token(path.to_owned(), error))?;
+            let token = text.trim();
+            if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+                return Err(FetchError::NoToken(path.to_owned()));
+            }
+            Ok(token.to_owned())
         };
         Ok(Self {
             tls: trusting(authority).map_err(FetchError::Authorities)?,
@@ -76,46 +156,65 @@ impl Fetcher {
         Self { tls, token: None }
     }
 
-    /// The document at an address.
-    pub(crate) async fn get(&self, address: &str) -> Result<Vec<u8>, FetchError> {
-        match self.ask(Method::GET, address, None).await? {
-            (StatusCode::OK, body) => Ok(body.to_vec()),
-            (status, _) => Err(FetchError::Status(status)),
+    /// The document at a URL, following redirects to https. The token is sent to `trusted` only.
+    pub(crate) async fn get(
+        &self,
+        url: &str,
+        trusted: Option<&Origin>,
+    ) -> Result<Vec<u8>, FetchError> {
+        let mut url = url.to_owned();
+        for _ in 0..=REDIRECTS_MAX {
+            let is_trusted = Origin::of(&url).as_ref() == trusted;
+            let token = self.token.as_deref().filter(|_| is_trusted);
+            let sent = timeout(TIME_MAX, self.send(Method::GET, &url, token, None)).await;
+            let response = sent.unwrap_or(Err(FetchError::Slow))?;
+            let location = response.headers().get(LOCATION);
+            match (response.status(), location) {
+                (StatusCode::OK, _) => return Ok(response.body().to_vec()),
+                (status, Some(location)) if status.is_redirection() => {
+                    let location = String::from_utf8_lossy(location.as_bytes());
+                    url = redirect_target(&url, &location)
+                        .ok_or_else(|| FetchError::InsecureRedirect(location.into_owned()))?;
+                }
+                (status, _) => {
+                    return Err(FetchError::Status {
+                        status,
+                        token_withheld_from: (self.token.is_some() && !is_trusted).then_some(url),
+                    });
+                }
+            }
         }
+        Err(FetchError::TooManyRedirects)
     }
 
-    /// What comes back, whatever it is.
+    /// Sends one request with the token, and returns the response whatever its status.
     pub(crate) async fn ask(
         &self,
         method: Method,
         address: &str,
         body: Option<&Value>,
     ) -> Result<(StatusCode, Bytes), FetchError> {
-        let asked = timeout(TIME_MAX, self.ask_unbounded(method, address, body)).await;
-        asked.unwrap_or(Err(FetchError::Slow))
+        let sending = self.send(method, address, self.token.as_deref(), body);
+        let sent = timeout(TIME_MAX, sending).await;
+        let response = sent.unwrap_or(Err(FetchError::Slow))?;
+        Ok((response.status(), response.into_body()))
     }
 
-    async fn ask_unbounded(
+    async fn send(
         &self,
         method: Method,
         address: &str,
+        token: Option<&str>,
         body: Option<&Value>,
-    ) -> Result<(StatusCode, Bytes), FetchError> {
+    ) -> Result<Response<Bytes>, FetchError> {
         let invalid = || FetchError::Address(address.to_owned());
         let uri: Uri = address.parse().map_err(|_| invalid())?;
-        let (scheme, authority) = uri.scheme_str().zip(uri.authority()).ok_or_else(invalid)?;
-        let is_secure = match scheme {
-            "https" => true,
-            "http" => false,
-            _ => return Err(invalid()),
-        };
-        let port = authority
-            .port_u16()
-            .unwrap_or(if is_secure { 443 } else { 80 });
-        let host = authority.host().trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, port)).await;
+        let origin = Origin::of(address).ok_or_else(invalid)?;
+        let authority = uri.authority().ok_or_else(invalid)?;
+        let host = origin.host.trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, origin.port)).await;
         let stream = stream.map_err(FetchError::Connection)?;
-        let stream = if is_secure {
+        let stream = if origin.is_https {
             let name = ServerName::try_from(host.to_owned()).map_err(|_| invalid())?;
             let connecting = TlsConnector::from(Arc::clone(&self.tls)).connect(name, stream);
             Either::Left(connecting.await.map_err(FetchError::Connection)?)
@@ -130,8 +229,8 @@ impl Fetcher {
             .uri(uri.path_and_query().map_or("/", |path| path.as_str()))
             .header(HOST, authority.as_str())
             .header(USER_AGENT, "ipamd");
-        if let Some(token) = &self.token {
-            request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
+        if let Some(token) = token {
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
         if body.is_some() {
             request = request.header(CONTENT_TYPE, "application/json");
@@ -145,11 +244,10 @@ impl Fetcher {
                 .send_request(request)
                 .await
                 .map_err(FetchError::Http)?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), BYTES_MAX)
-                .collect()
-                .await;
-            Ok((status, body.map_err(FetchError::Body)?.to_bytes()))
+            let (head, body) = response.into_parts();
+            let body = Limited::new(body, BYTES_MAX).collect().await;
+            let body = body.map_err(FetchError::Body)?.to_bytes();
+            Ok(Response::from_parts(head, body))
         };
         // The connection makes progress only while it is polled; it ends after the exchange does.
         tokio::pin!(exchange, connection);
@@ -160,5 +258,28 @@ impl Fetcher {
                 Ok(()) => exchange.await,
             },
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redirect_is_followed_unless_it_leaves_https() {
+        let from = "https://a.example/x/y?z";
+        for (location, expected) in [
+            ("https://b.example/k#f", Some("https://b.example/k")),
+            ("//b.example/k", Some("https://b.example/k")),
+            ("/k?a=b:c", Some("https://a.example:443/k?a=b:c")),
+            ("k", Some("https://a.example:443/x/k")),
+            ("http://a.example/k", None),
+            ("http://127.0.0.1/k", None),
+            ("file:///k", None),
+        ] {
+            assert_eq!(redirect_target(from, location).as_deref(), expected);
+        }
+        assert!(redirect_target("http://localhost:1/", "/k").is_some());
+        assert!(redirect_target("http://localhost:1/", "http://a.example/").is_none());
     }
 }

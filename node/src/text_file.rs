@@ -9,7 +9,19 @@ use std::path::Path;
 /// # Errors
 /// It cannot be read, or is in another encoding.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
-    let bytes = fs::read(path)?;
+    decode(fs::read(path)?)
+}
+
+/// Says why a file could not be read. A missing file is called missing.
+pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
+    let path = path.display();
+    match error.kind() {
+        io::ErrorKind::NotFound => format!("cannot read {path}: the file is missing ({error})"),
+        _ => format!("cannot read {path}: {error}"),
+    }
+}
+
+fn decode(bytes: Vec<u8>) -> io::Result<String> {
     let wide = |of: fn([u8; 2]) -> u16, bytes: &[u8]| {
         let units: Vec<u16> = bytes
             .chunks(2)

@@ -57,6 +57,9 @@ pub struct Token {
     pub token: Option<String>,
     /// What the system assigned.
     pub status: PassStatus,
+    /// What the operator should know about this change. Only in the response to a write.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A binding.
@@ -82,6 +85,9 @@ pub struct Binding {
     pub roles: Vec<Role>,
     /// What the system assigned.
     pub status: PassStatus,
+    /// What the operator should know about this change. Only in the response to a write.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What the system knows of a token or binding.
@@ -158,6 +164,7 @@ impl Token {
             roles: view.spec.grants.iter().map(Role::from).collect(),
             token: secret.map(str::to_owned),
             status: PassStatus::from(view),
+            warnings: Vec::new(),
         }
     }
 }
@@ -172,6 +179,7 @@ impl From<&PassView> for Binding {
             certificate: None,
             roles: view.spec.grants.iter().map(Role::from).collect(),
             status: PassStatus::from(view),
+            warnings: Vec::new(),
         };
         match &view.spec.bearer {
             Bearer::Subject(identity) => {

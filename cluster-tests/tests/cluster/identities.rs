@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-const SUBJECT: &str = "system:serviceaccount:kube-system:ipam-cni";
+pub(crate) const SUBJECT: &str = "system:serviceaccount:kube-system:ipam-cni";
 
 fn openssl(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>> {
     let mut child = Command::new("openssl")
@@ -41,13 +41,13 @@ fn base64url(bytes: &[u8]) -> Result<String> {
 }
 
 /// A key with which tokens are signed.
-struct Key {
+pub(crate) struct Key {
     id: &'static str,
     file: PathBuf,
 }
 
 impl Key {
-    fn new(folder: &Path, id: &'static str) -> Result<Self> {
+    pub(crate) fn new(folder: &Path, id: &'static str) -> Result<Self> {
         let file = folder.join(id);
         let to = file.to_str().context("a path")?;
         openssl(&["genpkey", "-quiet", "-algorithm", "RSA", "-out", to], &[])?;
@@ -55,7 +55,7 @@ impl Key {
     }
 
     /// The public half, as a set of keys has it.
-    fn public(&self) -> Result<Value> {
+    pub(crate) fn public(&self) -> Result<Value> {
         let file = self.file.to_str().context("a path")?;
         let told = String::from_utf8(openssl(&["rsa", "-in", file, "-noout", "-modulus"], &[])?)?;
         let digits = told.trim().strip_prefix("Modulus=").context("a modulus")?;
@@ -77,7 +77,7 @@ impl Key {
     }
 
     /// A token as a pod finds it mounted, with some claims changed.
-    fn token(&self, issuer: &str, changed: &Value) -> Result<String> {
+    pub(crate) fn token(&self, issuer: &str, changed: &Value) -> Result<String> {
         let now = RealEnv::new().wall_ms() / 1_000;
         let mut claims = json!({
             "aud": ["ipamd"], "exp": now + 3_600, "iat": now, "nbf": now, "iss": issuer, "sub": SUBJECT,

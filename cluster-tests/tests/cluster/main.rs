@@ -15,6 +15,7 @@ mod digest;
 mod grace;
 mod health;
 mod identities;
+mod issuers;
 mod members;
 mod neighbours;
 mod pools;

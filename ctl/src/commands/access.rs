@@ -51,6 +51,7 @@ pub(super) async fn token(context: &Context, command: TokenCommand) -> Result<()
             let what = format!("token {name} will be revoked");
             confirm(&what, name.as_str(), destroy.is_confirmed()).await?;
             let answer = context.writer(destroy.dry_run).token_revoke(&name).await?;
+            warn(&answer.body.warnings);
             context.changed("token", &answer, "revoked", destroy.dry_run)
         }
     }
@@ -77,6 +78,7 @@ pub(super) async fn binding(context: &Context, command: BindingCommand) -> Resul
                 ..BindingCreate::default()
             };
             let answer = context.writer(dry_run).binding_create(&wanted).await?;
+            warn(&answer.body.warnings);
             context.created("binding", &answer, dry_run)
         }
         BindingCommand::List { paging } => {
@@ -90,8 +92,15 @@ pub(super) async fn binding(context: &Context, command: BindingCommand) -> Resul
                 .writer(destroy.dry_run)
                 .binding_delete(&name)
                 .await?;
+            warn(&answer.body.warnings);
             context.changed("binding", &answer, "deleted", destroy.dry_run)
         }
+    }
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        output::note(&format!("warning: {warning}"));
     }
 }
 

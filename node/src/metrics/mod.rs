@@ -10,6 +10,7 @@ pub(crate) mod allocations;
 pub(crate) mod exhaustion;
 mod exposition;
 pub(crate) mod http;
+pub(crate) mod issuers;
 pub(crate) mod life;
 mod pools;
 mod raft;
@@ -89,6 +90,7 @@ pub(crate) fn describe() {
     allocations::describe();
     life::describe();
     http::describe();
+    issuers::describe();
     stages::describe();
     raft::describe();
     tls::describe();

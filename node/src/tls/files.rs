@@ -5,6 +5,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::text_file;
+
 /// What a mounted folder calls them, as cert-manager and `kubectl create secret tls` do.
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
@@ -39,12 +41,12 @@ impl fmt::Debug for Contents {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
-    #[error("cannot read {}", path.display())]
+    #[error("{}", text_file::unreadable(path, error))]
     Unreadable {
         /// The file.
         path: PathBuf,
         /// What the system said.
-        source: io::Error,
+        error: io::Error,
     },
     /// A file has something else in it.
     #[error("{} has no {what} in PEM form, which begins with `-----BEGIN`", path.display())]
@@ -122,9 +124,9 @@ impl Files {
 
     pub(super) fn read(&self) -> Result<Contents, TlsError> {
         let read = |path: &Path| {
-            fs::read(path).map_err(|source| TlsError::Unreadable {
+            fs::read(path).map_err(|error| TlsError::Unreadable {
                 path: path.to_owned(),
-                source,
+                error,
             })
         };
         Ok(Contents {

@@ -9,6 +9,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 use super::files::TlsError;
 use super::provider::provider;
+use crate::text_file;
 
 /// Whose certificates are from an authority, or else from one that this machine trusts.
 ///
@@ -18,12 +19,18 @@ pub(crate) fn trusting(authority: Option<&Path>) -> Result<Arc<ClientConfig>, Tl
     let mut roots = RootCertStore::empty();
     match authority {
         Some(path) => {
-            let missing = |_| TlsError::Missing {
+            let pem = text_file::read(path).map_err(|error| TlsError::Unreadable {
                 path: path.to_owned(),
-                what: "certificate",
-            };
-            for certificate in CertificateDer::pem_file_iter(path).map_err(missing)? {
-                roots.add_parsable_certificates([certificate.map_err(missing)?]);
+                error,
+            })?;
+            roots.add_parsable_certificates(
+                CertificateDer::pem_slice_iter(pem.as_bytes()).flatten(),
+            );
+            if roots.is_empty() {
+                return Err(TlsError::Missing {
+                    path: path.to_owned(),
+                    what: "certificate",
+                });
             }
         }
         None => {

@@ -30,12 +30,12 @@ const CHARACTERS_MIN: usize = 32;
 #[derive(Debug, thiserror::Error)]
 pub enum FirstTokenError {
     /// It cannot be read.
-    #[error("cannot read the token in {}", path.display())]
+    #[error("{}", text_file::unreadable(path, error))]
     Unreadable {
         /// The file.
         path: PathBuf,
         /// What the system said.
-        source: io::Error,
+        error: io::Error,
     },
     /// It could be guessed, or cannot be sent.
     #[error("the token in {} must have at least {CHARACTERS_MIN} letters and digits, no spaces and no quotes; `openssl rand -hex 32` makes one", .0.display())]
@@ -47,9 +47,9 @@ pub enum FirstTokenError {
 /// # Errors
 /// [`FirstTokenError`].
 fn first_token(path: &Path) -> Result<TokenHash, FirstTokenError> {
-    let text = text_file::read(path).map_err(|source| FirstTokenError::Unreadable {
+    let text = text_file::read(path).map_err(|error| FirstTokenError::Unreadable {
         path: path.to_owned(),
-        source,
+        error,
     })?;
     let token = text.trim();
     // Three parts are a token of an issuer.

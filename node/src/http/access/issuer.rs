@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use hyper::Uri;
 use serde::Deserialize;
 
-/// An issuer whose tokens count: `ISSUER,audience=A,keys=FILE,ca=FILE,token=FILE,groups=CLAIM`.
+use crate::fetch::Origin;
+
+/// An issuer whose tokens are accepted: `ISSUER,audience=A,keys=FILE|URL,ca=FILE,token=FILE,groups=CLAIM`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Issuer {
@@ -14,14 +15,22 @@ pub struct Issuer {
     pub(super) name: String,
     /// Whom the tokens are for: one of these.
     pub(super) audiences: Vec<String>,
-    /// Its keys; by default they come from its address.
-    pub(super) keys: Option<PathBuf>,
+    pub(super) keys: KeySource,
     /// The authority of its address; by default those that this machine trusts.
     pub(super) authority: Option<PathBuf>,
     /// A token that its address asks for.
     pub(super) token: Option<PathBuf>,
-    /// The claim that has the groups.
+    /// The claim that has the groups: a name, or a path with dots.
     pub(super) groups: String,
+}
+
+/// Where an issuer's keys come from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum KeySource {
+    /// The `jwks_uri` of its discovery document.
+    Discovery,
+    File(PathBuf),
+    Url(String),
 }
 
 /// The text is no issuer.
@@ -31,7 +40,7 @@ pub enum InvalidIssuer {
     #[error("`{0}` names no audience; add `,audience=ipamd`, and have tokens made for that")]
     NoAudience(String),
     /// The keys have to come from somewhere safe.
-    #[error("`{0}` is no https address; name its keys with `,keys=FILE`")]
+    #[error("`{0}` is not an https URL; name the keys with `,keys=FILE` or `,keys=https://…`")]
     NoKeys(String),
     /// A part is unknown.
     #[error("`{0}` is none of audience=, keys=, ca=, token= and groups=")]
@@ -46,7 +55,7 @@ impl FromStr for Issuer {
         let mut issuer = Self {
             name: parts.next().unwrap_or_default().to_owned(),
             audiences: Vec::new(),
-            keys: None,
+            keys: KeySource::Discovery,
             authority: None,
             token: None,
             groups: "groups".to_owned(),
@@ -55,7 +64,11 @@ impl FromStr for Issuer {
             let (key, value) = part.split_once('=').unwrap_or((part, ""));
             match (key, value.is_empty()) {
                 ("audience", false) => issuer.audiences.push(value.to_owned()),
-                ("keys", false) => issuer.keys = Some(value.into()),
+                ("keys", false) if is_safe(value) => issuer.keys = KeySource::Url(value.into()),
+                ("keys", false) if value.contains("://") => {
+                    return Err(InvalidIssuer::NoKeys(value.to_owned()));
+                }
+                ("keys", false) => issuer.keys = KeySource::File(value.into()),
                 ("ca", false) => issuer.authority = Some(value.into()),
                 ("token", false) => issuer.token = Some(value.into()),
                 ("groups", false) => value.clone_into(&mut issuer.groups),
@@ -65,7 +78,7 @@ impl FromStr for Issuer {
         if issuer.audiences.is_empty() {
             return Err(InvalidIssuer::NoAudience(issuer.name));
         }
-        if issuer.keys.is_none() && !is_safe(&issuer.name) {
+        if issuer.keys == KeySource::Discovery && !is_safe(&issuer.name) {
             return Err(InvalidIssuer::NoKeys(issuer.name));
         }
         Ok(issuer)
@@ -74,10 +87,7 @@ impl FromStr for Issuer {
 
 /// Nobody on the way can change what an address answers: it is one of https, or on this machine.
 pub(super) fn is_safe(address: &str) -> bool {
-    address.parse::<Uri>().is_ok_and(|uri| {
-        let is_local = || matches!(uri.host(), Some("127.0.0.1" | "[::1]" | "localhost"));
-        uri.host().is_some() && (uri.scheme_str() == Some("https") || is_local())
-    })
+    Origin::of(address).is_some_and(|origin| origin.is_safe())
 }
 
 impl TryFrom<String> for Issuer {
@@ -100,15 +110,16 @@ mod tests {
         assert_eq!(issuer.audiences, ["ipamd", "b"]);
         assert_eq!(
             (issuer.authority, issuer.keys),
-            (Some("/ca.pem".into()), None)
+            (Some("/ca.pem".into()), KeySource::Discovery)
         );
         assert_eq!(issuer.groups, "roles");
         assert!("idp,audience=a,keys=/k".parse::<Issuer>().is_ok());
         for (text, expected) in [
             ("https://a", "names no audience"),
-            ("idp,audience=a", "no https address"),
-            ("http://a,audience=a", "no https address"),
-            ("http://127.0.0.1.a,audience=a", "no https address"),
+            ("idp,audience=a", "not an https URL"),
+            ("http://a,audience=a", "not an https URL"),
+            ("http://127.0.0.1.a,audience=a", "not an https URL"),
+            ("idp,audience=a,keys=http://a/k", "not an https URL"),
             ("https://a,audience=", "none of"),
             ("https://a,aud=a", "`aud=a` is none of"),
         ] {

@@ -1,7 +1,10 @@
 //! Tokens of others: JWTs of the issuers that a node was told of.
 
+use std::path::Path;
+
 use allocator::access::{Bearer, Identity};
 use allocator::name::Name;
+use api::problem::{Code, Problem};
 use futures::future::join_all;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
@@ -10,13 +13,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::issuer::Issuer;
-use super::keys::Keys;
+use super::keys::{Keys, Undecided};
 use super::signature;
 
 /// So much may the clocks of issuer and node differ, in seconds.
 const CLOCKS_DIFFER: u64 = 30;
-/// Most groups that are looked at.
-const GROUPS_MAX: usize = 256;
+const UNREADABLE: &str = "it cannot be read";
 
 /// Who somebody is, by the word of an issuer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,12 +26,23 @@ pub(super) struct Proved {
     issuer: Box<str>,
     pub(super) subject: Box<str>,
     groups: Vec<Box<str>>,
+    /// The claim in which the groups were looked for.
+    groups_claim: Box<str>,
     /// The machine on which the pod runs that has the token.
     pub(super) node: Option<Name>,
     pub(super) ends_at_ms: u64,
 }
 
 impl Proved {
+    /// The refusal for a valid token that no binding matches.
+    pub(super) fn unbound(&self) -> Problem {
+        Problem::unauthenticated(format!(
+            "No binding is for your subject or one of your groups: the token has {} in its claim `{}`.",
+            self.groups.len(),
+            self.groups_claim
+        ))
+    }
+
     /// For whom a binding may be.
     pub(super) fn bearers(&self) -> impl Iterator<Item = Bearer> {
         let identity = |name: &str| Identity {
@@ -67,9 +80,9 @@ struct OfIssuer {
 pub(super) struct Issuers(Vec<(Issuer, Keys)>);
 
 impl Issuers {
-    pub(super) fn new(issuers: Vec<Issuer>) -> Self {
+    pub(super) fn new(issuers: Vec<Issuer>, data_dir: Option<&Path>) -> Self {
         signature::install();
-        let with_keys = |issuer: Issuer| (issuer.clone(), Keys::of(issuer));
+        let with_keys = |issuer: Issuer| (issuer.clone(), Keys::of(issuer, data_dir));
         Self(issuers.into_iter().map(with_keys).collect())
     }
 
@@ -78,15 +91,30 @@ impl Issuers {
         join_all(self.0.iter().map(|(_, keys)| keys.keep_up())).await;
     }
 
-    /// Who has the token; why it does not count, as a clause.
-    pub(super) async fn prove(&self, token: &str) -> Result<Proved, &'static str> {
-        const UNREADABLE: &str = "it cannot be read";
-        let OfIssuer { iss } = insecure_decode_claims(token).map_err(|_| UNREADABLE)?;
+    /// Whether an issuer of that name is configured.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|(issuer, _)| issuer.name == name)
+    }
+
+    /// One warning for each issuer whose keys cannot be loaded.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter_map(|(_, keys)| keys.warning())
+    }
+
+    /// Verifies a token.
+    ///
+    /// # Errors
+    /// `unauthenticated` if it is not valid; `stale` if this node lacks the keys to decide that.
+    pub(super) async fn prove(&self, token: &str) -> Result<Proved, Problem> {
+        let invalid =
+            |reason: &str| Problem::unauthenticated(format!("The token is not valid: {reason}."));
+        let OfIssuer { iss } = insecure_decode_claims(token).map_err(|_| invalid(UNREADABLE))?;
         let known = self.0.iter().find(|(issuer, _)| issuer.name == iss);
-        let (issuer, keys) = known.ok_or("its issuer is not one of this node's")?;
-        let header = decode_header(token).map_err(|_| UNREADABLE)?;
+        let (issuer, keys) =
+            known.ok_or_else(|| invalid("its issuer is not one of this node's"))?;
+        let header = decode_header(token).map_err(|_| invalid(UNREADABLE))?;
         if !signature::ALGORITHMS.contains(&header.alg) {
-            return Err("its algorithm is not taken");
+            return Err(invalid("its algorithm is not supported"));
         }
         let mut validation = Validation::new(header.alg);
         validation.leeway = CLOCKS_DIFFER;
@@ -95,19 +123,20 @@ impl Issuers {
         validation.set_issuer(&[&issuer.name]);
         validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
         let mut reason = "none of its issuer's keys fits";
-        for key in keys.named(header.kid.as_deref()).await {
+        let keys = keys.named(header.kid.as_deref()).await;
+        for key in keys.map_err(|why| unavailable(issuer, why))? {
             match decode::<Claims>(token, &key, &validation) {
                 Ok(data) => return Ok(issuer.proved(data.claims)),
                 Err(error) => reason = refusal(error.kind()),
             }
         }
-        Err(reason)
+        Err(invalid(reason))
     }
 }
 
 impl Issuer {
     fn proved(&self, claims: Claims) -> Proved {
-        let groups = match claims.others.get(&self.groups) {
+        let groups = match claim_at(&claims.others, &self.groups) {
             Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).collect(),
             Some(Value::String(group)) => vec![group.as_str()],
             _ => Vec::new(),
@@ -123,11 +152,38 @@ impl Issuer {
         Proved {
             issuer: self.name.as_str().into(),
             subject: claims.sub,
-            groups: groups.into_iter().take(GROUPS_MAX).map(Box::from).collect(),
+            groups: groups.into_iter().map(Box::from).collect(),
+            groups_claim: self.groups.as_str().into(),
             node: node.and_then(|node| Name::new(node).ok()),
             ends_at_ms: ends_at_ms.saturating_add(CLOCKS_DIFFER * 1_000),
         }
     }
+}
+
+/// The claim of that name, or else at that path. Names may contain dots themselves, as in
+/// `https://example.com/groups` or `resource_access.my.client.roles`.
+fn claim_at<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+    claims.get(path).or_else(|| {
+        path.match_indices('.').find_map(|(dot, _)| {
+            let inner = claims.get(&path[..dot])?.as_object()?;
+            claim_at(inner, &path[dot + 1..])
+        })
+    })
+}
+
+/// `stale` is the 503 on which every released client tries the next node.
+fn unavailable(issuer: &Issuer, why: Undecided) -> Problem {
+    let name = &issuer.name;
+    let cause = match why {
+        Undecided::NoKeys => format!("no key of the issuer {name} has been fetched"),
+        Undecided::Outdated => {
+            format!("its key is unknown, and the keys of {name} cannot be fetched")
+        }
+    };
+    let detail = format!(
+        "This node cannot verify the token: {cause}. Its /readyz says why. Try another node."
+    );
+    Problem::new(Code::Stale, detail)
 }
 
 fn refusal(kind: &ErrorKind) -> &'static str {

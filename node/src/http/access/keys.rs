@@ -1,39 +1,38 @@
-//! The keys of an issuer: read again and again, and kept while it is away.
+//! The signing keys of an issuer: refreshed periodically, and kept while it is unreachable.
 
-use std::mem;
+use std::path::Path;
 use std::time::Duration;
 
 use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::{JwkSet, PublicKeyUse};
+use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::issuer::{Issuer, is_safe};
-use crate::fetch::{FetchError, Fetcher};
+use super::issuer::{Issuer, KeySource};
+use super::key_cache::KeyCache;
+use super::key_source::{self, KeysError};
+use crate::causes::with_causes;
+use crate::metrics::issuers as metrics;
 
-/// How often a file is read, and an address asked.
-const FILE_EVERY: Duration = Duration::from_secs(5);
-const ADDRESS_EVERY: Duration = Duration::from_mins(5);
-/// Least time between two looks, whatever tokens name.
-const REST: Duration = Duration::from_secs(1);
+/// How often a file is read, and a failed fetch is retried.
+const RETRY_EVERY: Duration = Duration::from_secs(5);
+const FETCH_EVERY: Duration = Duration::from_mins(5);
+/// Least time between two attempts, whichever keys the tokens name.
+const PAUSE: Duration = Duration::from_secs(1);
 /// How long a request waits for a key that is not known yet.
 const WAIT: Duration = Duration::from_secs(3);
-/// How many do. They have no place among the requests in flight.
+/// How many requests may wait. They do not count as requests in flight.
 const WAITING_MAX: usize = 256;
 
-/// Why there are no new keys.
-#[derive(Debug, thiserror::Error)]
-enum KeysError {
-    #[error("the file with its keys cannot be read")]
-    File(#[source] std::io::Error),
-    #[error("its address does not answer")]
-    Address(#[source] FetchError),
-    #[error("its keys are at {0}, where anybody on the way could change them")]
-    Exposed(String),
-    #[error("what it answers is no set of keys")]
-    Nonsense(#[source] serde_json::Error),
+/// Why this node cannot tell whether a token is valid. Another node may be able to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Undecided {
+    /// It has no key of the issuer.
+    NoKeys,
+    /// It lacks the token's key, and cannot ask the issuer.
+    Outdated,
 }
 
 #[derive(Debug, Clone)]
@@ -45,145 +44,166 @@ struct Key {
 #[derive(Debug, Default)]
 struct Known {
     keys: Vec<Key>,
-    /// When the last look that has ended began, whatever came of it.
-    looked: Option<Instant>,
-}
-
-/// Where an issuer has its keys (`OpenID` Connect Discovery §4).
-#[derive(Deserialize)]
-struct Discovery {
-    jwks_uri: String,
+    /// When the last finished attempt began.
+    attempted: Option<Instant>,
+    /// Why that attempt failed.
+    problem: Option<String>,
 }
 
 /// See the module.
 #[derive(Debug)]
 pub(super) struct Keys {
     issuer: Issuer,
+    cache: Option<KeyCache>,
     known: watch::Sender<Known>,
     wanted: Notify,
     waiting: Semaphore,
 }
 
 impl Keys {
-    pub(super) fn of(issuer: Issuer) -> Self {
+    /// Starts with the keys that were saved in the data directory.
+    pub(super) fn of(issuer: Issuer, data_dir: Option<&Path>) -> Self {
+        let cache = data_dir.and_then(|data_dir| KeyCache::of(&issuer, data_dir));
+        let saved = cache.as_ref().and_then(KeyCache::read);
+        let keys = saved.and_then(|set| signing_keys(&set).ok());
         Self {
             issuer,
-            known: watch::Sender::default(),
+            cache,
+            known: watch::Sender::new(Known {
+                keys: keys.unwrap_or_default(),
+                ..Known::default()
+            }),
             wanted: Notify::new(),
             waiting: Semaphore::new(WAITING_MAX),
         }
     }
 
-    /// The keys of that id; all, where a token names none. For an unknown id the issuer is asked first, so that
-    /// the first token of a new key counts.
-    pub(super) async fn named(&self, id: Option<&str>) -> Vec<DecodingKey> {
+    /// The keys with that id, or all if the token names none. An unknown id triggers a refresh, so
+    /// that the first token of a new key is valid. Empty if the issuer has no such key.
+    pub(super) async fn named(&self, id: Option<&str>) -> Result<Vec<DecodingKey>, Undecided> {
         let found = self.find(id);
         if !found.is_empty() {
-            return found;
+            return Ok(found);
         }
-        let Ok(_waiting) = self.waiting.try_acquire() else {
-            return found;
-        };
         let asked = Some(Instant::now());
-        let mut changes = self.known.subscribe();
-        self.wanted.notify_one();
-        let looked = changes.wait_for(|known| known.looked >= asked);
-        drop(timeout(WAIT, looked).await);
-        self.find(id)
+        if let Ok(_waiting) = self.waiting.try_acquire() {
+            let mut changes = self.known.subscribe();
+            self.refresh();
+            drop(timeout(WAIT, changes.wait_for(|known| known.attempted >= asked)).await);
+        }
+        let known = self.known.borrow();
+        let is_current = known.attempted >= asked && known.problem.is_none();
+        let has_none = known.keys.is_empty();
+        drop(known);
+        match self.find(id) {
+            found if !found.is_empty() => Ok(found),
+            _ if has_none => Err(Undecided::NoKeys),
+            none if is_current => Ok(none),
+            _ => Err(Undecided::Outdated),
+        }
     }
 
     fn find(&self, id: Option<&str>) -> Vec<DecodingKey> {
         let known = self.known.borrow();
         let is_meant = |key: &&Key| id.is_none() || key.id.is_none() || key.id.as_deref() == id;
-        known
-            .keys
-            .iter()
-            .filter(is_meant)
-            .map(|key| key.key.clone())
-            .collect()
+        let keys = known.keys.iter().filter(is_meant);
+        keys.map(|key| key.key.clone()).collect()
     }
 
-    /// Reads them again and again, for as long as it is polled.
-    pub(super) async fn keep_up(&self) {
-        let every = if self.issuer.keys.is_some() {
-            FILE_EVERY
+    /// Has the keys loaded again without waiting for the next period.
+    pub(super) fn refresh(&self) {
+        self.wanted.notify_one();
+    }
+
+    /// A warning for `/readyz`, while the keys cannot be loaded.
+    pub(super) fn warning(&self) -> Option<String> {
+        let known = self.known.borrow();
+        let (name, problem) = (&self.issuer.name, known.problem.as_ref()?);
+        let effect = if known.keys.is_empty() {
+            "its tokens are answered with 503"
         } else {
-            ADDRESS_EVERY
+            "the previous keys stay in use"
         };
-        let mut is_away = false;
+        Some(format!(
+            "the keys of the JWT issuer {name} cannot be loaded, and {effect}: {problem}"
+        ))
+    }
+
+    /// Refreshes the keys for as long as it is polled.
+    pub(super) async fn keep_up(&self) {
         loop {
-            let looked = Some(Instant::now());
-            let read = self.read().await;
-            let was_away = mem::replace(&mut is_away, read.is_err());
-            match read {
-                Ok(keys) => drop(self.known.send_replace(Known { keys, looked })),
-                Err(error) => {
-                    if !was_away {
-                        let error = anyhow::Error::new(error);
-                        tracing::warn!(
-                            issuer = self.issuer.name,
-                            error = format!("{error:#}"),
-                            "an issuer has no new keys; those from before still count"
-                        );
-                    }
-                    self.known.send_modify(|known| known.looked = looked);
-                }
-            }
-            sleep(REST).await;
+            let succeeded = self.attempt().await;
+            let is_file = matches!(self.issuer.keys, KeySource::File(_));
+            let every = if succeeded && !is_file {
+                FETCH_EVERY
+            } else {
+                RETRY_EVERY
+            };
+            sleep(PAUSE).await;
             tokio::select! {
-                () = sleep(every.saturating_sub(REST)) => {}
+                () = sleep(every.saturating_sub(PAUSE)) => {}
                 () = self.wanted.notified() => {}
             }
         }
     }
 
-    async fn read(&self) -> Result<Vec<Key>, KeysError> {
-        let bytes = match &self.issuer.keys {
-            Some(path) => {
-                let path = path.clone();
-                let read = spawn_blocking(|| std::fs::read(path)).await;
-                read.map_err(std::io::Error::other)
-                    .flatten()
-                    .map_err(KeysError::File)?
+    /// Loads the keys once, and returns whether that succeeded.
+    async fn attempt(&self) -> bool {
+        let attempted = Some(Instant::now());
+        let (keys, problem) = match self.load().await {
+            // An empty set replaces the old one too: the issuer has withdrawn those keys.
+            Ok(keys) if keys.is_empty() => {
+                let problem = "its key set has no supported signing key";
+                (Some(keys), Some(problem.to_owned()))
             }
-            None => self.fetch().await?,
+            Ok(keys) => (Some(keys), None),
+            Err(error) => (None, Some(with_causes(&error))),
         };
-        let set: JwkSet = serde_json::from_slice(&bytes).map_err(KeysError::Nonsense)?;
-        // Keycloak lists its keys for encryption, too. They sign nothing (RFC 7517 §4.2).
-        let signing = set.keys.iter().filter(|key| {
-            matches!(
-                key.common.public_key_use,
-                None | Some(PublicKeyUse::Signature)
-            )
+        let succeeded = problem.is_none();
+        let is_news = self.known.borrow().problem != problem;
+        self.known.send_modify(|known| {
+            (known.attempted, known.problem) = (attempted, problem);
+            if let Some(keys) = keys {
+                known.keys = keys;
+            }
+            metrics::loaded(&self.issuer.name, succeeded, known.keys.len());
         });
-        let keys = signing.filter_map(|key| {
-            Some(Key {
-                id: key.common.key_id.clone(),
-                key: DecodingKey::from_jwk(key).ok()?,
-            })
-        });
-        Ok(keys.collect())
+        match self.warning() {
+            _ if !is_news => {}
+            Some(warning) => tracing::warn!("{warning}"),
+            None => tracing::info!(issuer = self.issuer.name, "the issuer's keys were loaded"),
+        }
+        succeeded
     }
 
-    async fn fetch(&self) -> Result<Vec<u8>, KeysError> {
-        let Issuer {
-            name,
-            authority,
-            token,
-            ..
-        } = &self.issuer;
-        let fetcher = Fetcher::new(authority.as_deref(), token.as_deref());
-        let fetcher = fetcher.map_err(KeysError::Address)?;
-        let address = format!(
-            "{}/.well-known/openid-configuration",
-            name.trim_end_matches('/')
-        );
-        let found = fetcher.get(&address).await.map_err(KeysError::Address)?;
-        let found: Discovery = serde_json::from_slice(&found).map_err(KeysError::Nonsense)?;
-        if !is_safe(&found.jwks_uri) {
-            return Err(KeysError::Exposed(found.jwks_uri));
+    async fn load(&self) -> Result<Vec<Key>, KeysError> {
+        let set = key_source::load(&self.issuer).await?;
+        let keys = signing_keys(&set).map_err(KeysError::Malformed)?;
+        if let Some(cache) = &self.cache {
+            cache.write(set).await;
         }
-        let keys = fetcher.get(&found.jwks_uri).await;
-        keys.map_err(KeysError::Address)
+        Ok(keys)
     }
+}
+
+/// The keys of a set that verify signatures. Keys of unknown types are skipped (RFC 7517 §5).
+fn signing_keys(set: &[u8]) -> serde_json::Result<Vec<Key>> {
+    #[derive(Deserialize)]
+    struct KeySet {
+        keys: Vec<Value>,
+    }
+    let set: KeySet = serde_json::from_slice(set)?;
+    let keys = set.keys.into_iter().filter_map(|key| {
+        let key: Jwk = serde_json::from_value(key).ok()?;
+        // Keycloak lists its encryption keys, too (RFC 7517 §4.2).
+        let signs = matches!(
+            key.common.public_key_use,
+            None | Some(PublicKeyUse::Signature)
+        );
+        Some(Key {
+            key: DecodingKey::from_jwk(&key).ok().filter(|_| signs)?,
+            id: key.common.key_id,
+        })
+    });
+    Ok(keys.collect())
 }

@@ -10,6 +10,8 @@ mod admitted;
 mod first_token;
 mod issuer;
 mod jwt;
+mod key_cache;
+mod key_source;
 mod keys;
 mod last_token;
 mod node_reads;
@@ -134,8 +136,8 @@ impl Identity {
 impl Access {
     pub(super) fn new(env: Arc<dyn Env>, replica: Replica, options: AccessOptions) -> Self {
         Self {
+            issuers: Issuers::new(options.issuers, options.data_dir.as_deref()),
             first_token: FirstToken::new(&replica, options.first_token, options.data_dir),
-            issuers: Issuers::new(options.issuers),
             uses: Uses::default(),
             catching_up: Semaphore::new(CATCHING_UP_MAX),
             env,
@@ -145,11 +147,35 @@ impl Access {
 
     /// Keeps up with issuers, makes the first token and notes uses, for as long as it is polled.
     pub(super) async fn upkeep(&self) {
+        let issuers = async {
+            // Keys are saved in the data directory, which must stay empty until the node has joined.
+            let mut applied = self.replica.applied().watch();
+            drop(applied.wait_for(|at| at.index.is_some()).await);
+            self.issuers.keep_up().await;
+        };
         tokio::join!(
-            self.issuers.keep_up(),
+            issuers,
             self.first_token.make(&self.replica),
             self.uses.note(&self.replica)
         );
+    }
+
+    /// Warnings for `/readyz`.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.issuers.warnings()
+    }
+
+    /// A warning if this node cannot authenticate anybody for a binding.
+    pub(super) fn binding_warning(&self, bearer: &Bearer) -> Option<String> {
+        let (Bearer::Subject(identity) | Bearer::Group(identity)) = bearer else {
+            return None;
+        };
+        let (issuer, node) = (&identity.issuer, self.replica.status().node_id);
+        (!self.issuers.has(issuer)).then(|| {
+            format!(
+                "node {node} does not know the issuer {issuer} and refuses its tokens; check the spelling, or start every node with --jwt-issuer {issuer},audience=AUDIENCE"
+            )
+        })
     }
 
     /// Somebody who has no pass is let in.
@@ -299,7 +325,9 @@ impl Access {
                     return Err(Problem::unauthenticated(detail));
                 }
                 if token.len() > TOKEN_BYTES_MAX {
-                    return Err(Problem::unauthenticated("The token is too long to be one."));
+                    return Err(Problem::unauthenticated(format!(
+                        "The token is too long: the limit is {TOKEN_BYTES_MAX} bytes. If it lists many groups, have its issuer include fewer."
+                    )));
                 }
                 if token.matches('.').count() == 2 {
                     self.of_issuer(token).await?
@@ -341,14 +369,11 @@ impl Access {
     }
 
     async fn of_issuer(&self, token: &str) -> Result<Identity, Problem> {
-        let claims = self.issuers.prove(token).await.map_err(|reason| {
-            Problem::unauthenticated(format!("The token does not count: {reason}."))
-        })?;
+        let claims = self.issuers.prove(token).await?;
         let bearers: Vec<Bearer> = claims.bearers().collect();
         let passes = self.held(&bearers).await?;
         if passes.is_empty() {
-            let detail = "No binding is for your subject or one of your groups.";
-            return Err(Problem::unauthenticated(detail));
+            return Err(claims.unbound());
         }
         Ok(Identity {
             actor: format!("subject:{}", claims.subject).into(),

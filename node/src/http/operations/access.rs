@@ -5,6 +5,7 @@ use allocator::access::PassKind;
 use allocator::answer::Outcome;
 use allocator::command::Command;
 use api::problem::Viewer;
+use api::reply::Body;
 use api::requests::query::{self, ChangeList, Mutation, PassList};
 use api::requests::{BindingCreate, TokenCreate};
 use api::scalar::Time;
@@ -15,7 +16,7 @@ use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
 use crate::http::read::{STEP_HOLDS, Wanted, page_size, read, read_page};
 use crate::http::server::Server;
-use crate::http::write::write;
+use crate::http::write::{Written, write};
 
 pub(super) async fn whoami_show(server: &Server, call: Call) -> Answered {
     query::none(call.query())?;
@@ -62,8 +63,12 @@ pub(super) async fn binding_create(server: &Server, mut call: Call) -> Answered 
     let Mutation { dry_run } = Mutation::parse(call.query())?;
     let body = call.body(server.limits()).await?;
     let command = BindingCreate::parse(&body)?;
+    let warning = match &command {
+        Command::PassCreate(spec) => server.access().binding_warning(&spec.bearer),
+        _ => None,
+    };
     let written = write(server, &call, command, dry_run).await?;
-    written.reply(Viewer::Admin)
+    reply_with(&written, warning)
 }
 
 pub(super) async fn binding_list(server: &Server, call: Call) -> Answered {
@@ -95,6 +100,17 @@ async fn delete(server: &Server, call: &Call, kind: PassKind) -> Answered {
     let command = Command::PassDelete { kind, name };
     let written = write(server, call, command, dry_run).await?;
     written.reply(Viewer::Admin)
+}
+
+/// The token or binding that was written, with a warning in it.
+fn reply_with(written: &Written, warning: Option<String>) -> Answered {
+    let mut reply = written.document(Viewer::Admin)?;
+    match &mut reply.body {
+        Body::Token(token) => token.warnings.extend(warning),
+        Body::Binding(binding) => binding.warnings.extend(warning),
+        _ => {}
+    }
+    Ok(written.encode(&reply))
 }
 
 pub(super) async fn change_list(server: &Server, call: Call) -> Answered {

@@ -29,6 +29,7 @@ pub(super) fn readyz_show(server: &Server, call: &Call) -> Answered {
     let reasons = reasons.chain(awaited);
     let mut shown = Health::of(reasons.collect());
     shown.warnings = health.warnings;
+    shown.warnings.extend(access.warnings());
     Ok(answered(server, &shown))
 }
 

@@ -1,0 +1,334 @@
+//! Where a JWT issuer's keys come from, and what a node answers while it cannot get them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::access::{FIRST_TOKEN, closed};
+use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::http::Reply;
+use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::{TestCluster, binary, wait};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+use crate::identities::{Key, SUBJECT};
+
+const DISCOVERY: &str = "/.well-known/openid-configuration";
+const OUR_TOKEN: &str = "the-token-of-ipamd";
+
+#[derive(Clone)]
+enum Page {
+    Public(Value),
+    /// Answered only to a request with [`OUR_TOKEN`].
+    Private(Value),
+    Moved(String),
+}
+
+#[derive(Default)]
+struct Served {
+    pages: BTreeMap<String, Page>,
+    saw_token: bool,
+}
+
+/// A web server on loopback. It answers 503 for a path without a page.
+struct Site {
+    url: String,
+    served: Arc<Mutex<Served>>,
+}
+
+impl Site {
+    async fn start() -> Result<Self> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let site = Self {
+            url: format!("http://{}", listener.local_addr()?),
+            served: Arc::default(),
+        };
+        let served = Arc::clone(&site.served);
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut request = vec![0; 4_096];
+                let read = stream.read(&mut request).await.unwrap_or(0);
+                let request = String::from_utf8_lossy(&request[..read]);
+                let response = served.lock().expect("not poisoned").respond(&request);
+                stream.write_all(response.as_bytes()).await.ok();
+            }
+        });
+        Ok(site)
+    }
+
+    fn served(&self) -> std::sync::MutexGuard<'_, Served> {
+        self.served.lock().expect("not poisoned")
+    }
+
+    fn put(&self, path: &str, page: Page) {
+        self.served().pages.insert(path.to_owned(), page);
+    }
+
+    /// Serves a discovery document under `path`, and returns the name of that issuer.
+    fn issuer(&self, path: &str, jwks_uri: &str) -> String {
+        let name = format!("{}{path}", self.url);
+        let document = json!({ "issuer": name, "jwks_uri": jwks_uri });
+        self.put(&format!("{path}{DISCOVERY}"), Page::Public(document));
+        name
+    }
+}
+
+impl Served {
+    fn respond(&mut self, request: &str) -> String {
+        let has_token = request.contains(OUR_TOKEN);
+        self.saw_token |= has_token;
+        let path = request.split(' ').nth(1).unwrap_or_default();
+        let (head, body) = match self.pages.get(path) {
+            Some(Page::Private(_)) if !has_token => ("403 Forbidden".to_owned(), String::new()),
+            Some(Page::Public(body) | Page::Private(body)) => {
+                ("200 OK".to_owned(), body.to_string())
+            }
+            Some(Page::Moved(to)) => (format!("301 Moved\r\nlocation: {to}"), String::new()),
+            None => ("503 Unavailable".to_owned(), String::new()),
+        };
+        let length = body.len();
+        format!("HTTP/1.1 {head}\r\ncontent-length: {length}\r\n\r\n{body}")
+    }
+}
+
+/// A signing key, its key set, and a directory with the file `token`.
+fn prepared(test: &str) -> Result<Option<(Key, Value, TempDir)>> {
+    if skipped(test, &[Requirement::Program("openssl")]) {
+        return Ok(None);
+    }
+    let directory = TempDir::with_prefix("ipam-issuers-")?;
+    fs::write(directory.path().join("token"), OUR_TOKEN)?;
+    let key = Key::new(directory.path(), "key")?;
+    let set = json!({ "keys": [{ "kty": "of the future" }, key.public()?] });
+    Ok(Some((key, set, directory)))
+}
+
+async fn bind(cluster: &TestCluster, name: &str, issuer: &str, to: [&str; 2]) -> Result<Value> {
+    let binding =
+        json!({ "name": name, "issuer": issuer, to[0]: to[1], "roles": [{ "role": "viewer" }] });
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    admin.post("/v1/bindings", &binding).await?.expect(201)
+}
+
+async fn whoami(cluster: &TestCluster, token: &str) -> Result<Reply> {
+    cluster
+        .connection(1)
+        .with_token(token)
+        .get("/v1/whoami")
+        .await
+}
+
+async fn warns(cluster: &TestCluster, issuer: &str, cause: &str) -> Result<()> {
+    wait::until(cause, READY_WITHIN, || async {
+        let health = cluster.connection(1).get("/readyz").await.ok()?.json();
+        let mut warnings = health["warnings"]
+            .as_array()?
+            .iter()
+            .filter_map(Value::as_str);
+        warnings
+            .any(|text| text.contains(issuer) && text.contains(cause))
+            .then_some(())
+    })
+    .await
+    .with_context(|| cluster.printed(1))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_survive_a_restart_and_without_any_the_answer_is_503() -> Result<()> {
+    let Some((key, set, directory)) = prepared("keys_survive_a_restart")? else {
+        return Ok(());
+    };
+    let site = Site::start().await?;
+    let issuer = site.issuer("", &format!("{}/keys", site.url));
+    let flag = format!("{issuer},audience=ipamd");
+    let (mut cluster, _first) = closed(1, &["--jwt-issuer", &flag]).await?;
+    bind(&cluster, "pods", &issuer, ["subject", SUBJECT]).await?;
+    let token = key.token(&issuer, &json!({}))?;
+
+    let refused = whoami(&cluster, &token).await?.expect(503)?;
+    // Released clients try the next node on this code.
+    ensure!(refused["code"] == "stale", "{refused}");
+    ensure!(refused.to_string().contains("no key"), "{refused}");
+    warns(&cluster, &issuer, "503").await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    let metrics = String::from_utf8(admin.get("/metrics").await?.body.to_vec())?;
+    let down = format!("ipam_jwt_issuer_up{{issuer=\"{issuer}\"}} 0");
+    ensure!(metrics.contains(&down), "{metrics}");
+
+    site.put("/keys", Page::Public(set));
+    wait::until("the keys are fetched", READY_WITHIN, || async {
+        whoami(&cluster, &token).await.ok()?.expect(200).ok()
+    })
+    .await?;
+
+    site.served().pages.clear();
+    cluster.kill(1)?;
+    cluster.start(1)?;
+    cluster.ready(1).await?;
+    whoami(&cluster, &token).await?.expect(200)?;
+    // Another node may have fetched this key before the issuer went away.
+    let newer = Key::new(directory.path(), "newer")?.token(&issuer, &json!({}))?;
+    whoami(&cluster, &newer).await?.expect(503)?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn discovery_is_checked_and_our_token_stays_with_named_hosts() -> Result<()> {
+    let Some((key, set, directory)) = prepared("discovery_is_checked")? else {
+        return Ok(());
+    };
+    let (own, other) = (Site::start().await?, Site::start().await?);
+    let at = |site: &Site, path: &str| format!("{}{path}", site.url);
+    own.put("/openid/v1/jwks", Page::Private(set.clone()));
+    own.put("/moved", Page::Moved("/openid/v1/jwks".to_owned()));
+    own.put("/away", Page::Moved(at(&other, "/public")));
+    own.put("/loop", Page::Moved("loop".to_owned()));
+    own.put("/plain", Page::Moved("http://keys.invalid/".to_owned()));
+    other.put("/public", Page::Public(set.clone()));
+    other.put("/private", Page::Private(set.clone()));
+    other.put("/openid/v1/jwks", Page::Private(set));
+    let foreign = json!({ "issuer": "https://else.invalid", "jwks_uri": at(&other, "/public") });
+    own.put(&format!("/foreign{DISCOVERY}"), Page::Public(foreign));
+
+    let token = format!("token={}", directory.path().join("token").display());
+    let missing = |part: &str| format!("{part}={}", directory.path().join("none").display());
+    let named = format!("{token},keys={}", at(&own, "/openid/v1/jwks"));
+    let add_flag = format!("add `,keys={}`", at(&other, "/private"));
+    let found = |path, site, keys| own.issuer(path, &at(site, keys));
+    // The issuer, its options, and why its keys cannot be loaded.
+    let cases = [
+        (found("/a", &other, "/public"), token.clone(), None),
+        (
+            found("/kubernetes", &other, "/openid/v1/jwks"),
+            token.clone(),
+            None,
+        ),
+        (found("/b", &own, "/moved"), token.clone(), None),
+        (found("/c", &own, "/away"), token.clone(), None),
+        ("https://no-dns.invalid".to_owned(), named, None),
+        (
+            found("/d", &other, "/private"),
+            token.clone(),
+            Some(&*add_flag),
+        ),
+        (
+            found("/e", &own, "/loop"),
+            token.clone(),
+            Some("redirects more"),
+        ),
+        (
+            found("/f", &own, "/plain"),
+            token.clone(),
+            Some("not an https URL"),
+        ),
+        (at(&own, "/foreign"), token, Some("another issuer")),
+        (
+            found("/g", &other, "/public"),
+            missing("ca"),
+            Some("is missing"),
+        ),
+        (
+            found("/h", &other, "/public"),
+            missing("token"),
+            Some("is missing"),
+        ),
+        (
+            found("/i", &other, "/public"),
+            missing("keys"),
+            Some("is missing"),
+        ),
+    ];
+    let flags = cases
+        .iter()
+        .map(|(issuer, options, _)| format!("--jwt-issuer={issuer},audience=ipamd,{options}"));
+    let flags: Vec<String> = flags.collect();
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+    let (cluster, _first) = closed(1, &flags).await?;
+    for (number, (issuer, _, cause)) in cases.iter().enumerate() {
+        bind(
+            &cluster,
+            &format!("b{number}"),
+            issuer,
+            ["subject", SUBJECT],
+        )
+        .await?;
+        let reply = whoami(&cluster, &key.token(issuer, &json!({}))?).await?;
+        let status = if cause.is_some() { 503 } else { 200 };
+        reply.expect(status).context(issuer.clone())?;
+        if let Some(cause) = cause {
+            warns(&cluster, issuer, cause).await?;
+        }
+    }
+    ensure!(!other.served().saw_token, "another host got our token");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn groups_are_found_in_nested_claims_however_many_there_are() -> Result<()> {
+    let Some((key, set, directory)) = prepared("groups_are_found")? else {
+        return Ok(());
+    };
+    let keys = directory.path().join("keys.json");
+    fs::write(&keys, format!("\u{feff}{set}"))?;
+    let flag = format!(
+        "idp,audience=ipamd,keys={},groups=realm_access.roles",
+        keys.display()
+    );
+    let (cluster, _first) = closed(1, &["--jwt-issuer", &flag]).await?;
+    bind(&cluster, "staff", "idp", ["group", "network"]).await?;
+    let after = |count: u32| -> Vec<String> {
+        let others = (0..count).map(|number| format!("g{number}"));
+        others.chain(["network".to_owned()]).collect()
+    };
+    for (claims, status, detail) in [
+        (json!({ "realm_access": { "roles": after(0) } }), 200, ""),
+        (json!({ "realm_access.roles": after(0) }), 200, ""),
+        (
+            json!({ "realm_access": { "roles": after(1_000) } }),
+            200,
+            "",
+        ),
+        (
+            json!({ "realm_access": { "roles": after(2_000) } }),
+            401,
+            "16384 bytes",
+        ),
+        (
+            json!({ "groups": after(0) }),
+            401,
+            "0 in its claim `realm_access.roles`",
+        ),
+    ] {
+        let reply = whoami(&cluster, &key.token("idp", &claims)?)
+            .await?
+            .expect(status)?;
+        ensure!(reply.to_string().contains(detail), "{reply}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_binding_for_an_unknown_issuer_gets_a_warning() -> Result<()> {
+    let (cluster, first) = closed(1, &["--jwt-issuer", "known,audience=a,keys=none"]).await?;
+    for (issuer, is_warned) in [("known", false), ("misspelt", true)] {
+        let output = Command::new(binary::ipamctl()?)
+            .env(
+                "IPAMCTL_ENDPOINTS",
+                format!("http://{}", cluster.address(1)),
+            )
+            .env("IPAMCTL_TOKEN_FILE", first.path().join("token"))
+            .env("XDG_CONFIG_HOME", first.path())
+            .args(["binding", "create", issuer, "--issuer", issuer])
+            .args(["--subject", "jo", "--role", "viewer"])
+            .output()?;
+        let warned = String::from_utf8_lossy(&output.stderr)
+            .contains("warning: node 1 does not know the issuer");
+        ensure!(output.status.success() && warned == is_warned, "{output:?}");
+    }
+    Ok(())
+}

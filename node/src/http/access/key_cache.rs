@@ -1,0 +1,61 @@
+//! An issuer's last key set on disk, for a node that restarts while the issuer is unreachable.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use tokio::task::spawn_blocking;
+use twox_hash::XxHash64;
+
+use super::issuer::{Issuer, KeySource};
+
+const DIRECTORY: &str = "issuer-keys";
+
+/// The file of one issuer.
+#[derive(Debug)]
+pub(super) struct KeyCache(PathBuf);
+
+impl KeyCache {
+    /// `None` if the keys come from a file anyway.
+    pub(super) fn of(issuer: &Issuer, data_dir: &Path) -> Option<Self> {
+        // The source is part of the name: keys from a source that was replaced are not used.
+        let source = match &issuer.keys {
+            KeySource::File(_) => return None,
+            KeySource::Url(url) => url.as_str(),
+            KeySource::Discovery => "",
+        };
+        let hash = XxHash64::oneshot(0, format!("{},{source}", issuer.name).as_bytes());
+        let file = format!("{hash:016x}.json");
+        Some(Self(data_dir.join(DIRECTORY).join(file)))
+    }
+
+    /// The stored key set, if there is one.
+    pub(super) fn read(&self) -> Option<Vec<u8>> {
+        fs::read(&self.0).ok()
+    }
+
+    /// Stores a key set, unless it is stored already.
+    pub(super) async fn write(&self, set: Vec<u8>) {
+        let path = self.0.clone();
+        let written = spawn_blocking(move || replace(&path, &set)).await;
+        if let Err(error) = written.map_err(io::Error::other).flatten() {
+            tracing::warn!(%error, path = %self.0.display(), "an issuer's keys cannot be saved");
+            // The old set may have keys that the issuer has withdrawn.
+            fs::remove_file(&self.0).ok();
+        }
+    }
+}
+
+fn replace(path: &Path, set: &[u8]) -> io::Result<()> {
+    if fs::read(path).is_ok_and(|stored| stored == set) {
+        return Ok(());
+    }
+    let directory = path.parent().unwrap_or(path);
+    fs::create_dir_all(directory)?;
+    let partial = path.with_extension("new");
+    let mut file = fs::File::create(&partial)?;
+    file.write_all(set)?;
+    file.sync_all()?;
+    fs::rename(partial, path)?;
+    fs::File::open(directory)?.sync_all()
+}

@@ -1,0 +1,23 @@
+//! The state of each JWT issuer's keys.
+
+use metrics::gauge;
+
+const UP: &str = "ipam_jwt_issuer_up";
+const KEYS: &str = "ipam_jwt_issuer_keys";
+
+/// Records an attempt to load an issuer's keys, and how many keys are in use after it.
+pub(crate) fn loaded(issuer: &str, succeeded: bool, keys: usize) {
+    gauge!(UP, "issuer" => issuer.to_owned()).set(u8::from(succeeded));
+    gauge!(KEYS, "issuer" => issuer.to_owned()).set(u32::try_from(keys).unwrap_or(u32::MAX));
+}
+
+pub(super) fn describe() {
+    metrics::describe_gauge!(
+        UP,
+        "1 if the last attempt to load the keys of a JWT issuer succeeded, else 0."
+    );
+    metrics::describe_gauge!(
+        KEYS,
+        "Signing keys of a JWT issuer that this node has. At 0 it answers that issuer's tokens with 503."
+    );
+}

@@ -16,12 +16,16 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package, Package
 /// The arrows of the layout, each with all that lies behind it. Tests (dev-dependencies) may go further: [`TESTS_MAY_USE`].
 const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("ipam-allocator", &[]),
+    ("ipam-heap", &[]),
     ("ipam-raft-store", &["ipam-allocator"]),
     ("ipam-api", &["ipam-allocator"]),
     ("ipam-client", &["ipam-allocator", "ipam-api"]),
     ("ipamctl", &["ipam-allocator", "ipam-api", "ipam-client"]),
     ("ipam-cni", &["ipam-allocator", "ipam-api", "ipam-client"]),
-    ("ipamd", &["ipam-allocator", "ipam-raft-store", "ipam-api"]),
+    (
+        "ipamd",
+        &["ipam-allocator", "ipam-heap", "ipam-raft-store", "ipam-api"],
+    ),
     (
         "ipam-cluster-tests",
         &[

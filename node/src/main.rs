@@ -2,10 +2,8 @@
 
 use std::process::ExitCode;
 
-/// What one thread makes and another frees is most of what a claim leaves behind: the allocator of memory is one that
-/// is made for it.
 #[global_allocator]
-static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static MEMORY: heap::Heap = heap::Heap;
 
 fn main() -> ExitCode {
     node::command_line::run()

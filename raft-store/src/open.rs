@@ -155,7 +155,10 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     } = options;
     let place = place(env, &dir, &directory);
     let log_error = |source| OpenError::Log { node, source };
-    let backend = applied.unwrap_or_else(|| Arc::new(SledBackend::new(dir.join("applied"))));
+    let backend = applied.unwrap_or_else(|| {
+        let sled = SledBackend::new(dir.join("applied"));
+        Arc::new(sled.with_memory(background_options.checkpoint_memory_bytes))
+    });
     let instance = directory.get().instance;
     // Before anything else is judged: a store that is left open without a word counts as one that cannot be.
     let opened = open_checkpoint(backend.as_ref(), instance);

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use openraft::storage::RaftStateMachine;
 use tokio::sync::{oneshot, watch};
 
 use crate::applied::AppliedState;
@@ -14,8 +15,11 @@ use crate::failure::{Failures, StoreFailure};
 use crate::identity::Directory;
 use crate::machine::Machine;
 use crate::snapshot::{SnapshotError, SnapshotFile, Snapshots};
-use crate::types::{LogId, Snapshot, SnapshotMeta};
+use crate::types::{LogId, Snapshot, SnapshotMeta, StorageError};
 use crate::wal::{LogShared, LogStore};
+
+/// Most bytes of entries that are replayed at once.
+const REPLAY_BYTES: u64 = 1 << 20;
 
 /// An open data directory. `log` and `machine` go to openraft; when they and all clones of
 /// `control` are gone, the store's threads stop.
@@ -59,6 +63,28 @@ impl StoreTasks {
 }
 
 impl Store {
+    /// Applies the committed entries that the state lacks. Openraft would do so, too, but 64 entries at a time, which with
+    /// their answers can take more memory than the state.
+    ///
+    /// # Errors
+    /// An entry cannot be read or applied.
+    pub async fn replay_committed(&mut self) -> Result<(), StorageError> {
+        let log = &self.control.log;
+        let end = log.committed().map_or(0, |id| id.index + 1);
+        loop {
+            let next = self.applied.at().index.map_or(0, |index| index + 1);
+            if next >= end {
+                return Ok(());
+            }
+            let entries = log.read(next, end, REPLAY_BYTES)?;
+            if entries.first().map(|entry| entry.log_id.index) != Some(next) {
+                // Openraft reports the gap.
+                return Ok(());
+            }
+            self.machine.apply(entries).await?;
+        }
+    }
+
     /// Lets all of it go, and waits until what was begun is finished.
     pub async fn close(self) {
         let Self {
@@ -160,6 +186,15 @@ impl StoreControl {
         };
         let (target, gained) = self.log.keeping(durable, self.options.log_kept)?;
         (gained > self.options.log_kept / 16).then_some(target)
+    }
+
+    /// Bytes of the committed entries after an index. Openraft holds them in memory until they are applied.
+    pub fn committed_bytes_after(&self, index: u64) -> u64 {
+        let Some(committed) = self.log.committed() else {
+            return 0;
+        };
+        let after = self.log.bytes_after(Some(LogId { index, ..committed }));
+        after.saturating_sub(self.log.bytes_after(Some(committed)))
     }
 
     /// Whether the log is four times as long as it should ever be, for want of a purge.

@@ -21,6 +21,11 @@ use crate::peers::wire::{
 };
 use crate::peers::{Service, ServiceFuture, SnapshotSink};
 
+/// A follower takes further entries only when fewer committed bytes than this wait to be applied,
+const APPLY_BACKLOG_BYTES_MAX: u64 = 4 << 20;
+/// or after this time.
+const APPLY_WAIT_MAX: Duration = Duration::from_secs(2);
+
 /// Answers for a replica, as long as it is there.
 pub(super) struct PeerService(pub(super) Weak<Inner>);
 
@@ -150,10 +155,15 @@ fn unable(reason: &str) -> Reply {
 impl Inner {
     async fn answer(self: Arc<Self>, peer: u64, request: Request) -> Reply {
         match request {
-            Request::Append(append) => match self.consensus.append(append).await {
-                Ok(reply) => Reply::Append(reply),
-                Err(error) => unable(&error.to_string()),
-            },
+            Request::Append(append) => {
+                if !append.entries.is_empty() {
+                    self.wait_for_apply().await;
+                }
+                match self.consensus.append(append).await {
+                    Ok(reply) => Reply::Append(reply),
+                    Err(error) => unable(&error.to_string()),
+                }
+            }
             Request::Vote(vote) => match self.consensus.vote(vote).await {
                 Ok(reply) => Reply::Vote(reply),
                 Err(error) => unable(&error.to_string()),
@@ -210,6 +220,23 @@ impl Inner {
             Request::Lead { node } => self.answer_lead(node).await,
             Request::StateSend => self.answer_state_send(peer).await,
             Request::StateRebuild => Reply::StateRebuild(self.rebuild_here()),
+        }
+    }
+
+    /// A follower that catches up receives entries faster than it applies them, and they would pile up in memory.
+    async fn wait_for_apply(&self) {
+        let is_behind = || {
+            let applied = self.applied.at().index.unwrap_or(0);
+            let store = self.store.lock();
+            let control = store.as_ref().map(|hold| &hold.control);
+            control.is_some_and(|it| it.committed_bytes_after(applied) > APPLY_BACKLOG_BYTES_MAX)
+        };
+        let deadline = Instant::now() + APPLY_WAIT_MAX;
+        while is_behind() {
+            let next = self.applied.at().index.map_or(0, |index| index + 1);
+            if !self.applied_here(next, deadline).await || Instant::now() >= deadline {
+                return;
+            }
         }
     }
 

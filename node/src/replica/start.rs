@@ -100,7 +100,7 @@ async fn start(
         observer: Arc::new(MetricsObserver),
         ..options.store
     };
-    let store = raft_store::open(&env, store_options).map_err(StartError::Store)?;
+    let mut store = raft_store::open(&env, store_options).map_err(StartError::Store)?;
     let first = options.cluster.keys().next().copied();
     if store.restored.is_some() && first != Some(options.node_id) {
         return Err(StartError::RestoredElsewhere {
@@ -108,6 +108,8 @@ async fn start(
             first: first.unwrap_or(1),
         });
     }
+    let replayed = store.replay_committed().await;
+    replayed.map_err(|error| StartError::Raft(error.to_string()))?;
     let listener = listen(net.as_ref(), options.peer_listen).await?;
     let applied = Arc::clone(&store.applied);
     let local = Arc::new(LocalNode::new(

@@ -34,6 +34,8 @@ pub struct BackgroundOptions {
     pub bytes_per_second: u64,
     /// Bytes of log that are kept behind what is durable elsewhere.
     pub log_kept: u64,
+    /// Bytes of checkpoints that sled may keep in memory, roughly.
+    pub checkpoint_memory_bytes: u64,
 }
 
 impl Default for BackgroundOptions {
@@ -43,6 +45,7 @@ impl Default for BackgroundOptions {
             checkpoint_interval: Duration::from_secs(10),
             bytes_per_second: 64 << 20,
             log_kept: 64 << 20,
+            checkpoint_memory_bytes: u64::MAX,
         }
     }
 }

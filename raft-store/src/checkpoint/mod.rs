@@ -15,6 +15,7 @@
 mod layout;
 mod load;
 mod memory;
+mod sled_cache;
 mod sled_store;
 mod writer;
 

@@ -8,6 +8,7 @@
 //! - What it writes at once of a tree's node, with all the values in it, goes to a file of its own in `blobs` where it is large. It
 //!   never syncs these: `sync` here does, before it syncs what refers to them.
 //! - Its periodic flusher ignores errors: it is off.
+//! - It does not keep to its cache capacity: see [`super::sled_cache`].
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -16,6 +17,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
+use super::sled_cache::Sweeper;
 use super::{AppliedBackend, AppliedStore, RowChange, RowVisitor};
 use crate::env;
 use crate::open::is_of_the_system;
@@ -33,12 +35,25 @@ const ASIDE_MAX: usize = 2;
 #[derive(Debug)]
 pub struct SledBackend {
     dir: PathBuf,
+    memory_bytes: u64,
 }
 
 impl SledBackend {
     /// The database in `dir`, made if absent.
     pub fn new(dir: PathBuf) -> Self {
-        Self { dir }
+        Self {
+            dir,
+            memory_bytes: u64::MAX,
+        }
+    }
+
+    /// The same database, keeping about so many bytes in memory.
+    #[must_use]
+    pub fn with_memory(self, memory_bytes: u64) -> Self {
+        Self {
+            memory_bytes,
+            ..self
+        }
     }
 
     fn marker(&self) -> PathBuf {
@@ -76,7 +91,7 @@ impl SledBackend {
             sled::Config::new()
                 .path(&self.dir)
                 .flush_every_ms(None)
-                .cache_capacity(CACHE_SIZE)
+                .cache_capacity(CACHE_SIZE.min(self.memory_bytes / 2))
                 .open()
         };
         let db = guarded(open)??;
@@ -92,6 +107,7 @@ impl SledBackend {
             file,
             dir: self.dir.clone(),
             blobs: BTreeSet::new(),
+            sweeper: Sweeper::new(self.memory_bytes),
             completed: self.dir.join(COMPLETED).try_exists()?,
         })
     }
@@ -162,6 +178,7 @@ struct SledStore {
     dir: PathBuf,
     /// Its files of large nodes that are synced; they do not change.
     blobs: BTreeSet<OsString>,
+    sweeper: Sweeper,
     /// A checkpoint was completed, and this is noted.
     completed: bool,
 }
@@ -197,11 +214,13 @@ impl SledStore {
 
 impl AppliedStore for SledStore {
     fn scan(&mut self, visit: &mut RowVisitor<'_>) -> io::Result<()> {
-        let db = &self.db;
+        let (db, sweeper) = (&self.db, &mut self.sweeper);
         guarded(move || {
             for row in db.iter() {
                 let (key, value) = row?;
                 visit(&key, &value);
+                sweeper.count(value.len());
+                sweeper.sweep_if_due(db)?;
             }
             Ok::<(), sled::Error>(())
         })?
@@ -211,13 +230,15 @@ impl AppliedStore for SledStore {
     fn write(&mut self, changes: Vec<RowChange>) -> io::Result<()> {
         let mut batch = sled::Batch::default();
         for (key, value) in changes {
+            self.sweeper.count(value.as_ref().map_or(0, Vec::len));
             match value {
                 Some(value) => batch.insert(key, value),
                 None => batch.remove(key),
             }
         }
-        let db = &self.db;
-        Ok(guarded(move || db.apply_batch(batch))??)
+        let (db, sweeper) = (&self.db, &mut self.sweeper);
+        guarded(move || db.apply_batch(batch))??;
+        Ok(guarded(move || sweeper.sweep_if_due(db))??)
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -315,6 +336,7 @@ mod tests {
                 file: File::open(dir.join(synced)).unwrap(),
                 dir: dir.clone(),
                 blobs: BTreeSet::new(),
+                sweeper: Sweeper::new(u64::MAX),
                 completed: false,
             });
             assert_eq!(open().is_ok(), is_let_go, "its lock, synced by {synced}");

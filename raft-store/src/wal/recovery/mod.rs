@@ -33,14 +33,12 @@ pub(crate) struct Examined {
     vote_file: VoteFile,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     end: Position,
-    /// All before this is on disk for certain.
-    synced_to: Position,
     /// Size of the file in which the log ends, and where what is in it ends.
     capacity: u64,
     rest_end: u64,
     problem: &'static str,
-    /// The bytes of that file, up to the end.
-    bytes: Vec<u8>,
+    /// The last bytes of the log in that file, which are not known to be on disk.
+    unproven: Vec<u8>,
     /// Segments that are not part of the log, and whether anything was written to them.
     superfluous: Vec<(u64, bool)>,
 }
@@ -132,6 +130,12 @@ pub(crate) fn examine(place: &Place, options: &WalOptions) -> Result<Examined, W
         read_whole(place, &place.segment(end.segment), &mut bytes)?;
     }
     bytes.truncate(usize::try_from(end.offset).unwrap_or(usize::MAX));
+    if synced_to.segment == end.segment {
+        let proven = usize::try_from(synced_to.offset).unwrap_or(0);
+        bytes.drain(..proven.min(bytes.len()));
+    }
+    // A snapshot may be loaded while these are kept.
+    bytes.shrink_to_fit();
     let mut superfluous: Vec<_> = before_gap.iter().map(|number| (*number, true)).collect();
     let mut last = None;
     for scan in scans {
@@ -157,11 +161,10 @@ pub(crate) fn examine(place: &Place, options: &WalOptions) -> Result<Examined, W
         vote_file,
         highest_in_segment: contents.highest_in_segment,
         end,
-        synced_to,
         capacity: last.size,
         rest_end: last.rest_end,
         problem: last.problem,
-        bytes,
+        unproven: bytes,
         superfluous,
     })
 }
@@ -232,13 +235,9 @@ impl Examined {
             zero(file.as_ref(), self.end.offset, self.rest_end)
                 .map_err(io_error("cutting", &path))?;
         }
-        let from = if self.synced_to.segment == self.end.segment {
-            usize::try_from(self.synced_to.offset).unwrap_or(0)
-        } else {
-            0
-        };
-        if let Some(unproven) = self.bytes.get(from..).filter(|bytes| !bytes.is_empty()) {
-            file.write_at(from as u64, unproven)
+        if !self.unproven.is_empty() {
+            let from = self.end.offset - self.unproven.len() as u64;
+            file.write_at(from, &self.unproven)
                 .map_err(io_error("writing", &path))?;
         }
         file.sync_all().map_err(io_error("syncing", &path))?;

@@ -1,0 +1,107 @@
+//! The global memory allocator: mimalloc, or the C library's if address space is scarce.
+//!
+//! mimalloc is the faster one when one thread frees what another allocated, but it maps far more than it touches: arenas of up
+//! to 1 GiB, and 4 MiB for each thread and size class of large objects. A cgroup does not count that. `RLIMIT_DATA` and
+//! `RLIMIT_AS` do, and a limit of 256 MiB would be reached with a third of it in use.
+//!
+//! This is the only crate with unsafe code.
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::sync::OnceLock;
+
+use mimalloc::MiMalloc;
+
+/// Above this resource limit, mimalloc's reservations do not matter.
+const SCARCE_BYTES_MAX: libc::rlim_t = 16 << 30;
+
+/// Decided at the first allocation and never changed, so that each block returns to the allocator that it came from.
+static IS_SCARCE: OnceLock<bool> = OnceLock::new();
+
+/// The allocator for `#[global_allocator]`.
+#[derive(Debug)]
+pub struct Heap;
+
+macro_rules! forward {
+    ($method:ident($($argument:expr),*)) => {
+        // SAFETY: the caller's guarantees are passed on, always to the same allocator.
+        unsafe {
+            if is_scarce() {
+                System.$method($($argument),*)
+            } else {
+                MiMalloc.$method($($argument),*)
+            }
+        }
+    };
+}
+
+// SAFETY: every call goes to one of two correct allocators, and the choice never changes.
+unsafe impl GlobalAlloc for Heap {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        forward!(alloc(layout))
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        forward!(alloc_zeroed(layout))
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        forward!(dealloc(block, layout));
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        forward!(realloc(block, layout, size))
+    }
+}
+
+/// Returns freed memory to the operating system, as far as the allocator can.
+pub fn trim() {
+    unsafe extern "C" {
+        /// From `mimalloc.h`; the crate `mimalloc` links the library.
+        safe fn mi_collect(force: bool);
+    }
+    if is_scarce() {
+        // SAFETY: the function has no preconditions.
+        #[cfg(target_env = "gnu")]
+        unsafe {
+            libc::malloc_trim(0);
+        }
+    } else {
+        mi_collect(true);
+    }
+}
+
+#[inline]
+fn is_scarce() -> bool {
+    *IS_SCARCE.get_or_init(choose)
+}
+
+/// Must not allocate.
+#[cold]
+fn choose() -> bool {
+    let is_scarce = [libc::RLIMIT_DATA, libc::RLIMIT_AS]
+        .into_iter()
+        .any(|resource| {
+            let mut limit = libc::rlimit {
+                rlim_cur: 0,
+                rlim_max: 0,
+            };
+            // SAFETY: the pointer is valid for the call.
+            let status = unsafe { libc::getrlimit(resource, &raw mut limit) };
+            status == 0 && limit.rlim_cur <= SCARCE_BYTES_MAX
+        });
+    #[cfg(target_env = "gnu")]
+    if is_scarce {
+        // SAFETY: the first allocation precedes the second thread, so nothing else calls malloc now.
+        unsafe {
+            // Each further arena would map 64 MiB.
+            libc::mallopt(libc::M_ARENA_MAX, 1);
+            // A fixed threshold keeps large buffers out of the heap, which seldom shrinks.
+            libc::mallopt(libc::M_MMAP_THRESHOLD, 256 << 10);
+        }
+    }
+    is_scarce
+}

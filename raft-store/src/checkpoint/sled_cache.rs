@@ -1,0 +1,61 @@
+//! Keeps sled 0.34.7 near its cache capacity.
+//!
+//! sled's cache has 256 shards. A shard evicts only after 64 accesses, and never the node that was used last. Our nodes have
+//! up to 512 KiB and are accessed a few times each, so sled would keep the whole checkpoint in memory. A sweep reads many tiny
+//! nodes of a separate tree: every shard then evicts, and the node that it keeps is a tiny one.
+//!
+//! Reopening the database would empty the cache, too, but leaks the blob files whose removal sled has deferred.
+
+/// The tree of tiny nodes. Checkpoints are in the default tree.
+const TREE: &str = "cache-sweep";
+/// A node gets 8 or 9 consecutive keys, so these make about two nodes for each shard.
+const KEYS: u16 = 4_608;
+/// With 8 keys a node, this is more than 64 accesses.
+const READS_PER_KEY: usize = 9;
+/// sled loads the neighbours of a row with it: a row counts as this many times its size,
+const NEIGHBOURS: u64 = 4;
+/// and as at least this size, also when it is removed.
+const ROW_BYTES_MIN: u64 = 4 << 10;
+
+/// Estimates how much sled has cached since the last sweep.
+#[derive(Debug)]
+pub(super) struct Sweeper {
+    bytes_max: u64,
+    bytes: u64,
+}
+
+impl Sweeper {
+    /// Sweeps whenever about `bytes_max` were cached.
+    pub(super) fn new(bytes_max: u64) -> Self {
+        Self {
+            bytes_max,
+            bytes: 0,
+        }
+    }
+
+    /// Counts a row that is read, written or removed.
+    pub(super) fn count(&mut self, value_bytes: usize) {
+        let bytes = (value_bytes as u64).max(ROW_BYTES_MIN) * NEIGHBOURS;
+        self.bytes = self.bytes.saturating_add(bytes);
+    }
+
+    pub(super) fn sweep_if_due(&mut self, db: &sled::Db) -> sled::Result<()> {
+        if self.bytes < self.bytes_max {
+            return Ok(());
+        }
+        self.bytes = 0;
+        let tree = db.open_tree(TREE)?;
+        let keys = || (0..KEYS).map(u16::to_be_bytes);
+        if !tree.contains_key((KEYS - 1).to_be_bytes())? {
+            for key in keys() {
+                tree.insert(key, &[])?;
+            }
+        }
+        for key in keys() {
+            for _ in 0..READS_PER_KEY {
+                tree.get(key)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -15,6 +15,7 @@ mod json;
 pub mod openapi;
 mod parse;
 mod patch;
+pub mod pem;
 pub mod plural;
 pub mod pool_selector;
 pub mod problem;

@@ -13,7 +13,7 @@ pub enum Error {
     #[error("{0}")]
     Refused(Box<Problem>),
     /// No endpoint could be reached before the deadline; nothing was done.
-    #[error("no endpoint could be reached before the deadline (last tried: {endpoint})")]
+    #[error("{} (last tried: {endpoint})", unreachable_because(source))]
     Unreachable {
         /// The endpoint of the last attempt.
         endpoint: String,
@@ -88,6 +88,19 @@ pub enum InvalidOptions {
     /// The HTTP library could not be set up.
     #[error("the HTTP library could not be set up")]
     Http(#[source] reqwest::Error),
+}
+
+/// A node that answers with an unacceptable certificate was reached, so the message says that instead.
+fn unreachable_because(error: &(dyn std::error::Error + 'static)) -> String {
+    let causes = std::iter::successors(Some(error), |cause| cause.source());
+    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    match api::pem::explain(&cause) {
+        Some(explanation) => format!("the node's certificate was refused: {explanation}"),
+        None if cause.contains("invalid peer certificate") => {
+            "the node's certificate was refused".to_owned()
+        }
+        None => "no endpoint could be reached before the deadline".to_owned(),
+    }
 }
 
 /// Something answered that is not of this API.

@@ -2,7 +2,13 @@
 
 use std::fmt;
 
+use api::pem;
 use reqwest::{Certificate, ClientBuilder, Identity};
+use rustls::InconsistentKeys;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
 
 use crate::InvalidOptions;
 
@@ -44,6 +50,11 @@ impl Trust {
         }
     }
 
+    /// Why the certificate and key of [`Trust::showing`] cannot be used, with the remedy.
+    pub fn certificate_problem(&self) -> Option<String> {
+        identity_problem(&pem::normalized(self.shown.as_ref()?))
+    }
+
     /// Sets the HTTP library up. Without an endpoint that needs them no certificates are read: a machine may have none.
     pub(crate) fn apply(
         &self,
@@ -52,11 +63,13 @@ impl Trust {
     ) -> Result<ClientBuilder, InvalidOptions> {
         install_provider();
         let builder = match &self.shown {
-            Some(pem) => builder.identity(Identity::from_pem(pem).map_err(InvalidOptions::Http)?),
+            Some(file) => builder.identity(
+                Identity::from_pem(&pem::normalized(file)).map_err(InvalidOptions::Http)?,
+            ),
             None => builder,
         };
         let certificates = match &self.authorities {
-            Some(pem) => Certificate::from_pem_bundle(pem).unwrap_or_default(),
+            Some(file) => Certificate::from_pem_bundle(&pem::normalized(file)).unwrap_or_default(),
             None if needed => return Ok(builder),
             None => return Ok(builder.tls_certs_only([])),
         };
@@ -64,6 +77,35 @@ impl Trust {
             return Err(InvalidOptions::Authorities);
         }
         Ok(builder.tls_certs_only(certificates))
+    }
+}
+
+/// Why a certificate and its key cannot be used. The HTTP library only says "builder error".
+fn identity_problem(file: &[u8]) -> Option<String> {
+    let chain: Vec<_> = CertificateDer::pem_slice_iter(file).flatten().collect();
+    let (Ok(key), false) = (PrivateKeyDer::from_pem_slice(file), chain.is_empty()) else {
+        let missing = if chain.is_empty() {
+            "certificate"
+        } else {
+            "private key"
+        };
+        let missing = format!("it has no {missing} in PEM form, which begins with `-----BEGIN`");
+        return Some(pem::format_problem(file).map_or(missing, str::to_owned));
+    };
+    install_provider();
+    let provider = CryptoProvider::get_default()?.key_provider;
+    let Ok(key) = provider.load_private_key(key.clone_key()) else {
+        return Some(pem::key_problem(key.secret_der()).to_owned());
+    };
+    match CertifiedKey::new(chain, key).keys_match() {
+        Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
+            Some("the private key is not that of the certificate".to_owned())
+        }
+        Ok(()) | Err(rustls::Error::InconsistentKeys(_)) => None,
+        Err(error) => {
+            let error = error.to_string();
+            Some(pem::explain(&error).map_or(error, str::to_owned))
+        }
     }
 }
 

@@ -174,7 +174,16 @@ impl Settings {
         let cert = global.cert.as_ref();
         let cert = cert.or(variables.cert.as_ref()).or(file.cert.as_ref());
         let trust = match cert {
-            Some(path) => trust.showing(read_certificate(path)?),
+            Some(path) => {
+                let trust = trust.showing(read_certificate(path)?);
+                if let Some(problem) = trust.certificate_problem() {
+                    let path = path.display();
+                    return Err(Failure::Usage(format!(
+                        "the client certificate in {path} cannot be used: {problem}"
+                    )));
+                }
+                trust
+            }
             None => trust,
         };
         Ok(Self {
@@ -250,6 +259,10 @@ fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
             "{shown} is empty; it has to contain the {what} in PEM form"
         ))),
         Ok(bytes) => Ok(bytes),
+        Err(source) if source.kind() == io::ErrorKind::NotFound => Err(Failure::Local {
+            what: format!("cannot read the {what} in {shown}: the file is missing"),
+            source,
+        }),
         Err(source) => Err(Failure::Local {
             what: format!("cannot read the {what} in {shown}"),
             source,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use api::views::Health;
 use clap::Args;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 
 use crate::config::{ConfigError, ListenSwitches};
 use crate::fetch::{FetchError, Fetcher};
@@ -55,16 +55,22 @@ pub(crate) async fn check(switches: HealthSwitches) -> Result<Vec<String>, Healt
     } = switches;
     let listens = ListenSwitches { listen, tls_cert }.or_of_file(config.as_deref())?;
     let address = reached_from_here(listens.address()?);
-    let scheme = if listens.tls_cert.is_some() {
-        "https"
-    } else {
-        "http"
-    };
     let path = if live { "livez" } else { "readyz" };
     let fetcher = Fetcher::with(trusting_anyone());
-    let url = format!("{scheme}://{address}/{path}");
-    let asked = fetcher.ask(Method::GET, &url, None).await;
-    let (status, body) = asked.map_err(|error| HealthError::Silent(address, error))?;
+    let ask = async |scheme: &str| {
+        let url = format!("{scheme}://{address}/{path}");
+        let asked = fetcher.ask(Method::GET, &url, None).await;
+        asked.map_err(|error| HealthError::Silent(address, error))
+    };
+    let (status, body) = if listens.tls_cert.is_some() {
+        ask("https").await?
+    } else {
+        match ask("http").await? {
+            // That is how a TLS port answers plaintext.
+            (StatusCode::BAD_REQUEST, _) => ask("https").await?,
+            answer => answer,
+        }
+    };
     let health: Health =
         serde_json::from_slice(&body).map_err(|_| HealthError::Foreign(address))?;
     if status.is_success() {

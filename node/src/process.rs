@@ -1,9 +1,11 @@
-//! This process: the signals that end it, and the parent that it belongs to.
+//! This process: the signals that end or reload it, and the parent that it belongs to.
 
 use std::io;
+use std::sync::Arc;
 
 use rustix::process::Signal as KillSignal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::Notify;
 
 /// SIGTERM and SIGINT.
 #[derive(Debug)]
@@ -34,6 +36,17 @@ impl Signals {
         self.next().await;
         self.next().await;
     }
+}
+
+/// From now on SIGHUP no longer ends the process. The future notifies `reload` of each one.
+pub(crate) fn notify_on_hangup(reload: Arc<Notify>) -> io::Result<impl Future<Output = ()>> {
+    let mut hangup = signal(SignalKind::hangup())?;
+    Ok(async move {
+        while hangup.recv().await.is_some() {
+            tracing::info!("SIGHUP: reloading certificates and the keys of JWT issuers");
+            reload.notify_one();
+        }
+    })
 }
 
 /// Signals this process when its parent, `parent`, ends; and ends it now if the parent has ended.

@@ -23,7 +23,7 @@ use crate::process::{self, Signals};
 use crate::replica::{
     FatalError, PeerListen, Placement, Replica, ReplicaOptions, StartError, Timers,
 };
-use crate::tls::{Door, Files, Keys, Port, TlsError};
+use crate::tls::{Door, Files, Keys, Port, TlsError, host_of};
 
 /// How long the replica may take to stop in good order.
 const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -88,6 +88,9 @@ async fn serve_until(
     settings: Settings,
     log: &Log,
 ) -> Result<(), ServeError> {
+    let mut watched = JoinSet::new();
+    let reload = Arc::default();
+    watched.spawn(process::notify_on_hangup(Arc::clone(&reload)).map_err(ServeError::Signals)?);
     if let Some(parent) = settings.exit_with_parent {
         process::exit_with_parent(parent).map_err(ServeError::Parent)?;
     }
@@ -99,10 +102,16 @@ async fn serve_until(
                 source,
             })?;
     let env = Arc::new(RealEnv::new());
-    let mut watched = JoinSet::new();
+    let mut certificates = Vec::new();
+    let own = settings
+        .cluster
+        .iter()
+        .find(|(id, _)| *id == settings.node_id);
+    let own_host = own.map(|(_, address)| host_of(address));
     let mut door = |port, files: &Option<Files>| -> Result<_, ServeError> {
         let Some(files) = files else { return Ok(None) };
-        let keys = Keys::load(port, files.clone()).map_err(ServeError::Certificates)?;
+        let keys = Keys::load(port, files.clone(), own_host).map_err(ServeError::Certificates)?;
+        certificates.push(Arc::clone(&keys));
         watched.spawn(Arc::clone(&keys).keep_up(Arc::clone(&env) as _));
         Ok(Some(Door::new(keys, settings.allow_plain)))
     };
@@ -120,6 +129,9 @@ async fn serve_until(
         issuers: settings.jwt_issuers.clone(),
         first_token: first_token.map_err(ServeError::FirstToken)?,
         data_dir: Some(settings.data_dir.clone()),
+        certificates,
+        reload,
+        staleness_ms_max: settings.read_staleness_ms_max,
     };
     let server = http::Server::new(
         env,

@@ -62,6 +62,8 @@ pub struct Settings {
     pub bootstrap_token_file: Option<PathBuf>,
     /// Issuers whose tokens count.
     pub jwt_issuers: Vec<Issuer>,
+    /// How stale the state may be for a local read.
+    pub read_staleness_ms_max: Option<u64>,
     /// Beside both also without.
     pub allow_plain: bool,
     /// Timers for the disk at hand.
@@ -243,6 +245,7 @@ impl Settings {
             peer_tls,
             bootstrap_token_file: told.bootstrap_token_file,
             jwt_issuers: told.jwt_issuer.unwrap_or_default(),
+            read_staleness_ms_max: told.read_staleness_ms_max,
             allow_plain,
             profile: told.profile.unwrap_or_default(),
             log_format: told.log_format.unwrap_or_default(),

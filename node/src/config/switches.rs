@@ -69,7 +69,7 @@ pub struct ServeSwitches {
     /// File with the first administrator's token: switches access control on for the whole cluster, for good
     #[arg(long, env = "IPAMD_BOOTSTRAP_TOKEN_FILE", value_name = "FILE")]
     pub bootstrap_token_file: Option<PathBuf>,
-    /// Issuer whose tokens (JWT) count, and for whom they are: ISSUER,audience=A and, after more commas, keys=FILE, ca=FILE, token=FILE or groups=CLAIM.
+    /// Issuer whose tokens (JWT) count, and for whom they are: ISSUER,audience=A and, after more commas, keys=FILE or keys=URL, ca=FILE, token=FILE or groups=CLAIM.
     /// May be repeated; in the variable `;` stands between two
     #[arg(
         long,
@@ -108,6 +108,10 @@ pub struct ServeSwitches {
     /// Time after which a request that waits is given up [default: 5000]
     #[arg(long, env = "IPAMD_REQUEST_TIMEOUT_MS", value_name = "MS")]
     pub request_timeout_ms: Option<u64>,
+    /// Answer local reads with 503 once this node has had no contact with the leader for this long.
+    /// Bounds how long a revoked token can read from a node that is cut off [default: no limit]
+    #[arg(long, env = "IPAMD_READ_STALENESS_MS_MAX", value_name = "MS")]
+    pub read_staleness_ms_max: Option<u64>,
     /// Requests worked on at once; more are answered 429 [default: 1024]
     #[arg(long, env = "IPAMD_REQUESTS_IN_FLIGHT_MAX", value_name = "COUNT")]
     pub requests_in_flight_max: Option<usize>,
@@ -179,6 +183,7 @@ impl ServeSwitches {
             log_filter,
             stop_wait_ms,
             request_timeout_ms,
+            read_staleness_ms_max,
             requests_in_flight_max,
             tenant_rate_max,
             token_rate_max,
@@ -213,6 +218,7 @@ impl ServeSwitches {
             log_filter: self.log_filter.or(log_filter),
             stop_wait_ms: self.stop_wait_ms.or(stop_wait_ms),
             request_timeout_ms: self.request_timeout_ms.or(request_timeout_ms),
+            read_staleness_ms_max: self.read_staleness_ms_max.or(read_staleness_ms_max),
             requests_in_flight_max: self.requests_in_flight_max.or(requests_in_flight_max),
             tenant_rate_max: self.tenant_rate_max.or(tenant_rate_max),
             token_rate_max: self.token_rate_max.or(token_rate_max),

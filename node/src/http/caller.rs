@@ -18,6 +18,8 @@ struct Known {
     source: String,
     /// Of the certificate that it has shown.
     certificate_name: Option<String>,
+    /// When that certificate expires, in wall time.
+    certificate_ends_at_ms: Option<u64>,
     /// Milliseconds of the process's monotonic time.
     return_at: AtomicU64,
     /// Who it was by its last token, which most send with each request.
@@ -29,6 +31,7 @@ impl Caller {
         Self(Arc::new(Known {
             source: from.ip().to_string(),
             certificate_name: certificate.and_then(Certificate::common_name),
+            certificate_ends_at_ms: certificate.and_then(Certificate::ends_at_ms),
             return_at: AtomicU64::default(),
             last_token: LastToken::default(),
         }))
@@ -42,6 +45,11 @@ impl Caller {
     /// The common name of the certificate that it has shown, from an authority of ours.
     pub(super) fn certificate_name(&self) -> Option<&str> {
         self.0.certificate_name.as_deref()
+    }
+
+    /// When that certificate expires, in wall time.
+    pub(super) fn certificate_ends_at_ms(&self) -> Option<u64> {
+        self.0.certificate_ends_at_ms
     }
 
     /// Who it was by its last token.

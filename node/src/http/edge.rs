@@ -207,6 +207,7 @@ async fn admit(server: &Server, route: &Route, call: &mut Call) -> Result<(), Pr
     let caller = call.parts.extensions.get::<Caller>();
     let shown = Shown {
         certificate_name: caller.and_then(Caller::certificate_name),
+        certificate_ends_at_ms: caller.and_then(Caller::certificate_ends_at_ms),
         last_token: caller.map(Caller::last_token),
     };
     let headers = &call.parts.headers;

@@ -28,9 +28,10 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use rustls::pki_types::UnixTime;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::either::Either;
@@ -43,6 +44,8 @@ use crate::tls::{Connection, Door, Refused, Seldom, certificate_of};
 /// Rest after an accept that failed for want of descriptors or memory: trying again at once would
 /// only burn the processor.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+/// Time for the refusal to reach a client whose certificate has expired, before its connection is closed.
+const EXPIRED_LINGER: Duration = Duration::from_secs(1);
 
 /// When each kind of refused connection was last logged. A frequent kind hides no other.
 #[derive(Default)]
@@ -224,14 +227,25 @@ async fn serve(
     let is_plain = matches!(stream, Either::Right(_));
     let has_asked = AtomicBool::new(false);
     let has_asked = &has_asked;
+    // A client whose certificate has expired may have a new one, which takes a new connection.
+    let expired = Arc::new(Notify::new());
     let answering = service_fn(|request: Request<Incoming>| {
         has_asked.store(true, Ordering::Relaxed);
         let (request, unread) = unread::lend(request, limits);
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller.clone());
         let answering = router.clone().oneshot(request);
-        async {
+        let expiry = caller
+            .certificate_ends_at_ms()
+            .map(|end| (end, Arc::clone(&expired)));
+        async move {
             let Ok(response) = answering.await;
+            if response.status() == StatusCode::UNAUTHORIZED
+                && let Some((end, expired)) = expiry
+                && end / 1_000 <= UnixTime::now().as_secs()
+            {
+                expired.notify_one();
+            }
             // A body that was too slow has had its time.
             if response.status() != StatusCode::REQUEST_TIMEOUT {
                 unread.discard().await;
@@ -257,6 +271,9 @@ async fn serve(
                     refused(&refusals.protocol, from, "it does not speak HTTP; for HTTPS a node needs --tls-cert");
                 }
             }
+        }
+        () = async { expired.notified().await; sleep(EXPIRED_LINGER).await; } => {
+            tracing::debug!(%from, "a connection was closed, since its certificate has expired");
         }
         () = is_silent => tracing::debug!(%from, "a connection sent no request in time"),
     }

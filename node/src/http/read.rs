@@ -126,19 +126,30 @@ async fn ready_reached(
         revision > applied.at().revision
             && applied.read(|state| state.restore_that_lost(revision).is_some())
     };
+    let bound = call.admitted.staleness_ms_max;
     let consistency = match reading.consistency {
         query::Consistency::Linearizable => Consistency::Linearizable,
         query::Consistency::Local => match call.header_revision(IF_MIN_REVISION)?.max(reached) {
             Some(revision) if is_lost(revision) => Consistency::Linearizable,
             min_revision => Consistency::Local {
                 min_revision,
-                max_staleness_ms: reading.max_staleness_ms,
+                max_staleness_ms: reading.max_staleness_ms.into_iter().chain(bound).min(),
             },
         },
     };
     let deadline = server.limits().request_deadline;
     let ready = server.replica().read_ready(consistency, deadline);
-    let granted = ready.await?;
+    let granted = ready.await.map_err(|error| {
+        let is_stale = matches!(error, ReadError::Stale { .. });
+        let mut problem = Problem::from(error);
+        if let Some(bound) = bound.filter(|_| is_stale && reading.max_staleness_ms.is_none())
+        {
+            problem.detail = format!(
+                "This read needs contact with the leader within the last {bound} ms, and this node has had none. Try another node."
+            );
+        }
+        problem
+    })?;
     // The pass was looked at before the wait, in an older state than the one that is read.
     call.admitted.require_standing(server.replica().applied())?;
     Ok(granted)

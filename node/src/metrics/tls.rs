@@ -3,6 +3,7 @@
 use metrics::{Unit, counter, gauge};
 
 const ENDS: &str = "ipam_certificate_end_timestamp_seconds";
+const RELOAD_FAILED: &str = "ipam_certificate_reload_failed";
 const PLAIN: &str = "ipam_plain_connections_total";
 const FAILED: &str = "ipam_tls_handshakes_failed_total";
 
@@ -13,6 +14,11 @@ const FAILED: &str = "ipam_tls_handshakes_failed_total";
 )]
 pub(crate) fn certificate_ends(port: &'static str, at: i64) {
     gauge!(ENDS, "port" => port).set(at as f64);
+}
+
+/// Whether the files of a port were refused when they were last read.
+pub(crate) fn reload_failed(port: &'static str, failed: bool) {
+    gauge!(RELOAD_FAILED, "port" => port).set(u8::from(failed));
 }
 
 /// Somebody came without TLS to a port that has it.
@@ -29,7 +35,11 @@ pub(super) fn describe() {
     metrics::describe_gauge!(
         ENDS,
         Unit::Seconds,
-        "When the certificate of a port ends, as a Unix time."
+        "When the certificate of a port expires, or the first of its chain does, as a Unix time."
+    );
+    metrics::describe_gauge!(
+        RELOAD_FAILED,
+        "1 while the certificate files of a port are refused and the previous ones stay in use, else 0."
     );
     metrics::describe_counter!(
         PLAIN,

@@ -4,13 +4,16 @@ use std::fmt;
 
 use rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
-use yasna::Tag;
 
-use super::life::skip;
+use super::x509::{Fields, Validity};
 
 /// A certificate that an authority of ours has signed.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Certificate(CertificateDer<'static>);
+pub struct Certificate {
+    leaf: CertificateDer<'static>,
+    /// When the first certificate of its chain expires, as a Unix time.
+    ends: Option<i64>,
+}
 
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -19,13 +22,23 @@ impl fmt::Debug for Certificate {
 }
 
 impl Certificate {
-    pub(super) fn new(der: &CertificateDer<'_>) -> Self {
-        Self(der.clone().into_owned())
+    /// The leaf of a chain; `None` if the chain is empty.
+    pub(super) fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
+        Some(Self {
+            leaf: chain.first()?.clone().into_owned(),
+            ends: Validity::earliest(chain).map(|validity| validity.ends),
+        })
+    }
+
+    /// When it or an intermediate expires, in wall time. Its last second is still valid.
+    pub(crate) fn ends_at_ms(&self) -> Option<u64> {
+        let ends = u64::try_from(self.ends? + 1).unwrap_or(0);
+        Some(ends.saturating_mul(1_000))
     }
 
     /// The common name of whom it is for.
     pub(crate) fn common_name(&self) -> Option<String> {
-        common_name(&self.0)
+        Fields::of(&self.leaf)?.common_name()
     }
 
     /// Whether it names a host: a DNS name, which a `*.` may stand for, or an address.
@@ -33,71 +46,14 @@ impl Certificate {
         let Ok(host) = ServerName::try_from(host) else {
             return false;
         };
-        let certificate = EndEntityCert::try_from(&self.0);
+        let certificate = EndEntityCert::try_from(&self.leaf);
         certificate
             .is_ok_and(|certificate| certificate.verify_is_valid_for_subject_name(&host).is_ok())
     }
-}
-
-/// The bytes of the object identifier of a common name (X.520): 2.5.4.3.
-const COMMON_NAME: &[u64] = &[2, 5, 4, 3];
-
-/// The common name of whom a certificate is for (RFC 5280 §4.1.2.6).
-fn common_name(certificate: &[u8]) -> Option<String> {
-    let read = yasna::parse_der(certificate, |reader| {
-        reader.read_sequence(|certificate| {
-            let name = certificate.next().read_sequence(|fields| {
-                fields.read_optional(|version| version.read_tagged(Tag::context(0), skip))?;
-                // Serial number, signature algorithm, issuer, life.
-                for _ in 0..4 {
-                    skip(fields.next())?;
-                }
-                let mut name = None;
-                fields.next().read_sequence_of(|part| {
-                    part.read_set_of(|attribute| {
-                        attribute.read_sequence(|attribute| {
-                            let kind = attribute.next().read_oid()?;
-                            let value = attribute.next().read_tagged_der()?;
-                            if kind.components().as_slice() == COMMON_NAME {
-                                name = String::from_utf8(value.value().to_vec()).ok();
-                            }
-                            Ok(())
-                        })
-                    })
-                })?;
-                while fields.read_optional(skip)?.is_some() {}
-                Ok(name)
-            })?;
-            while certificate.read_optional(skip)?.is_some() {}
-            Ok(name)
-        })
-    });
-    read.ok().flatten().filter(|name| !name.is_empty())
 }
 
 /// The host of `HOST:PORT`, without brackets.
 pub fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_common_name_is_that_of_whom_it_is_for() {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let mut wanted = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
-        wanted.distinguished_name = rcgen::DistinguishedName::new();
-        let name = &mut wanted.distinguished_name;
-        name.push(rcgen::DnType::OrganizationName, "somebody");
-        name.push(rcgen::DnType::CommonName, "node-1");
-        let made = wanted.self_signed(&key).unwrap();
-        assert_eq!(
-            Certificate::new(made.der()).common_name().as_deref(),
-            Some("node-1")
-        );
-        assert_eq!(common_name(&[1, 2, 3]), None);
-    }
 }

@@ -74,7 +74,10 @@ impl Door {
         let accepted = TlsAcceptor::from(self.keys.server()).accept(stream).await;
         accepted.map(Either::Left).map_err(|error| {
             metrics::handshake_failed(port);
-            Refused::Failed(error)
+            Refused::Failed(match api::pem::explain(&error.to_string()) {
+                Some(explanation) => io::Error::new(error.kind(), explanation),
+                None => error,
+            })
         })
     }
 }
@@ -85,5 +88,5 @@ pub(crate) fn certificate_of(connection: &Connection) -> Option<Certificate> {
         return None;
     };
     let (_, session) = stream.get_ref();
-    session.peer_certificates()?.first().map(Certificate::new)
+    Certificate::of(session.peer_certificates()?)
 }

@@ -56,6 +56,14 @@ pub enum TlsError {
         /// What was looked for.
         what: &'static str,
     },
+    /// A key or certificate is in a format or of a type that is not supported.
+    #[error("{} cannot be used: {reason}", path.display())]
+    Unsupported {
+        /// The file.
+        path: PathBuf,
+        /// The cause and the remedy.
+        reason: &'static str,
+    },
     /// The two belong to different pairs.
     #[error("the key in {} is not that of the certificate in {}", key.display(), certificate.display())]
     OtherKey {
@@ -72,6 +80,26 @@ pub enum TlsError {
         /// What is wrong.
         reason: String,
     },
+}
+
+impl TlsError {
+    /// The error for a file in which `what` was not found.
+    pub(super) fn not_in(path: &Path, pem: &[u8], what: &'static str) -> Self {
+        let path = path.to_owned();
+        match api::pem::format_problem(pem) {
+            Some(reason) => Self::Unsupported { path, reason },
+            None => Self::Missing { path, what },
+        }
+    }
+}
+
+/// The contents of a PEM file, however it was saved.
+pub(super) fn read_pem(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let file = fs::read(path).map_err(|error| TlsError::Unreadable {
+        path: path.to_owned(),
+        error,
+    })?;
+    Ok(api::pem::normalized(&file))
 }
 
 impl Files {
@@ -123,16 +151,10 @@ impl Files {
     }
 
     pub(super) fn read(&self) -> Result<Contents, TlsError> {
-        let read = |path: &Path| {
-            fs::read(path).map_err(|error| TlsError::Unreadable {
-                path: path.to_owned(),
-                error,
-            })
-        };
         Ok(Contents {
-            certificate: read(&self.certificate)?,
-            key: read(&self.key)?,
-            authority: self.authority.as_deref().map(read).transpose()?,
+            certificate: read_pem(&self.certificate)?,
+            key: read_pem(&self.key)?,
+            authority: self.authority.as_deref().map(read_pem).transpose()?,
         })
     }
 }

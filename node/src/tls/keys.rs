@@ -1,6 +1,7 @@
 //! The certificates of a port as rustls wants them, read again when their files change.
 
 use std::fmt;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,19 +10,23 @@ use raft_store::env::Env;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::fault::{Fault, Peers, faults};
 use super::files::{Contents, Files, TlsError};
-use super::life::Life;
 use super::provider::provider;
 use super::seldom::Seldom;
+use super::x509::Validity;
 use crate::metrics::tls as metrics;
 
 /// How often the files are read. A mounted folder changes by a link, which no watch of the files sees.
 const READ_EVERY: Duration = Duration::from_secs(5);
+/// How long after a refusal they are read once more, before it is reported.
+const SETTLE: Duration = Duration::from_millis(500);
 
 /// Whose certificates they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,8 +52,11 @@ pub struct Keys {
     port: Port,
     files: Files,
     loaded: RwLock<Arc<Loaded>>,
-    /// Why the files could not be used at the last look.
-    problem: RwLock<Option<String>>,
+    /// The host that a peer certificate has to name.
+    host: Option<String>,
+    /// What is wrong with the files, or with the certificate in use.
+    warning: RwLock<Option<String>>,
+    reload: Notify,
     ends_soon: Seldom,
 }
 
@@ -56,7 +64,9 @@ struct Loaded {
     contents: Contents,
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
-    life: Option<Life>,
+    chain: Vec<CertificateDer<'static>>,
+    /// The CAs of peers; `None` for the HTTP port.
+    peer_roots: Option<Arc<RootCertStore>>,
 }
 
 impl fmt::Debug for Keys {
@@ -68,17 +78,20 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// Those in the files.
+    /// Those in the files. A peer certificate should name `host`. One that others would refuse is
+    /// loaded with a warning, since there is no better one yet.
     ///
     /// # Errors
     /// [`TlsError`]: a file is missing, or has something else in it.
-    pub fn load(port: Port, files: Files) -> Result<Arc<Self>, TlsError> {
+    pub fn load(port: Port, files: Files, host: Option<&str>) -> Result<Arc<Self>, TlsError> {
         let loaded = Loaded::new(port, &files, files.read()?)?;
         Ok(Arc::new(Self {
             port,
             loaded: RwLock::new(Arc::new(loaded)),
             files,
-            problem: RwLock::default(),
+            host: host.map(str::to_owned),
+            warning: RwLock::default(),
+            reload: Notify::new(),
             ends_soon: Seldom::default(),
         }))
     }
@@ -97,82 +110,130 @@ impl Keys {
         self.port
     }
 
-    /// Reads the files again and again, for as long as it is polled.
+    /// Whether HTTP clients can authenticate with a certificate.
+    pub(crate) fn verifies_clients(&self) -> bool {
+        self.port == Port::Http && self.files.authority.is_some()
+    }
+
+    /// Has the files read now.
+    pub(crate) fn reload(&self) {
+        self.reload.notify_one();
+    }
+
+    /// A warning for `/readyz`, while the files or the certificate in use have a problem.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.warning.read().clone()
+    }
+
+    /// Reads the files periodically, for as long as it is polled.
     pub async fn keep_up(self: Arc<Self>, env: Arc<dyn Env>) {
+        let now = || i64::try_from(env.wall_ms() / 1_000).unwrap_or(i64::MAX);
+        let mut refusal = None;
         loop {
-            self.watch_life(i64::try_from(env.wall_ms() / 1_000).unwrap_or(i64::MAX));
-            sleep(READ_EVERY).await;
-            let keys = Arc::clone(&self);
-            let read = spawn_blocking(move || keys.read_again()).await;
-            match read {
-                Ok(Ok(true)) => tracing::info!(port = self.port.name(), "new certificates"),
-                Ok(Ok(false)) => {}
-                Ok(Err(error)) => self.tell(&error),
-                Err(error) => tracing::error!(%error, "certificates could not be read"),
+            self.report(refusal.as_ref(), now());
+            tokio::select! {
+                () = sleep(READ_EVERY) => {}
+                () = self.reload.notified() => {}
+            }
+            let is_first = refusal.is_none();
+            refusal = self.refresh(now()).await;
+            if refusal.is_some() && is_first {
+                // The files may have been read between the writes of certificate and key.
+                sleep(SETTLE).await;
+                refusal = self.refresh(now()).await;
             }
         }
     }
 
-    /// Whether there are others than before.
-    fn read_again(&self) -> Result<bool, TlsError> {
+    /// Loads the files if they have changed; the error if they are refused.
+    async fn refresh(self: &Arc<Self>, now: i64) -> Option<TlsError> {
+        let keys = Arc::clone(self);
+        match spawn_blocking(move || keys.read_again(now)).await {
+            Ok(read) => read.err(),
+            Err(error) => {
+                tracing::error!(%error, "certificates could not be read");
+                None
+            }
+        }
+    }
+
+    fn read_again(&self, now: i64) -> Result<(), TlsError> {
         let contents = self.files.read()?;
-        let is_new = contents != self.loaded.read().contents;
-        if is_new {
-            let loaded = Loaded::new(self.port, &self.files, contents)?;
-            *self.loaded.write() = Arc::new(loaded);
+        let current = Arc::clone(&self.loaded.read());
+        if contents == current.contents {
+            return Ok(());
         }
-        *self.problem.write() = None;
-        Ok(is_new)
+        let loaded = Loaded::new(self.port, &self.files, contents)?;
+        // A fault that the certificate in use has too makes nothing worse.
+        let known: Vec<_> = self
+            .faults(&current, now)
+            .iter()
+            .map(discriminant)
+            .collect();
+        let mut faults = self.faults(&loaded, now).into_iter();
+        if let Some(fault) = faults.find(|fault| !known.contains(&discriminant(fault))) {
+            return Err(TlsError::Unusable {
+                path: self.files.certificate.clone(),
+                reason: fault.to_string(),
+            });
+        }
+        *self.loaded.write() = Arc::new(loaded);
+        tracing::info!(port = self.port.name(), "new certificates");
+        Ok(())
     }
 
-    /// Tells of files that cannot be used, once: at the second look, since the first may have come between two writes.
-    fn tell(&self, error: &TlsError) {
-        let mut problem = self.problem.write();
-        let text = error.to_string();
-        match problem.as_deref() {
-            Some("") => {}
-            Some(before) if before == text => {
-                tracing::warn!(port = self.port.name(), %error, "the certificates from before stay in force");
-                *problem = Some(String::new());
+    fn faults(&self, loaded: &Loaded, now: i64) -> Vec<Fault> {
+        let host = self.host.as_deref();
+        let peers = loaded.peer_roots.as_deref();
+        faults(&loaded.chain, peers.map(|roots| Peers { roots, host }), now)
+    }
+
+    /// Updates the metrics and the warning, and logs a warning when it changes.
+    fn report(&self, refusal: Option<&TlsError>, now: i64) {
+        let (port, file) = (self.port.name(), self.files.certificate.display());
+        let loaded = Arc::clone(&self.loaded.read());
+        let warning = match refusal {
+            Some(error) => Some(format!(
+                "the previous {port} certificate stays in use: {error}"
+            )),
+            None => self.faults(&loaded, now).first().map(|fault| {
+                format!("the {port} certificate in {file} is in use, but may be refused: {fault}")
+            }),
+        };
+        metrics::reload_failed(port, refusal.is_some());
+        if *self.warning.read() != warning {
+            if let Some(warning) = &warning {
+                tracing::warn!(port, "{warning}");
             }
-            _ => *problem = Some(text),
+            *self.warning.write() = warning;
         }
-    }
-
-    fn watch_life(&self, now: i64) {
-        let Some(life) = self.loaded.read().life else {
+        let Some(validity) = Validity::earliest(&loaded.chain) else {
             return;
         };
-        metrics::certificate_ends(self.port.name(), life.ends);
-        if life.is_nearly_over(now) && self.ends_soon.now() {
-            let days = (life.ends - now) / 86_400;
-            tracing::warn!(
-                port = self.port.name(),
-                file = %self.files.certificate.display(),
-                days,
-                "the certificate ends soon, or has ended; put a new one in its place"
-            );
+        metrics::certificate_ends(port, validity.ends);
+        if validity.is_nearly_over(now) && self.ends_soon.now() {
+            let days = (validity.ends - now) / 86_400;
+            tracing::warn!(port, %file, days, "the certificate or its chain expires soon, or has expired; replace it");
         }
     }
 }
 
 impl Loaded {
     fn new(port: Port, files: &Files, contents: Contents) -> Result<Self, TlsError> {
-        let missing = |path: &std::path::Path, what| TlsError::Missing {
-            path: path.to_owned(),
-            what,
-        };
         let certificates = |pem: &[u8], path: &std::path::Path| {
             let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
             let read = read.ok().filter(|read| !read.is_empty());
-            read.ok_or_else(|| missing(path, "certificate"))
+            read.ok_or_else(|| TlsError::not_in(path, pem, "certificate"))
         };
         let chain = certificates(&contents.certificate, &files.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(&contents.key)
-            .map_err(|_| missing(&files.key, "private key"))?;
-        let unusable = |path: &std::path::Path, reason: &dyn fmt::Display| TlsError::Unusable {
-            path: path.to_owned(),
-            reason: reason.to_string(),
+            .map_err(|_| TlsError::not_in(&files.key, &contents.key, "private key"))?;
+        let unusable = |path: &std::path::Path, reason: &dyn fmt::Display| {
+            let reason = reason.to_string();
+            TlsError::Unusable {
+                path: path.to_owned(),
+                reason: api::pem::explain(&reason).map_or(reason, str::to_owned),
+            }
         };
         let mut roots = None;
         if let (Some(path), Some(pem)) = (&files.authority, &contents.authority) {
@@ -185,6 +246,16 @@ impl Loaded {
             roots = Some(Arc::new(store));
         }
         let provider = Arc::new(provider());
+        if provider
+            .key_provider
+            .load_private_key(key.clone_key())
+            .is_err()
+        {
+            return Err(TlsError::Unsupported {
+                path: files.key.clone(),
+                reason: api::pem::key_problem(key.secret_der()),
+            });
+        }
         let of_pair = |error: rustls::Error| match error {
             rustls::Error::InconsistentKeys(_) => TlsError::OtherKey {
                 certificate: files.certificate.clone(),
@@ -192,30 +263,36 @@ impl Loaded {
             },
             error => unusable(&files.certificate, &error),
         };
-        let life = chain.first().and_then(Life::of);
+        let peer_roots = roots.clone().filter(|_| port == Port::Peers);
         let client = match (port, &roots) {
             (Port::Peers, Some(roots)) => {
-                let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
+                let mut config = ClientConfig::builder_with_provider(Arc::clone(&provider))
                     .with_safe_default_protocol_versions()
                     .map_err(of_pair)?
                     .with_root_certificates(Arc::clone(roots))
                     .with_client_auth_cert(chain.clone(), key.clone_key())
                     .map_err(of_pair)?;
+                config.resumption = rustls::client::Resumption::disabled();
                 Some(Arc::new(config))
             }
             _ => None,
         };
         let server = server_config(port, provider, roots)
             .map_err(|reason| unusable(&files.certificate, &reason))?;
-        let mut server = server.with_single_cert(chain, key).map_err(of_pair)?;
-        if port == Port::Http {
-            server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let mut server = server
+            .with_single_cert(chain.clone(), key)
+            .map_err(of_pair)?;
+        match port {
+            Port::Http => server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+            // A resumed session would outlive the peer's certificate.
+            Port::Peers => server.session_storage = Arc::new(NoServerSessionStorage {}),
         }
         Ok(Self {
             contents,
             server: Arc::new(server),
             client,
-            life,
+            chain,
+            peer_roots,
         })
     }
 }

@@ -7,9 +7,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
-use super::files::TlsError;
+use super::files::{TlsError, read_pem};
 use super::provider::provider;
-use crate::text_file;
 
 /// Whose certificates are from an authority, or else from one that this machine trusts.
 ///
@@ -19,18 +18,10 @@ pub(crate) fn trusting(authority: Option<&Path>) -> Result<Arc<ClientConfig>, Tl
     let mut roots = RootCertStore::empty();
     match authority {
         Some(path) => {
-            let pem = text_file::read(path).map_err(|error| TlsError::Unreadable {
-                path: path.to_owned(),
-                error,
-            })?;
-            roots.add_parsable_certificates(
-                CertificateDer::pem_slice_iter(pem.as_bytes()).flatten(),
-            );
+            let pem = read_pem(path)?;
+            roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
             if roots.is_empty() {
-                return Err(TlsError::Missing {
-                    path: path.to_owned(),
-                    what: "certificate",
-                });
+                return Err(TlsError::not_in(path, &pem, "certificate"));
             }
         }
         None => {

@@ -22,6 +22,8 @@ pub(in crate::http) struct Admitted {
     pub(in crate::http) pass: Option<ShownPass>,
     /// The tenant for which the pass was shown.
     pub(super) tenant: Option<Name>,
+    /// How stale the state may be that this request reads, whatever the caller accepts.
+    pub(in crate::http) staleness_ms_max: Option<u64>,
 }
 
 impl Admitted {

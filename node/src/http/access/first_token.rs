@@ -1,4 +1,4 @@
-//! The first administrator's token, and one for a cluster in which all are lost.
+//! The first administrator's token, with which access control begins.
 
 use std::fs;
 use std::io;
@@ -16,11 +16,11 @@ use crate::text_file;
 
 /// The state version that has access control.
 const VERSION: u32 = 3;
-/// A file of that name in the leader's data directory becomes an administrator's token.
-const RECOVERY_FILE: &str = "new-admin-token";
 /// This file is in the data directory once access control was seen to be on. A node that starts has an older state at first, and must not
 /// take the cluster for an open one.
 const CLOSED_FILE: &str = "access-control";
+/// What the log, `/readyz` and refusals say while the state is too old for access control.
+pub(super) const AWAITS_UPGRADE: &str = "access control needs a newer state version, and until then this node accepts only the bootstrap token; run `ipamctl cluster upgrade` with it";
 const EVERY: Duration = Duration::from_secs(1);
 const DEADLINE: Duration = Duration::from_secs(5);
 /// Fewest characters of a token that somebody has chosen.
@@ -46,21 +46,23 @@ pub enum FirstTokenError {
 ///
 /// # Errors
 /// [`FirstTokenError`].
-fn first_token(path: &Path) -> Result<TokenHash, FirstTokenError> {
+pub(super) fn first_token(path: &Path) -> Result<TokenHash, FirstTokenError> {
     let text = text_file::read(path).map_err(|error| FirstTokenError::Unreadable {
         path: path.to_owned(),
         error,
     })?;
     let token = text.trim();
     // Three parts are a token of an issuer.
-    let is_one = token.len() >= CHARACTERS_MIN
-        && token.bytes().all(is_of_tokens)
-        && token.matches('.').count() != 2;
-    if is_one {
+    if is_well_formed(token) && token.matches('.').count() != 2 {
         Ok(hash(token))
     } else {
         Err(FirstTokenError::Weak(path.to_owned()))
     }
+}
+
+/// It could be a token of ours: one that a node has drawn, or one that an operator has chosen.
+pub(super) fn is_well_formed(token: &str) -> bool {
+    token.len() >= CHARACTERS_MIN && token.bytes().all(is_of_tokens)
 }
 
 /// As RFC 6750 has them: quotes around a token are none of it.
@@ -92,22 +94,13 @@ pub fn first_token_if_needed(
 pub(super) struct FirstToken {
     hash: Option<TokenHash>,
     data_dir: Option<PathBuf>,
-    /// Nobody is served before access control is on. A cluster that was open goes on until its state can have it.
-    is_awaited: bool,
+    was_closed: bool,
 }
 
 impl FirstToken {
-    pub(super) fn new(
-        replica: &Replica,
-        hash: Option<TokenHash>,
-        data_dir: Option<PathBuf>,
-    ) -> Self {
-        let applied = replica.applied();
-        let was_open =
-            applied.read(|state| state.cluster_id().is_some() && state.version() < VERSION);
-        let was_closed = data_dir.as_deref().is_some_and(was_closed);
+    pub(super) fn new(hash: Option<TokenHash>, data_dir: Option<PathBuf>) -> Self {
         Self {
-            is_awaited: was_closed || (hash.is_some() && !was_open),
+            was_closed: data_dir.as_deref().is_some_and(was_closed),
             hash,
             data_dir,
         }
@@ -118,36 +111,47 @@ impl FirstToken {
         self.hash.is_some()
     }
 
-    /// Access control is about to begin.
-    pub(super) fn is_awaited(&self) -> bool {
-        self.is_awaited
+    /// It is this token.
+    pub(super) fn is(&self, token: &str) -> bool {
+        self.hash == Some(hash(token))
     }
 
-    /// Makes them, for as long as it is polled.
+    /// This node must not serve anonymous requests, even if its state has no access control yet.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.was_closed || self.is_given()
+    }
+
+    /// Access control is wanted, and cannot begin before `ipamctl cluster upgrade`.
+    pub(super) fn awaits_upgrade(&self, replica: &Replica) -> bool {
+        let applied = replica.applied();
+        self.is_given()
+            && !self.was_closed
+            && applied.version() < VERSION
+            && applied.read(|state| state.cluster_id().is_some())
+    }
+
+    /// Creates the first token and records that access control is on, for as long as it is polled.
     pub(super) async fn make(&self, replica: &Replica) {
-        if let Some(hash) = self.hash {
-            self.begin(replica, hash).await;
-        }
-        let Some(dir) = &self.data_dir else { return };
-        loop {
-            sleep(EVERY).await;
-            if !replica.applied().is_closed() {
-                continue;
+        let begin = async {
+            if let Some(hash) = self.hash {
+                self.begin(replica, hash).await;
             }
-            if !was_closed(dir)
-                && let Err(error) = fs::write(dir.join(CLOSED_FILE), "on\n")
-            {
-                tracing::warn!(%error, "the data directory does not tell that access control is on");
+        };
+        let Some(dir) = &self.data_dir else {
+            return begin.await;
+        };
+        let mark = async {
+            loop {
+                sleep(EVERY).await;
+                if replica.applied().is_closed()
+                    && !was_closed(dir)
+                    && let Err(error) = fs::write(dir.join(CLOSED_FILE), "on\n")
+                {
+                    tracing::warn!(%error, "the data directory cannot record that access control is on");
+                }
             }
-            let status = replica.status();
-            if status.leader != Some(status.node_id) {
-                continue;
-            }
-            let path = dir.join(RECOVERY_FILE);
-            if path.exists() {
-                recover(replica, &path).await;
-            }
-        }
+        };
+        tokio::join!(begin, mark);
     }
 
     async fn begin(&self, replica: &Replica, hash: TokenHash) {
@@ -166,38 +170,11 @@ impl FirstToken {
                     Ok(_) => tracing::info!("access control is on"),
                     Err(error) => tracing::debug!(%error, "access control could not begin yet"),
                 }
-            } else if !is_told && !self.is_awaited {
+            } else if !is_told && self.awaits_upgrade(replica) {
                 is_told = true;
-                tracing::warn!(
-                    "access control begins once `ipamctl cluster upgrade` was run; until then everyone may do everything"
-                );
+                tracing::warn!("{AWAITS_UPGRADE}");
             }
             sleep(EVERY).await;
-        }
-    }
-}
-
-/// Makes the token in a file an administrator's. The file goes first, so that it counts once.
-async fn recover(replica: &Replica, path: &Path) {
-    let token = first_token(path);
-    if let Err(error) = fs::remove_file(path) {
-        tracing::error!(%error, path = %path.display(), "the file cannot be removed, so that its token would count again and again: it does not count");
-        return;
-    }
-    match token {
-        Ok(hash) => {
-            let made = Envelope::of_node(Command::AccessRecover { hash });
-            match replica.propose(made, DEADLINE).await {
-                Ok(_) => tracing::warn!(
-                    "an administrator's token was made of a file in the data directory"
-                ),
-                Err(error) => {
-                    tracing::error!(%error, "the token may not count; write the file again");
-                }
-            }
-        }
-        Err(error) => {
-            tracing::error!(%error, "no administrator's token was made; write another file");
         }
     }
 }

@@ -91,6 +91,11 @@ impl Issuers {
         join_all(self.0.iter().map(|(_, keys)| keys.keep_up())).await;
     }
 
+    /// Has all keys loaded again now.
+    pub(super) fn refresh(&self) {
+        self.0.iter().for_each(|(_, keys)| keys.refresh());
+    }
+
     /// Whether an issuer of that name is configured.
     pub(super) fn has(&self, name: &str) -> bool {
         self.0.iter().any(|(issuer, _)| issuer.name == name)

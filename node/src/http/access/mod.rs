@@ -7,21 +7,23 @@
 //! 4. No secret stands in a log, an error, a metric or a `Debug`.
 
 mod admitted;
+mod authenticate;
 mod first_token;
 mod issuer;
 mod jwt;
 mod key_cache;
 mod key_source;
 mod keys;
+mod last_admin;
 mod last_token;
 mod node_reads;
+mod recovery_token;
 mod signature;
 mod standing;
 mod uses;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use allocator::State;
 use allocator::access::{Bearer, Deed, Grant, ShownPass, TokenHash};
@@ -30,36 +32,34 @@ use allocator::state::Held;
 use api::problem::{Code, Problem};
 use api::routes::Needs;
 use hyper::HeaderMap;
-use hyper::header::AUTHORIZATION;
 use raft_store::env::Env;
 use ring::digest;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 pub(super) use self::admitted::Admitted;
 use self::admitted::hidden;
-use self::first_token::FirstToken;
+use self::authenticate::bearer_token;
+use self::first_token::{AWAITS_UPGRADE, FirstToken};
 pub use self::first_token::{FirstTokenError, first_token_if_needed};
 pub use self::issuer::{InvalidIssuer, Issuer};
 use self::jwt::Issuers;
-use self::last_token::Identified;
+pub(super) use self::last_admin::last_admin_warning;
 pub(super) use self::last_token::LastToken;
 pub(super) use self::node_reads::Question;
 pub(super) use self::standing::Standing;
 use self::uses::Uses;
 use crate::metrics::http::anonymous;
+use crate::replica::Replica;
 use crate::replica::crowd::Party;
-use crate::replica::{Consistency, Replica};
+use crate::tls::Keys;
 
 /// A token of ours begins so, which scanners for secrets look for: then 64 hex digits follow.
 const TOKEN_PREFIX: &str = "ipam_";
-/// How long somebody who is not known here waits until this node has caught up.
-const CATCH_UP_MAX: Duration = Duration::from_millis(500);
-/// How many requests wait for that at once. They have no place among the requests in flight.
+/// How many requests wait at once for this node to catch up. They have no place among the requests in flight.
 const CATCHING_UP_MAX: usize = 256;
-/// Longest token that is looked at.
-const TOKEN_BYTES_MAX: usize = 16 << 10;
-/// For how long a connection is known by its last token: so late at most does it get what somebody gave it meanwhile.
-const KNOWN_MS: u64 = 5_000;
+/// How stale the state may be for a read of tokens, bindings, the audit log or a backup. A node that
+/// is cut off does not learn of revocations.
+const ADMIN_STALENESS_MS_MAX: u64 = 3_000;
 
 /// What a node is told of those who ask.
 #[derive(Debug, Clone, Default)]
@@ -70,6 +70,12 @@ pub struct AccessOptions {
     pub first_token: Option<TokenHash>,
     /// Where a new one is looked for when all are lost.
     pub data_dir: Option<std::path::PathBuf>,
+    /// The certificates of the ports that have TLS.
+    pub certificates: Vec<Arc<Keys>>,
+    /// Notified to have certificates and issuers' keys loaded again at once.
+    pub reload: Arc<Notify>,
+    /// How stale the state may be for any local read; unbounded by default.
+    pub staleness_ms_max: Option<u64>,
 }
 
 /// See the module.
@@ -81,6 +87,10 @@ pub(super) struct Access {
     first_token: FirstToken,
     uses: Uses,
     catching_up: Semaphore,
+    data_dir: Option<std::path::PathBuf>,
+    certificates: Vec<Arc<Keys>>,
+    reload: Arc<Notify>,
+    staleness_ms_max: Option<u64>,
 }
 
 /// Somebody who has proved who he is.
@@ -100,6 +110,8 @@ pub(super) struct Identity {
 pub(super) struct Shown<'a> {
     /// The common name of its certificate.
     pub(super) certificate_name: Option<&'a str>,
+    /// When that certificate expires, in wall time.
+    pub(super) certificate_ends_at_ms: Option<u64>,
     pub(super) last_token: Option<&'a LastToken>,
 }
 
@@ -137,7 +149,11 @@ impl Access {
     pub(super) fn new(env: Arc<dyn Env>, replica: Replica, options: AccessOptions) -> Self {
         Self {
             issuers: Issuers::new(options.issuers, options.data_dir.as_deref()),
-            first_token: FirstToken::new(&replica, options.first_token, options.data_dir),
+            first_token: FirstToken::new(options.first_token, options.data_dir.clone()),
+            data_dir: options.data_dir,
+            certificates: options.certificates,
+            reload: options.reload,
+            staleness_ms_max: options.staleness_ms_max,
             uses: Uses::default(),
             catching_up: Semaphore::new(CATCHING_UP_MAX),
             env,
@@ -153,8 +169,22 @@ impl Access {
             drop(applied.wait_for(|at| at.index.is_some()).await);
             self.issuers.keep_up().await;
         };
+        let recovery = async {
+            if let Some(data_dir) = &self.data_dir {
+                recovery_token::watch(&self.replica, data_dir).await;
+            }
+        };
+        let reloads = async {
+            loop {
+                self.reload.notified().await;
+                self.certificates.iter().for_each(|keys| keys.reload());
+                self.issuers.refresh();
+            }
+        };
         tokio::join!(
             issuers,
+            recovery,
+            reloads,
             self.first_token.make(&self.replica),
             self.uses.note(&self.replica)
         );
@@ -162,15 +192,28 @@ impl Access {
 
     /// Warnings for `/readyz`.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.issuers.warnings()
+        let upgrade = self.awaits_upgrade().then(|| AWAITS_UPGRADE.to_owned());
+        let certificates = self.certificates.iter().filter_map(|keys| keys.warning());
+        upgrade
+            .into_iter()
+            .chain(certificates)
+            .chain(self.issuers.warnings())
     }
 
     /// A warning if this node cannot authenticate anybody for a binding.
     pub(super) fn binding_warning(&self, bearer: &Bearer) -> Option<String> {
-        let (Bearer::Subject(identity) | Bearer::Group(identity)) = bearer else {
-            return None;
+        let node = self.replica.status().node_id;
+        let issuer = match bearer {
+            Bearer::Subject(identity) | Bearer::Group(identity) => &identity.issuer,
+            Bearer::Certificate(_)
+                if !self.certificates.iter().any(|keys| keys.verifies_clients()) =>
+            {
+                return Some(format!(
+                    "node {node} accepts no client certificates; start every node with --client-ca"
+                ));
+            }
+            Bearer::Certificate(_) | Bearer::Token(_) => return None,
         };
-        let (issuer, node) = (&identity.issuer, self.replica.status().node_id);
         (!self.issuers.has(issuer)).then(|| {
             format!(
                 "node {node} does not know the issuer {issuer} and refuses its tokens; check the spelling, or start every node with --jwt-issuer {issuer},audience=AUDIENCE"
@@ -191,7 +234,12 @@ impl Access {
 
     /// Nobody is let in before access control has begun.
     pub(super) fn is_awaited(&self) -> bool {
-        self.is_open() && self.first_token.is_awaited()
+        self.is_open() && self.first_token.is_awaited() && !self.awaits_upgrade()
+    }
+
+    /// Only the bootstrap token is accepted, since the state is too old for access control.
+    pub(super) fn awaits_upgrade(&self) -> bool {
+        self.first_token.awaits_upgrade(&self.replica)
     }
 
     /// Lets a request in, or says why not. Who asks is noted in either case, if he is known.
@@ -209,10 +257,14 @@ impl Access {
         if needs == Needs::Nothing {
             return Ok(());
         }
+        // The status of the cluster is needed most when there is no leader.
+        admitted.staleness_ms_max = self
+            .staleness_ms_max
+            .filter(|_| question.operation != "cluster_show");
         if self.is_open() {
-            if self.is_awaited() {
-                let detail = "This node does not know yet who may ask: it waits for the cluster.";
-                return Err(Problem::new(Code::NoLeader, detail));
+            if self.first_token.is_awaited() {
+                admitted.identity = Some(Arc::new(self.before_upgrade(headers).await?));
+                return Ok(());
             }
             admitted.identity = self.known(headers, shown).await.ok();
             if admitted.identity.is_none() {
@@ -225,8 +277,39 @@ impl Access {
         if let Needs::Deed(deed) = needs {
             admitted.pass = Some(self.covering(identity, deed, question)?);
             admitted.tenant.clone_from(&question.tenant);
+            if deed == Deed::Administer || question.operation == "change_list" {
+                let general = admitted.staleness_ms_max.unwrap_or(u64::MAX);
+                admitted.staleness_ms_max = Some(general.min(ADMIN_STALENESS_MS_MAX));
+            }
         }
         Ok(())
+    }
+
+    /// Admits the bootstrap token while the state is too old for access control, and nobody else.
+    async fn before_upgrade(&self, headers: &HeaderMap) -> Result<Identity, Problem> {
+        let waiting = || {
+            let detail = "This node does not know yet who may ask: it waits for the cluster.";
+            Problem::new(Code::NoLeader, detail)
+        };
+        if !self.awaits_upgrade() {
+            return Err(waiting());
+        }
+        // A node that replays an old log must not take its past for the present.
+        self.catch_up().await?;
+        if !self.awaits_upgrade() {
+            return Err(waiting());
+        }
+        if !bearer_token(headers)?.is_some_and(|token| self.first_token.is(token)) {
+            return Err(Problem::unauthenticated(format!(
+                "Refused: {AWAITS_UPGRADE}."
+            )));
+        }
+        Ok(Identity {
+            actor: "token:bootstrap".into(),
+            passes: Vec::new(),
+            node: None,
+            ends_at_ms: None,
+        })
     }
 
     /// The pass that covers it.
@@ -267,145 +350,6 @@ impl Access {
             return Err(hidden(tenant, self.replica.applied().at().revision));
         }
         Err(Problem::forbidden(deed.role(), tenant))
-    }
-
-    /// Who somebody is: looked up once for a connection that shows one token again and again.
-    async fn known(&self, headers: &HeaderMap, shown: Shown<'_>) -> Result<Arc<Identity>, Problem> {
-        let now_ms = self.env.wall_ms();
-        let epoch = self.replica.applied().access_epoch();
-        let mut tokens = headers.get_all(AUTHORIZATION).iter();
-        let token = tokens.next().filter(|_| tokens.next().is_none());
-        let last = shown.last_token.zip(token);
-        if let Some(before) = last.and_then(|(last, token)| last.identified(token)) {
-            let ends_at_ms = before.identity.ends_at_ms;
-            let is_fresh = before.epoch == epoch && before.at_ms + KNOWN_MS > now_ms;
-            if is_fresh && ends_at_ms.is_none_or(|end| end > now_ms) {
-                return Ok(before.identity);
-            }
-        }
-        let identity = Arc::new(self.identify(headers, shown.certificate_name).await?);
-        if let Some((last, token)) = last {
-            last.remember(Identified {
-                token: token.clone(),
-                epoch,
-                at_ms: now_ms,
-                identity: Arc::clone(&identity),
-            });
-        }
-        Ok(identity)
-    }
-
-    /// Who somebody is, by what he shows.
-    async fn identify(
-        &self,
-        headers: &HeaderMap,
-        certificate_name: Option<&str>,
-    ) -> Result<Identity, Problem> {
-        let mut values = headers.get_all(AUTHORIZATION).iter();
-        let identity = match (values.next(), values.next()) {
-            (None, _) => {
-                let name = certificate_name.ok_or_else(|| {
-                    Problem::unauthenticated("Send a token: `Authorization: Bearer TOKEN`.")
-                })?;
-                let passes = self.held(&[Bearer::Certificate(name.into())]).await?;
-                let unknown = || Problem::unauthenticated("No binding is for your certificate.");
-                Identity {
-                    actor: format!("certificate:{name}").into(),
-                    passes: vec![passes.into_iter().next_back().ok_or_else(unknown)?],
-                    node: None,
-                    ends_at_ms: None,
-                }
-            }
-            (Some(value), None) => {
-                let text = value.to_str().unwrap_or_default();
-                let (scheme, token) = text.split_once(' ').unwrap_or((text, ""));
-                let token = token.trim();
-                if !scheme.eq_ignore_ascii_case("bearer") || token.is_empty() {
-                    let detail = "The header Authorization is not `Bearer TOKEN`.";
-                    return Err(Problem::unauthenticated(detail));
-                }
-                if token.len() > TOKEN_BYTES_MAX {
-                    return Err(Problem::unauthenticated(format!(
-                        "The token is too long: the limit is {TOKEN_BYTES_MAX} bytes. If it lists many groups, have its issuer include fewer."
-                    )));
-                }
-                if token.matches('.').count() == 2 {
-                    self.of_issuer(token).await?
-                } else {
-                    self.of_token(token).await?
-                }
-            }
-            (Some(_), Some(_)) => {
-                let detail = "The header Authorization is stated twice.";
-                return Err(Problem::unauthenticated(detail));
-            }
-        };
-        self.uses.add(&identity.passes, self.env.wall_ms());
-        Ok(identity)
-    }
-
-    async fn of_token(&self, token: &str) -> Result<Identity, Problem> {
-        // What is said of a token that is not known and of one that is over is the same.
-        let refused =
-            || Problem::unauthenticated("The token is not known, was revoked or has ended.");
-        let bearer = [Bearer::Token(hash(token))];
-        // Nobody is asked about what cannot be one of ours.
-        let mut passes = if token.starts_with(TOKEN_PREFIX) {
-            self.held(&bearer).await?
-        } else {
-            self.held_here(&bearer)
-        };
-        let pass = passes.pop().ok_or_else(refused)?;
-        let ends_at_ms = pass.spec.ends_at_ms;
-        if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
-            return Err(refused());
-        }
-        Ok(Identity {
-            actor: format!("token:{}", pass.spec.name).into(),
-            passes: vec![pass],
-            node: None,
-            ends_at_ms,
-        })
-    }
-
-    async fn of_issuer(&self, token: &str) -> Result<Identity, Problem> {
-        let claims = self.issuers.prove(token).await?;
-        let bearers: Vec<Bearer> = claims.bearers().collect();
-        let passes = self.held(&bearers).await?;
-        if passes.is_empty() {
-            return Err(claims.unbound());
-        }
-        Ok(Identity {
-            actor: format!("subject:{}", claims.subject).into(),
-            passes,
-            node: claims.node,
-            ends_at_ms: Some(claims.ends_at_ms),
-        })
-    }
-
-    /// The passes of somebody. If none is known here, this node catches up first: his may be a moment old. While it cannot, it
-    /// does not know him, and another node may.
-    async fn held(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
-        let here = self.held_here(bearers);
-        if !here.is_empty() || self.is_open() {
-            return Ok(here);
-        }
-        let waiting = self.catching_up.try_acquire();
-        let _waiting = waiting.map_err(|_| Problem::too_busy())?;
-        let ready = self
-            .replica
-            .read_ready(Consistency::Linearizable, CATCH_UP_MAX);
-        ready.await?;
-        Ok(self.held_here(bearers))
-    }
-
-    fn held_here(&self, bearers: &[Bearer]) -> Vec<Held> {
-        let applied = self.replica.applied();
-        let passes = |state: &State| {
-            let passes = bearers.iter().filter_map(|bearer| state.pass_of(bearer));
-            passes.collect()
-        };
-        applied.read(passes)
     }
 
     /// A new token, and what is kept of it.

@@ -12,6 +12,7 @@ use api::scalar::Time;
 use api::views::{Binding, Change, Role, Token, WhoAmI};
 use hyper::StatusCode;
 
+use crate::http::access::last_admin_warning;
 use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
 use crate::http::read::{STEP_HOLDS, Wanted, page_size, read, read_page};
@@ -22,7 +23,7 @@ pub(super) async fn whoami_show(server: &Server, call: Call) -> Answered {
     query::none(call.query())?;
     let identity = call.admitted.identity.as_deref();
     let document = WhoAmI {
-        access_control: !server.access().is_open(),
+        access_control: !server.access().is_open() || server.access().awaits_upgrade(),
         actor: identity.map(|identity| identity.actor.to_string()),
         roles: identity.map_or_else(Vec::new, |identity| {
             identity.grants().map(Role::from).collect()
@@ -99,7 +100,21 @@ async fn delete(server: &Server, call: &Call, kind: PassKind) -> Answered {
     let Mutation { dry_run } = Mutation::parse(call.query())?;
     let command = Command::PassDelete { kind, name };
     let written = write(server, call, command, dry_run).await?;
-    written.reply(Viewer::Admin)
+    let warning = match &written.answer.result {
+        Ok(Outcome::PassDeleted(removed)) => last_admin_warning(
+            server.replica().applied(),
+            removed,
+            server.access().wall_ms(),
+        ),
+        _ => None,
+    };
+    if let Some(warning) = warning.as_ref().filter(|_| !dry_run) {
+        tracing::warn!(
+            actor = call.actor(),
+            "an admin credential was removed: {warning}"
+        );
+    }
+    reply_with(&written, warning)
 }
 
 /// The token or binding that was written, with a warning in it.

@@ -1,0 +1,179 @@
+//! Authentication: who the caller is, by a token of ours, a JWT or a client certificate.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use allocator::State;
+use allocator::access::Bearer;
+use allocator::state::Held;
+use api::problem::Problem;
+use hyper::HeaderMap;
+use hyper::header::AUTHORIZATION;
+
+use super::first_token::is_well_formed;
+use super::last_token::Identified;
+use super::{Access, Identity, Shown, hash};
+use crate::replica::Consistency;
+
+/// How long somebody who is not known here waits until this node has caught up.
+const CATCH_UP_MAX: Duration = Duration::from_millis(500);
+/// Longest token that is looked at.
+const TOKEN_BYTES_MAX: usize = 16 << 10;
+/// For how long a connection is known by its last token: so late at most does it get what somebody gave it meanwhile.
+const KNOWN_MS: u64 = 5_000;
+
+impl Access {
+    /// Who somebody is: looked up once for a connection that shows one token again and again.
+    pub(super) async fn known(
+        &self,
+        headers: &HeaderMap,
+        shown: Shown<'_>,
+    ) -> Result<Arc<Identity>, Problem> {
+        let now_ms = self.env.wall_ms();
+        let epoch = self.replica.applied().access_epoch();
+        let mut tokens = headers.get_all(AUTHORIZATION).iter();
+        let token = tokens.next().filter(|_| tokens.next().is_none());
+        let last = shown.last_token.zip(token);
+        if let Some(before) = last.and_then(|(last, token)| last.identified(token)) {
+            let ends_at_ms = before.identity.ends_at_ms;
+            let is_fresh = before.epoch == epoch && before.at_ms.abs_diff(now_ms) < KNOWN_MS;
+            if is_fresh && ends_at_ms.is_none_or(|end| end > now_ms) {
+                return Ok(before.identity);
+            }
+        }
+        let identity = Arc::new(self.identify(headers, shown).await?);
+        if let Some((last, token)) = last {
+            last.remember(Identified {
+                token: token.clone(),
+                epoch,
+                at_ms: now_ms,
+                identity: Arc::clone(&identity),
+            });
+        }
+        Ok(identity)
+    }
+
+    /// Who somebody is, by what he shows.
+    async fn identify(&self, headers: &HeaderMap, shown: Shown<'_>) -> Result<Identity, Problem> {
+        let identity = match bearer_token(headers)? {
+            None => self.of_certificate(shown).await?,
+            Some(token) if token.matches('.').count() == 2 => self.of_issuer(token).await?,
+            Some(token) => self.of_token(token).await?,
+        };
+        self.uses.add(&identity.passes, self.env.wall_ms());
+        Ok(identity)
+    }
+
+    async fn of_certificate(&self, shown: Shown<'_>) -> Result<Identity, Problem> {
+        let name = shown.certificate_name.ok_or_else(|| {
+            Problem::unauthenticated("Send a token: `Authorization: Bearer TOKEN`.")
+        })?;
+        // The handshake has checked that once, but connections last, and sessions are resumed.
+        let ends_at_ms = shown.certificate_ends_at_ms;
+        if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
+            let detail = "The client certificate of this connection, or one of its chain, has expired. Connect again with a new one.";
+            return Err(Problem::unauthenticated(detail));
+        }
+        let mut passes = self.held(&[Bearer::Certificate(name.into())]).await?;
+        let unknown = || Problem::unauthenticated("No binding is for your certificate.");
+        Ok(Identity {
+            actor: format!("certificate:{name}").into(),
+            passes: vec![passes.pop().ok_or_else(unknown)?],
+            node: None,
+            ends_at_ms,
+        })
+    }
+
+    async fn of_token(&self, token: &str) -> Result<Identity, Problem> {
+        // What is said of a token that is not known and of one that is over is the same.
+        let refused =
+            || Problem::unauthenticated("The token is not known, was revoked or has ended.");
+        let bearer = [Bearer::Token(hash(token))];
+        // Nobody is asked about what cannot be one of ours.
+        let mut passes = if is_well_formed(token) {
+            self.held(&bearer).await?
+        } else {
+            self.held_here(&bearer)
+        };
+        let pass = passes.pop().ok_or_else(refused)?;
+        let ends_at_ms = pass.spec.ends_at_ms;
+        if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
+            return Err(refused());
+        }
+        Ok(Identity {
+            actor: format!("token:{}", pass.spec.name).into(),
+            passes: vec![pass],
+            node: None,
+            ends_at_ms,
+        })
+    }
+
+    async fn of_issuer(&self, token: &str) -> Result<Identity, Problem> {
+        let claims = self.issuers.prove(token).await?;
+        let bearers: Vec<Bearer> = claims.bearers().collect();
+        let passes = self.held(&bearers).await?;
+        if passes.is_empty() {
+            return Err(claims.unbound());
+        }
+        Ok(Identity {
+            actor: format!("subject:{}", claims.subject).into(),
+            passes,
+            node: claims.node,
+            ends_at_ms: Some(claims.ends_at_ms),
+        })
+    }
+
+    /// The passes of somebody. If none is known here, this node catches up first: his may be a moment old. While it cannot, it
+    /// does not know him, and another node may.
+    async fn held(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
+        let here = self.held_here(bearers);
+        if !here.is_empty() || self.is_open() {
+            return Ok(here);
+        }
+        self.catch_up().await?;
+        Ok(self.held_here(bearers))
+    }
+
+    /// Waits until this node has applied everything that was committed before.
+    pub(super) async fn catch_up(&self) -> Result<(), Problem> {
+        let waiting = self.catching_up.try_acquire();
+        let _waiting = waiting.map_err(|_| Problem::too_busy())?;
+        let ready = self
+            .replica
+            .read_ready(Consistency::Linearizable, CATCH_UP_MAX);
+        ready.await?;
+        Ok(())
+    }
+
+    fn held_here(&self, bearers: &[Bearer]) -> Vec<Held> {
+        let applied = self.replica.applied();
+        let passes = |state: &State| {
+            let passes = bearers.iter().filter_map(|bearer| state.pass_of(bearer));
+            passes.collect()
+        };
+        applied.read(passes)
+    }
+}
+
+/// The token in the header `Authorization`, if there is that header.
+pub(super) fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let Some(value) = values.next() else {
+        return Ok(None);
+    };
+    let text = value.to_str().unwrap_or_default();
+    let (scheme, token) = text.split_once(' ').unwrap_or((text, ""));
+    let token = token.trim();
+    let detail = if values.next().is_some() {
+        "The header Authorization is stated twice.".to_owned()
+    } else if !scheme.eq_ignore_ascii_case("bearer") || token.is_empty() {
+        "The header Authorization is not `Bearer TOKEN`.".to_owned()
+    } else if token.len() > TOKEN_BYTES_MAX {
+        format!(
+            "The token is too long: the limit is {TOKEN_BYTES_MAX} bytes. If it lists many groups, have its issuer include fewer."
+        )
+    } else {
+        return Ok(Some(token));
+    };
+    Err(Problem::unauthenticated(detail))
+}

@@ -1,0 +1,98 @@
+//! `new-admin-token`: a file in a node's data directory becomes an administrator's token, once.
+//!
+//! Any node takes the file, since an operator without a token cannot ask which one leads. From
+//! state version 4 on the state remembers the token, so that a copy on another node cannot revive
+//! it. Before that, a file that may have been waiting for some time is not used.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use allocator::access::{Bearer, TokenHash};
+use allocator::command::{Command, Envelope};
+use tokio::time::sleep;
+
+use super::first_token::first_token;
+use crate::replica::{Consistency, Replica};
+
+const FILE: &str = "new-admin-token";
+/// The state version that remembers used recovery tokens.
+const ONCE_VERSION: u32 = 4;
+const EVERY: Duration = Duration::from_secs(1);
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// Looks for the file for as long as it is polled.
+pub(super) async fn watch(replica: &Replica, data_dir: &Path) {
+    let path = data_dir.join(FILE);
+    // An empty file is still being written.
+    let is_there = || fs::metadata(&path).is_ok_and(|file| file.len() > 0);
+    let mut has_waited = is_there();
+    let mut is_stuck = false;
+    loop {
+        sleep(EVERY).await;
+        if !is_there() {
+            (has_waited, is_stuck) = (false, false);
+            continue;
+        }
+        if is_stuck {
+            continue;
+        }
+        let current = replica
+            .read_ready(Consistency::Linearizable, DEADLINE)
+            .await;
+        if current.is_err() || !replica.applied().is_closed() {
+            has_waited = true;
+            continue;
+        }
+        let token = first_token(&path);
+        let is_remembered = replica.applied().version() >= ONCE_VERSION;
+        if let Ok(hash) = token
+            && is_remembered
+            && !recover(replica, hash).await
+        {
+            // Proposing it again is harmless, so the file stays for another attempt.
+            continue;
+        }
+        if let Err(error) = fs::remove_file(&path) {
+            tracing::error!(%error, path = %path.display(), "the file cannot be removed, and is ignored from now on");
+            is_stuck = true;
+            continue;
+        }
+        match token {
+            Err(error) => tracing::error!(%error, "no admin token was created; write another file"),
+            Ok(_) if is_remembered => {}
+            Ok(_) if has_waited && replica.status().members.len() > 1 => tracing::error!(
+                "{FILE} was removed unused: before state version {ONCE_VERSION} it must be written while the node runs and has a leader; write it again"
+            ),
+            Ok(hash) => {
+                if !recover(replica, hash).await {
+                    tracing::error!(
+                        "the admin token may not have been created; write {FILE} again"
+                    );
+                }
+            }
+        }
+        has_waited = false;
+    }
+}
+
+/// Proposes the token, and returns whether the cluster has decided on it.
+async fn recover(replica: &Replica, hash: TokenHash) -> bool {
+    let command = Envelope::of_node(Command::AccessRecover { hash });
+    if let Err(error) = replica.propose(command, DEADLINE).await {
+        tracing::warn!(%error, "the token in {FILE} was not accepted yet");
+        return false;
+    }
+    let bearer = Bearer::Token(hash);
+    if let Some(pass) = replica.applied().read(|state| state.pass_of(&bearer)) {
+        tracing::warn!(
+            name = %pass.spec.name,
+            "the token in {FILE} is valid now; a lost token stays valid until you revoke it: see `ipamctl token list`"
+        );
+    } else {
+        tracing::warn!(
+            "the token in {FILE} was used and revoked before, and stays revoked; write a new one"
+        );
+    }
+    true
+}

@@ -9,7 +9,7 @@ use crate::request::Request;
 use crate::stream::Opening;
 use crate::{Client, Error};
 
-/// A node writes the whole state to its disk first, gently.
+/// A node encodes the whole state once before it answers; 0.2.0 writes it to disk, slowly.
 const HEAD_MAX: Duration = Duration::from_mins(10);
 /// A node that sends nothing for so long is given up.
 const SILENCE_MAX: Duration = Duration::from_secs(35);

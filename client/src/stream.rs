@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use reqwest::header::CONTENT_TYPE;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::call::{pause_until, retry_after};
 use crate::endpoints::Schedule;
@@ -20,7 +20,7 @@ pub(crate) struct Opening<'a> {
     /// Behind this event.
     pub(crate) last_event_id: Option<&'a str>,
     pub(crate) media_type: &'static str,
-    /// How long the head of an answer may take.
+    /// How long the head of an answer may take. Beyond the deadline of a call, only while the node answers `/healthz`.
     pub(crate) attempt_timeout: Duration,
 }
 
@@ -32,20 +32,31 @@ impl Client {
         schedule: &mut Schedule,
     ) -> Result<(usize, reqwest::Response), Error> {
         let shared = &*self.shared;
-        let deadline = Instant::now() + self.deadline.max(opening.attempt_timeout);
+        let deadline = Instant::now() + self.deadline;
         let mut last_word = LastWord::default();
         loop {
             let (index, at) = schedule.next();
             pause_until(at.min(deadline)).await;
             let sent = shared.open(index, opening.request, opening.last_event_id);
             let opened = opened(sent, opening.media_type);
-            let verdict = match timeout(opening.attempt_timeout, opened).await {
-                Ok(Opened::Stream(response)) => {
+            let (mut waited, patience) = (
+                opening.attempt_timeout,
+                self.deadline.min(shared.attempt_timeout()),
+            );
+            let opened = tokio::select! {
+                opened = timeout(opening.attempt_timeout, opened) => opened.ok(),
+                () = self.falls_silent(index, patience), if opening.attempt_timeout > patience => {
+                    waited = patience;
+                    None
+                }
+            };
+            let verdict = match opened {
+                Some(Opened::Stream(response)) => {
                     shared.prefer(index);
                     return Ok((index, response));
                 }
-                Ok(Opened::Other(attempt)) => verdict(attempt, Safety::Read),
-                Err(_) => Verdict::Again(Again {
+                Some(Opened::Other(attempt)) => verdict(attempt, Safety::Read),
+                None => Verdict::Again(Again {
                     perhaps_done: false,
                     wait: None,
                     cause: Cause::Foreign(408, "no answer came in time".to_owned()),
@@ -66,10 +77,20 @@ impl Client {
             };
             schedule.failed(index, again.wait, Instant::now());
             if schedule.next().1 >= deadline {
-                return Err(last_word.told(endpoint, again.cause, opening.attempt_timeout));
+                return Err(last_word.told(endpoint, again.cause, waited));
             }
             last_word.heard(endpoint, again.cause);
         }
+    }
+
+    /// Returns once an endpoint has not answered a health check for so long. This tells a hung node from a busy one.
+    async fn falls_silent(&self, index: usize, patience: Duration) {
+        let request = Request::get("/healthz".to_owned());
+        let check = || async {
+            sleep(patience / 2).await;
+            self.shared.open(index, &request, None).await
+        };
+        while let Ok(Ok(_)) = timeout(patience, check()).await {}
     }
 }
 

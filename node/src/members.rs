@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::consensus::{ChangeError, Consensus, Members, ReadIndexError};
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply};
-use crate::peers::{Directory, Local, probe};
+use crate::peers::{Directory, Local, probe, probe_member};
 
 /// A learner that lacks no more entries than this can become a voter.
 const PROMOTE_LAG_MAX: u64 = 256;
@@ -338,9 +338,7 @@ impl MemberParts {
             .filter(|id| **id != self.node_id)
             .map(|id| async {
                 let answers = match members.all.get(id) {
-                    Some(member) => probe(net, local, *id, &member.peer_address)
-                        .await
-                        .is_ok_and(|welcome| welcome.card.instance == member.instance),
+                    Some(member) => probe_member(net, local, *id, member).await.is_ok(),
                     None => false,
                 };
                 (!answers).then_some(*id)

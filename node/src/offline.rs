@@ -67,6 +67,11 @@ pub(crate) enum OfflineError {
     /// It is no backup, or damaged.
     #[error("the backup cannot be used")]
     Backup(#[source] SnapshotError),
+    /// A snapshot in a data directory.
+    #[error(
+        "a file of the data directory cannot be used (a node moves a damaged snapshot aside, and starts if its other files are complete)"
+    )]
+    Snapshot(#[source] SnapshotError),
     /// The directory.
     #[error("the data directory cannot be used")]
     Directory(#[source] DirectoryError),
@@ -94,6 +99,9 @@ pub(crate) async fn verify(what: Verify) -> Result<String, OfflineError> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let (backup, mut told) = match (what.data_dir, what.from) {
         (Some(dir), _) => {
+            // Opening the directory would move a damaged snapshot aside.
+            let checked = Backup::check_snapshots(env.fs().as_ref(), &dir);
+            checked.map_err(OfflineError::Snapshot)?;
             let found = Backup::of_directory(&env, &dir).await;
             let found = found.map_err(OfflineError::Directory)?;
             let told = of_directory(&found);

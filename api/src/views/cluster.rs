@@ -81,6 +81,17 @@ pub struct Member {
     /// The newest `stateVersion` that its program knows; absent where the answering node was not told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knows_state_version: Option<u32>,
+    /// The version of its binary; absent while the answering node is not connected to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// Why the answering node has no connection to it although it is reachable, such as a TLS mismatch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection_error: Option<String>,
+}
+
+impl Member {
+    /// Part of the `detail` of a refusal to add a member whose host name is unknown.
+    pub const NAME_UNRESOLVED: &str = "the host name does not resolve";
 }
 
 /// A member's state on its way to being made anew.

@@ -272,6 +272,8 @@ fn a_cluster() {
             clock_advanced_ms: None,
             test_clock: false,
             members: vec![views::Member {
+                version: None,
+                connection_error: None,
                 id: 1,
                 role: views::MemberRole::Voter,
                 address: "127.0.0.1:7401".to_owned(),

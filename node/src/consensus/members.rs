@@ -54,6 +54,14 @@ impl Consensus {
             .await
     }
 
+    /// Replaces the addresses of members. Their instances must stay the same.
+    pub(crate) async fn members_update(
+        &self,
+        members: BTreeMap<u64, Member>,
+    ) -> Result<(), ChangeError> {
+        self.change(ChangeMembers::SetNodes(members), true).await
+    }
+
     /// Ends a change of the voters that an earlier leader left half done: the new set stays, and
     /// voters that are not in it leave.
     pub(crate) async fn change_finish(&self, voters: BTreeSet<u64>) -> Result<(), ChangeError> {

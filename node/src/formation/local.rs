@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use raft_store::{AppliedState, Directory};
 use tokio::sync::watch;
 
 use crate::consensus::{Members, Standing};
 use crate::peers::Local;
 use crate::peers::hello::{Card, PROTOCOL};
+use crate::peers::wire::Introduction;
 
 /// This node, as its connections know it.
 pub(crate) struct LocalNode {
@@ -18,6 +20,7 @@ pub(crate) struct LocalNode {
     http_url: String,
     /// Those that its configuration names, and where they are.
     named: BTreeMap<u64, String>,
+    introductions: Mutex<BTreeMap<u64, Introduction>>,
     directory: Arc<Directory>,
     cluster: watch::Sender<Option<u128>>,
     applied: Arc<AppliedState>,
@@ -38,6 +41,7 @@ impl LocalNode {
             instance: identity.instance,
             http_url,
             named,
+            introductions: Mutex::default(),
             cluster: watch::Sender::new(identity.cluster),
             directory,
             applied,
@@ -100,6 +104,27 @@ impl LocalNode {
         }
     }
 
+    /// What this node reports about its process.
+    pub(crate) fn introduction(&self) -> Introduction {
+        Introduction {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            address: self.named.get(&self.node_id).cloned(),
+        }
+    }
+
+    /// Notes what a member has reported about its process.
+    pub(crate) fn note_introduction(&self, node: u64, introduction: Introduction) {
+        let members = self.members();
+        let mut introductions = self.introductions.lock();
+        introductions.insert(node, introduction);
+        introductions.retain(|id, _| members.all.contains_key(id));
+    }
+
+    /// What a member last reported about its process.
+    pub(crate) fn introduction_of(&self, node: u64) -> Option<Introduction> {
+        self.introductions.lock().get(&node).cloned()
+    }
+
     fn members(&self) -> Arc<Members> {
         self.standing.get().map_or_else(Arc::default, |standing| {
             Arc::clone(&standing.borrow().members)
@@ -127,11 +152,20 @@ impl Local for LocalNode {
         self.members().all.get(&node).map(|member| member.instance)
     }
 
-    fn address_of(&self, node: u64) -> Option<String> {
+    fn trusted_addresses_of(&self, node: u64) -> Vec<String> {
         let members = self.members();
-        let member = members.all.get(&node);
-        let address = member.map(|member| &member.peer_address);
-        address.or_else(|| self.named.get(&node)).cloned()
+        let stored = members.all.get(&node).map(|member| &member.peer_address);
+        let addresses = stored.into_iter().chain(self.named.get(&node));
+        let mut addresses: Vec<String> = addresses.cloned().collect();
+        addresses.dedup();
+        addresses
+    }
+
+    fn addresses_of(&self, node: u64) -> Vec<String> {
+        let mut addresses = self.trusted_addresses_of(node);
+        let reported = self.introduction_of(node).and_then(|peer| peer.address);
+        addresses.extend(reported.filter(|reported| !addresses.contains(reported)));
+        addresses
     }
 
     fn membership_version(&self) -> u64 {

@@ -26,7 +26,7 @@ use tokio::time::sleep;
 
 use crate::causes::with_causes;
 use crate::consensus::{Consensus, Stopped};
-use crate::peers::hello::{Card, Refusal, Welcome, way_in};
+use crate::peers::hello::{Card, MAJORITY_LOST, Refusal, Welcome, way_in};
 use crate::peers::{DialError, Net, probe};
 
 pub(crate) use local::LocalNode;
@@ -122,12 +122,20 @@ impl Formation {
         answers: Vec<(u64, Result<Welcome, DialError>)>,
     ) -> Result<Vec<Card>, String> {
         let me = self.local.node_id();
+        let welcomes = answers
+            .iter()
+            .filter_map(|(_, answer)| answer.as_ref().ok());
+        let empty = 1 + welcomes.filter(|peer| peer.card.cluster.is_none()).count();
         let mut cards = Vec::new();
         let mut missing = Vec::new();
         for (id, answer) in answers {
             match answer {
                 Ok(Welcome { card, knows_you_as }) => {
                     if let Some(cluster) = card.cluster {
+                        let was_member = knows_you_as.is_some_and(|id| id != self.local.instance());
+                        if was_member && empty * 2 >= self.named.len() {
+                            return Err(MAJORITY_LOST.to_owned());
+                        }
                         return Err(self.reason_to_wait_for(cluster, knows_you_as));
                     }
                     cards.push(card);

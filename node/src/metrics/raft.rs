@@ -7,6 +7,10 @@ pub(super) const LOCK: &str = "ipam_state_lock_seconds";
 pub(super) fn describe() {
     for (name, help) in [
         (
+            "ipam_build_info",
+            "Always 1; the label `version` is the version of this node's binary.",
+        ),
+        (
             "ipam_raft_applied_index",
             "The last entry that this node has applied.",
         ),
@@ -18,7 +22,10 @@ pub(super) fn describe() {
             "ipam_raft_clock_apart_seconds",
             "How far the clock of this machine is from that of the log.",
         ),
-        ("ipam_raft_is_leader", "1 while this node leads."),
+        (
+            "ipam_raft_is_leader",
+            "1 while this node leads and has heard from a majority within 3 s.",
+        ),
         (
             "ipam_raft_last_log_index",
             "The last entry in this node's log.",

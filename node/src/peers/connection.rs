@@ -4,15 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures::stream::{SplitSink, SplitStream};
+use futures::stream::{FuturesUnordered, SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use raft_store::codec::{self, Record};
+use raft_store::types::Member;
 use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::frame::{Assembler, Frames, Kind, Message, frames};
-use super::hello::{Card, Hello, LinkKind, Refusal, Welcome, judge_welcome};
+use super::hello::{Card, Hello, LinkKind, Refusal, TLS_MIGRATION, Welcome, judge_welcome};
 use super::net::Net;
 
 /// The half of a connection that messages are read from.
@@ -33,8 +34,13 @@ pub(crate) trait Local: Send + Sync + 'static {
     /// The instance that the membership has under an id.
     fn member_instance(&self, node: u64) -> Option<u128>;
 
-    /// Where the other nodes find one, by the membership or else by the configuration.
-    fn address_of(&self, node: u64) -> Option<String>;
+    /// The addresses of a node in the membership and in the configuration. Its certificate must name one of them.
+    fn trusted_addresses_of(&self, node: u64) -> Vec<String>;
+
+    /// The same, and the address that the node itself has reported.
+    fn addresses_of(&self, node: u64) -> Vec<String> {
+        self.trusted_addresses_of(node)
+    }
 
     /// One more than the log index of the newest membership; changes whenever a verdict may.
     fn membership_version(&self) -> u64;
@@ -47,29 +53,76 @@ pub(crate) trait Local: Send + Sync + 'static {
 }
 
 /// Why there is no connection.
-#[derive(Debug, Clone, Error)]
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum DialError {
     /// Nobody answered, or not in time.
     #[error("{0}")]
     Unreachable(String),
+    /// The peer runs, but TLS could not be set up with it.
+    #[error("{0}")]
+    Tls(String),
     /// One of the two sides refused the other.
     #[error("{0}")]
     Refused(Refusal),
 }
+
+/// The peer ended the TLS handshake as a node without certificates does.
+#[derive(Debug, Error)]
+#[error("the peer does not speak TLS, and this node requires it; {TLS_MIGRATION}")]
+pub(super) struct PeerWithoutTls;
 
 /// Where a connection leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target {
     /// The node that is meant.
     pub(crate) node: u64,
-    /// The directory that is meant; `None` only for a probe.
+    /// The directory that is meant; `None` only for a probe of one address.
     pub(crate) instance: Option<u128>,
     /// Where it is.
     pub(crate) address: String,
 }
 
-/// Connects and says hello.
+/// Connects and says hello. A member may have moved, so all its known addresses are tried at once; the hello
+/// makes sure that the one that answers is the same node with the same data directory.
 pub(super) async fn dial(
+    net: &dyn Net,
+    local: &dyn Local,
+    target: &Target,
+    link: LinkKind,
+) -> Result<(Frames, Welcome), DialError> {
+    let mut others = local.addresses_of(target.node);
+    others.retain(|address| *address != target.address);
+    let addresses = std::iter::once(target.address.clone()).chain(others);
+    let attempts = addresses.map(|address| async move {
+        let target = Target { address, ..*target };
+        let (frames, welcome) = dial_at(net, local, &target, link).await?;
+        let Card { node, instance, .. } = welcome.card;
+        if link == LinkKind::Probe && target.instance != Some(instance) {
+            return Err(DialError::Refused(Refusal::OtherInstance {
+                node,
+                instance,
+            }));
+        }
+        Ok((frames, welcome))
+    });
+    let mut attempts: FuturesUnordered<_> = attempts.collect();
+    let mut errors = Vec::new();
+    while let Some(attempt) = attempts.next().await {
+        match attempt {
+            Ok(connected) => return Ok(connected),
+            Err(error) => errors.push(error),
+        }
+    }
+    // An answer of the node itself explains more than silence, or than another node at an outdated address.
+    let error = errors.into_iter().max_by_key(|error| match error {
+        DialError::Unreachable(_) => 0,
+        DialError::Refused(Refusal::OtherNode { .. }) => 1,
+        DialError::Tls(_) | DialError::Refused(_) => 2,
+    });
+    Err(error.expect("at least one address was tried"))
+}
+
+async fn dial_at(
     net: &dyn Net,
     local: &dyn Local,
     target: &Target,
@@ -103,9 +156,25 @@ pub(crate) async fn probe(
         instance: None,
         address: address.to_owned(),
     };
-    dial(net, local, &target, LinkKind::Probe)
+    dial_at(net, local, &target, LinkKind::Probe)
         .await
         .map(|(_, welcome)| welcome)
+}
+
+/// Asks a member who it is, at any of its addresses. An answer from another data directory is an error.
+pub(crate) async fn probe_member(
+    net: &dyn Net,
+    local: &dyn Local,
+    node: u64,
+    member: &Member,
+) -> Result<Welcome, DialError> {
+    let target = Target {
+        node,
+        instance: Some(member.instance),
+        address: member.peer_address.clone(),
+    };
+    let connected = dial(net, local, &target, LinkKind::Probe).await;
+    connected.map(|(_, welcome)| welcome)
 }
 
 async fn greet(
@@ -113,7 +182,13 @@ async fn greet(
     address: &str,
     hello: &Hello,
 ) -> Result<(Frames, Welcome), DialError> {
-    let broken = |error: io::Error| DialError::Unreachable(format!("{address}: {error}"));
+    let broken = |error: io::Error| match error.get_ref() {
+        Some(cause) if cause.is::<PeerWithoutTls>() => DialError::Tls(cause.to_string()),
+        Some(cause) if cause.is::<rustls::Error>() => {
+            DialError::Tls(format!("the TLS handshake with {address} failed: {cause}"))
+        }
+        _ => DialError::Unreachable(format!("{address}: {error}")),
+    };
     let mut frames = frames(net.connect(address).await.map_err(broken)?);
     write_record(&mut frames, Kind::Hello, hello)
         .await

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::connection::{Local, Target};
-use super::hello::{Card, LinkKind, Refusal};
+use super::connection::{DialError, Local, Target};
+use super::hello::{Card, LinkKind};
 use super::link::Link;
 use super::net::Net;
 
@@ -121,10 +121,12 @@ impl Directory {
     }
 
     /// Why a peer refuses this node, or is refused, if it is so.
-    pub(crate) fn refused(&self, node: u64) -> Option<Refusal> {
+    pub(crate) fn refused(&self, node: u64) -> Option<DialError> {
         let links = self.links.lock();
+        // Reports use this link every second; the state of the others may be outdated.
         let mut of_node = links.range((node, LinkKind::Probe)..=(node, LinkKind::Snapshot));
-        of_node.find_map(|(_, entry)| entry.link.refused())
+        let current = links.get(&(node, LinkKind::Calls));
+        current.or_else(|| Some(of_node.next()?.1))?.link.refused()
     }
 
     /// Ends the links to nodes that are no longer members and that nobody asked for lately.

@@ -25,7 +25,8 @@ use serde::{Deserialize, Serialize};
 /// |---|---|
 /// | 1 | |
 /// | 2 | digests are compared, a node sends its state to one that has lost its own, nodes stop in turn, and one can be made to lead |
-pub(crate) const PROTOCOL: (u16, u16) = (1, 2);
+/// | 3 | nodes report their version and address; a node whose log has diverged can be rebuilt |
+pub(crate) const PROTOCOL: (u16, u16) = (1, 3);
 
 /// What a connection is for. Each kind has its own socket, so that none delays another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -139,6 +140,8 @@ pub(crate) enum Refusal {
         /// The directory that the membership has under this id, if any.
         member_instance: Option<u128>,
     },
+    /// The hello came in plaintext, and the refusing node accepts only TLS.
+    TlsRequired,
 }
 
 impl fmt::Display for Refusal {
@@ -201,9 +204,21 @@ impl fmt::Display for Refusal {
                 node,
                 member_instance: None,
             } => write!(f, "node {node} is not a member; {}", way_in(*node)),
+            Refusal::TlsRequired => write!(
+                f,
+                "the peer requires TLS, and this node has no peer certificate; {TLS_MIGRATION}"
+            ),
         }
     }
 }
+
+/// How nodes with and without TLS can form one cluster.
+pub(crate) const TLS_MIGRATION: &str =
+    "until all nodes have certificates, start those that have one with --allow-plain";
+
+/// The way out if too few members have data to elect a leader, which `cluster replace` needs.
+pub(crate) const MAJORITY_LOST: &str = "a majority of the members have empty or replaced data directories, so there can be no \
+    leader; keep the remaining data, and follow \"A majority has lost its disks\" in docs/recipes/backup.md";
 
 /// How a member whose directory is gone comes back.
 pub(crate) fn way_back(node: u64) -> String {

@@ -79,7 +79,7 @@ pub(crate) struct Link {
 struct LinkState {
     card: Mutex<Option<Card>>,
     heard: Mutex<Option<Instant>>,
-    refused: Mutex<Option<Refusal>>,
+    refused: Mutex<Option<DialError>>,
 }
 
 #[derive(Debug)]
@@ -204,8 +204,8 @@ impl Link {
         *self.state.heard.lock()
     }
 
-    /// Why the last attempt to connect was refused, if it was.
-    pub(crate) fn refused(&self) -> Option<Refusal> {
+    /// Why the last attempt to connect failed, if the peer was reachable.
+    pub(crate) fn refused(&self) -> Option<DialError> {
         self.state.refused.lock().clone()
     }
 }
@@ -246,7 +246,9 @@ impl LinkTask {
                 Err(error) => {
                     let lasts = self.refuse_for(&error, &mut pause);
                     let error = match error {
-                        DialError::Unreachable(reason) => CallError::NotSent(reason),
+                        DialError::Unreachable(reason) | DialError::Tls(reason) => {
+                            CallError::NotSent(reason)
+                        }
                         DialError::Refused(refusal) => CallError::Refused(refusal),
                     };
                     first.fail(&error);
@@ -258,16 +260,18 @@ impl LinkTask {
 
     /// Notes why there is no connection; for how long none will be tried.
     fn refuse_for(&self, error: &DialError, pause: &mut Duration) -> Duration {
-        let DialError::Refused(refusal) = error else {
-            let now = *pause;
-            *pause = (now * 2).min(BACKOFF.1);
-            return now;
-        };
-        let news = self.state.refused.lock().replace(refusal.clone()).as_ref() != Some(refusal);
-        if news {
-            tracing::warn!(peer = self.target.node, address = %self.target.address, reason = %refusal, "connection to peer refused");
+        let reached = !matches!(error, DialError::Unreachable(_));
+        let refused = reached.then(|| error.clone());
+        let before = std::mem::replace(&mut *self.state.refused.lock(), refused);
+        if reached && before.as_ref() != Some(error) {
+            tracing::warn!(peer = self.target.node, address = %self.target.address, reason = %error, "connection to peer refused");
         }
-        REFUSED_PAUSE
+        if matches!(error, DialError::Refused(_)) {
+            return REFUSED_PAUSE;
+        }
+        let now = *pause;
+        *pause = (now * 2).min(BACKOFF.1);
+        now
     }
 
     /// Fails what is called during the pause, so that nobody waits for a peer that is not there.

@@ -24,7 +24,7 @@ pub use net::{BoxStream, Listener, Net, NetFuture, Origin, Stream, TokioListener
 pub use secure::SecureNet;
 pub use tap::Seen;
 
-pub(crate) use connection::{DialError, Local, Target, probe};
+pub(crate) use connection::{DialError, Local, Target, probe, probe_member};
 pub(crate) use directory::Directory;
 pub(crate) use link::{CallError, Link};
 pub(crate) use server::Server;

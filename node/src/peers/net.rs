@@ -5,8 +5,12 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::time::Duration;
 
+use api::views::Member;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use crate::tls::Certificate;
 
@@ -58,17 +62,27 @@ impl Origin {
     }
 }
 
+/// Shorter than the time for a whole connection, so that a resolver that hangs is reported as such.
+const LOOKUP_MAX: Duration = Duration::from_millis(900);
+
+/// Connects to `HOST:PORT`, with an error that tells an unknown name from a host that does not answer.
+pub(super) async fn tcp_connect(address: &str) -> io::Result<TcpStream> {
+    let found = timeout(LOOKUP_MAX, tokio::net::lookup_host(address)).await;
+    let found = found.unwrap_or_else(|_| Err(io::Error::other("the lookup timed out")));
+    let found = found
+        .map_err(|error| io::Error::other(format!("{} ({error})", Member::NAME_UNRESOLVED)))?;
+    let stream = TcpStream::connect(found.collect::<Vec<_>>().as_slice()).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
 /// TCP by tokio, without Nagle's delay.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TokioNet;
 
 impl Net for TokioNet {
     fn connect<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
-        Box::pin(async move {
-            let stream = tokio::net::TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            Ok(Box::new(stream) as BoxStream)
-        })
+        Box::pin(async move { Ok(Box::new(tcp_connect(address).await?) as BoxStream) })
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> NetFuture<'a, Box<dyn Listener>> {

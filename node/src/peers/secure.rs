@@ -13,11 +13,16 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::net::{BoxStream, Listener, Net, NetFuture, Origin, TokioNet};
+use super::connection::{PeerWithoutTls, read_one, write_record};
+use super::frame::{Kind, frames};
+use super::hello::Refusal;
+use super::net::{BoxStream, Listener, Net, NetFuture, Origin, TokioNet, tcp_connect};
 use crate::tls::{Connection, Door, Refused, Seldom, certificate_of, host_of};
 
 /// How long a handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
+/// How long a plaintext peer may take to send its hello and get the refusal.
+const REFUSAL_MAX: Duration = Duration::from_millis(500);
 /// Most handshakes at a time; more connections wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 64;
 
@@ -40,6 +45,7 @@ impl Net for SecureNet {
                 Err(error) if self.0.lets_plain_in() && speaks_otherwise(&error) => {
                     TokioNet.connect(address).await
                 }
+                Err(error) if speaks_otherwise(&error) => Err(io::Error::other(PeerWithoutTls)),
                 connected => connected,
             }
         })
@@ -62,8 +68,7 @@ async fn secured(door: &Door, address: &str) -> io::Result<BoxStream> {
     let host = ServerName::try_from(host_of(address).to_owned());
     let host = host.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
     let keys = door.keys().client().ok_or(io::ErrorKind::Unsupported)?;
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
+    let stream = tcp_connect(address).await?;
     let stream = TlsConnector::from(keys).connect(host, stream).await?;
     Ok(Box::new(stream))
 }
@@ -139,7 +144,11 @@ async fn opened(
 ) -> Option<(Connection, String)> {
     let reason = match timeout(HANDSHAKE_MAX, door.open(stream)).await {
         Ok(Ok(connection)) => return Some((connection, from)),
-        Ok(Err(Refused::Plain(_))) => "it speaks without TLS".to_owned(),
+        Ok(Err(Refused::Plain(stream))) => {
+            // The connection ends whether or not the peer gets the reason.
+            drop(timeout(REFUSAL_MAX, refuse_plaintext(stream)).await);
+            "it speaks without TLS".to_owned()
+        }
         Ok(Err(Refused::Failed(error))) => error.to_string(),
         Err(_) => "its handshake took too long".to_owned(),
     };
@@ -147,4 +156,14 @@ async fn opened(
         tracing::warn!(%from, reason, "a peer was refused");
     }
     None
+}
+
+/// Answers a plaintext hello with the reason for its refusal, which the peer shows to its operator.
+async fn refuse_plaintext(stream: TcpStream) -> io::Result<()> {
+    let mut frames = frames(Box::new(stream));
+    // The peer is not authenticated, and a hello is small.
+    frames.codec_mut().set_max_frame_length(64 << 10);
+    // Closing with unread data would reset the connection and discard the answer.
+    read_one(&mut frames).await?;
+    write_record(&mut frames, Kind::Refused, &Refusal::TlsRequired).await
 }

@@ -141,14 +141,15 @@ impl Server {
 
     /// A certificate counts for the node whose host it names, and for no other.
     fn require_named(&self, node: u64, from: &Origin) -> io::Result<()> {
-        let address = self.local.address_of(node);
-        let (Some(certificate), Some(address)) = (&from.certificate, address) else {
+        let addresses = self.local.trusted_addresses_of(node);
+        let (Some(certificate), Some(first)) = (&from.certificate, addresses.first()) else {
             return Ok(());
         };
-        let host = host_of(&address);
-        if certificate.names(host) {
+        let mut hosts = addresses.iter().map(|address| host_of(address));
+        if hosts.any(|host| certificate.names(host)) {
             return Ok(());
         }
+        let host = host_of(first);
         if self.strangers.now() {
             tracing::warn!(
                 from = from.address,

@@ -117,8 +117,8 @@ impl Local for Fixed {
             .map(|(_, instance)| *instance)
     }
 
-    fn address_of(&self, _node: u64) -> Option<String> {
-        None
+    fn trusted_addresses_of(&self, _node: u64) -> Vec<String> {
+        Vec::new()
     }
 
     fn membership_version(&self) -> u64 {
@@ -441,7 +441,10 @@ async fn a_refused_link_says_why_and_works_once_it_may() {
         "{refused}"
     );
     assert!(!refused.was_sent());
-    assert_eq!(pair.links.refused(1), Some(reason));
+    assert_eq!(
+        pair.links.refused(1),
+        Some(super::DialError::Refused(reason))
+    );
     pair.server.members.lock().push((2, 22));
     let limit = soon();
     while link.call(&append(1), soon()).await.is_err() {

@@ -116,6 +116,13 @@ pub(crate) enum Request {
         /// Likewise.
         tokens: u64,
     },
+    /// What the hello has no room for. From version 3 of the messages on, as what follows.
+    Introduce(Introduction),
+    /// Like `StateSend`, but the state must include an entry beyond this index.
+    StateSendBeyond {
+        /// The last entry that the sender has applied.
+        index: u64,
+    },
 }
 
 /// An answer to a peer.
@@ -305,6 +312,15 @@ pub(crate) struct Report {
     pub(crate) last_log_index: u64,
     /// The last index that it has applied.
     pub(crate) applied_index: u64,
+}
+
+/// What a node reports about its process.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    /// The version of its binary.
+    pub(crate) version: String,
+    /// Its peer address, if its own configuration names one.
+    pub(crate) address: Option<String>,
 }
 
 /// How far a node is that makes its state anew.

@@ -177,17 +177,6 @@ pub enum MemberError {
     Stopping,
 }
 
-/// Why there is no backup.
-#[derive(Debug, Error)]
-pub enum BackupError {
-    /// This node is stopping.
-    #[error("this node is stopping")]
-    Stopping,
-    /// It could not be written.
-    #[error("the state could not be written to this node's disk")]
-    Store(#[source] raft_store::SnapshotError),
-}
-
 /// Why a replica did not start. Each is for a person: it says what to do.
 #[derive(Debug, Error)]
 pub enum StartError {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use super::health::UNCONFIRMED_MAX;
 use crate::consensus::Standing;
 
 /// The gauges, and the peers that have one.
@@ -21,11 +22,10 @@ impl Gauges {
     ) {
         let last = standing.last_log_index().unwrap_or(0);
         metrics::gauge!("ipam_raft_term").set(gauge(standing.leadership.term));
-        metrics::gauge!("ipam_raft_is_leader").set(if standing.leadership.is_me {
-            1.0
-        } else {
-            0.0
-        });
+        // openraft keeps a leader in office after it has lost its followers.
+        let leads = standing.leads_quorum(UNCONFIRMED_MAX);
+        metrics::gauge!("ipam_raft_is_leader").set(if leads { 1.0 } else { 0.0 });
+        metrics::gauge!("ipam_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
         metrics::gauge!("ipam_raft_last_log_index").set(gauge(last));
         metrics::gauge!("ipam_raft_applied_index").set(gauge(applied_index));
         metrics::gauge!("ipam_raft_clock_apart_seconds").set(apart_seconds.unwrap_or(f64::NAN));

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use allocator::rules;
 
+use super::upkeep::INTRODUCED_SINCE;
 use super::{ClusterStatus, Health, Inner, MemberRole, MemberStatus};
 use crate::formation::Situation;
+use crate::peers::DialError;
+use crate::peers::hello::{MAJORITY_LOST, Refusal};
 
 /// A node is ready while what it has applied was confirmed by a leader within this time: then there
 /// is a leader with a quorum, and this node keeps up with it.
-const UNCONFIRMED_MAX: Duration = Duration::from_secs(3);
+pub(super) const UNCONFIRMED_MAX: Duration = Duration::from_secs(3);
 
 impl Inner {
     pub(super) fn status(&self) -> ClusterStatus {
@@ -46,6 +49,8 @@ impl Inner {
                 } else {
                     self.peers.card(*id).map(|card| card.state_known)
                 },
+                version: self.version_of(*id),
+                connection_error: self.connection_error(*id),
             }
         });
         ClusterStatus {
@@ -102,8 +107,11 @@ impl Inner {
             let age = confirmed.unwrap_or_else(|| self.started.elapsed());
             let leader = standing.leadership.leader.filter(|leader| *leader != me);
             health.not_ready.push(unconfirmed(leader, age));
+            if self.is_majority_lost() {
+                health.not_ready.push(MAJORITY_LOST.to_owned());
+            }
             for id in standing.members.all.keys() {
-                if let Some(refusal) = self.peers.refused(*id) {
+                if let Some(refusal) = self.connection_error(*id) {
                     health
                         .not_ready
                         .push(format!("no connection to node {id}: {refusal}"));
@@ -112,6 +120,53 @@ impl Inner {
         }
         health
     }
+
+    /// The version of a member's binary.
+    fn version_of(&self, id: u64) -> Option<String> {
+        if id == self.local.node_id() {
+            return Some(self.local.introduction().version);
+        }
+        let card = self.peers.card(id)?;
+        if card.protocol_max >= INTRODUCED_SINCE {
+            return Some(self.local.introduction_of(id)?.version);
+        }
+        // These releases do not report their version, but each knows another state version.
+        match card.state_known {
+            1 => Some("0.1.0".to_owned()),
+            3 => Some("0.2.0".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Why there is no connection to a member that is reachable, and what to do.
+    fn connection_error(&self, id: u64) -> Option<String> {
+        let error = self.peers.refused(id)?;
+        Some(if has_lost_its_data(&error) && self.is_majority_lost() {
+            // The usual advice, `cluster replace`, needs a leader.
+            format!("node {id} has another data directory than the one that is a member")
+        } else {
+            error.to_string()
+        })
+    }
+
+    /// Whether so many voters run with another data directory that the rest are no quorum.
+    fn is_majority_lost(&self) -> bool {
+        let standing = self.consensus.standing();
+        let mut voters = standing.members.voter_ids();
+        let count = voters.len();
+        voters.retain(|id| {
+            !self
+                .peers
+                .refused(*id)
+                .as_ref()
+                .is_some_and(has_lost_its_data)
+        });
+        voters.len() < count && !standing.members.is_quorum(&voters)
+    }
+}
+
+fn has_lost_its_data(error: &DialError) -> bool {
+    matches!(error, DialError::Refused(Refusal::OtherInstance { .. }))
 }
 
 fn unconfirmed(leader: Option<u64>, age: Duration) -> String {

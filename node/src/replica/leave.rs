@@ -19,9 +19,9 @@ use super::Inner;
 use crate::consensus::Standing;
 use crate::consensus::route::Route;
 use crate::formation::Situation;
-use crate::peers::Target;
 use crate::peers::hello::LinkKind;
 use crate::peers::wire::{Reply, Report, Request};
+use crate::peers::{Target, probe_member};
 
 /// Version of the messages between nodes that has these questions.
 pub(super) const ASKED_SINCE: u16 = 2;
@@ -127,6 +127,10 @@ impl Inner {
                 break;
             }
             self.leaves.wait_for(reason);
+            if self.was_removed().await {
+                tracing::info!("this node was removed from the cluster, so it need not wait");
+                return;
+            }
             sleep(ASK_EVERY).await;
         }
         self.tell_of_leave().await;
@@ -139,7 +143,7 @@ impl Inner {
         let is_outside = matches!(&*self.situation.borrow(), Situation::Waiting(_))
             || !standing.members.is_voter(me)
             || standing.members.voter_ids().len() < 3;
-        if is_outside || !self.health().is_live() {
+        if is_outside || !self.health().is_live() || self.check.diverged().is_some() {
             return None;
         }
         match self.router.route() {
@@ -159,6 +163,19 @@ impl Inner {
                 }
             }
         }
+    }
+
+    /// Whether a peer has a newer membership without this node. The leader does not send that one to the node it removes.
+    async fn was_removed(&self) -> bool {
+        let standing = self.consensus.standing();
+        let (net, local) = (self.peers.net().as_ref(), self.local.as_ref());
+        let others = standing.members.all.iter();
+        let others = others.filter(|(id, _)| **id != local.node_id());
+        let answers = join_all(others.map(|(id, member)| probe_member(net, local, *id, member)));
+        answers.await.into_iter().flatten().any(|welcome| {
+            welcome.card.membership > standing.members.version()
+                && welcome.knows_you_as != Some(local.instance())
+        })
     }
 
     /// Lets a node go, or says why it has to wait.

@@ -65,6 +65,8 @@ impl Inner {
                     MemberRole::Learner
                 },
                 peer_address: member.peer_address,
+                version: known.and_then(|known| known.version.clone()),
+                connection_error: known.and_then(|known| known.connection_error.clone()),
                 http_url: member.http_url,
                 instance: member.instance,
                 matched_index: known.and_then(|known| known.matched_index),

@@ -8,7 +8,9 @@
 //!    on behalf of a request runs where the request does.
 //! 4. Every wait has a deadline, which the caller sets.
 
+mod addresses;
 pub(crate) mod crowd;
+mod divergence;
 mod error;
 mod freshness;
 mod gauges;
@@ -40,7 +42,7 @@ use std::time::Duration;
 
 use allocator::command::Envelope;
 use parking_lot::Mutex;
-use raft_store::{AppliedState, SnapshotFile, StoreControl, StoreFailure, StoreTasks};
+use raft_store::{AppliedState, StoreControl, StoreFailure, StoreTasks};
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::time::Instant;
@@ -51,9 +53,7 @@ pub(crate) use crate::peers::wire::Rebuilding;
 
 pub use crate::consensus::Timers;
 pub use crate::peers::wire::MemberChange;
-pub use error::{
-    BackupError, FatalError, MemberError, ProposeError, ReadError, StartError, UpgradeError,
-};
+pub use error::{FatalError, MemberError, ProposeError, ReadError, StartError, UpgradeError};
 pub use options::{PeerListen, Placement, ReplicaOptions};
 pub use status::{
     ClusterStatus, Consistency, Health, MemberRole, MemberStatus, Proposed, ReadStamp, Stand,
@@ -301,22 +301,6 @@ impl Replica {
         self.inner
             .lead(node, dry_run, Instant::now() + deadline)
             .await
-    }
-
-    /// A snapshot of the state as it is now or a moment later.
-    ///
-    /// # Errors
-    /// The node is stopping, or its disk has no room.
-    pub async fn backup(&self) -> Result<SnapshotFile, BackupError> {
-        let control = self
-            .inner
-            .store
-            .lock()
-            .as_ref()
-            .map(|hold| hold.control.clone());
-        let control = control.ok_or(BackupError::Stopping)?;
-        let built = control.snapshot_now().await;
-        Ok(*built.map_err(BackupError::Store)?.snapshot)
     }
 
     /// Which tenants and tokens ask, here and elsewhere.

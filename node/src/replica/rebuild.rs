@@ -1,14 +1,20 @@
 //! A node's state made anew: another member sends its own, and this node's log is applied to it from there on.
 //!
 //! The node stays the member that it is, with its log and its vote. Its state is asked for from the leader, which sends a
-//! snapshot as it does to one that is too far behind.
+//! snapshot as it does to one that is too far behind. If its log has diverged from the leader's (`divergence.rs`), that
+//! snapshot replaces the log, too.
+//!
+//! The previous state is kept as a backup file first: it may be the only copy of writes that the others have lost.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use allocator::command::{Command, Envelope};
 use parking_lot::Mutex;
 use raft_store::SnapshotFile;
+use raft_store::backup::BackupStream;
 use raft_store::codec::VoteRecord;
 use raft_store::types::SnapshotMeta;
 use tokio::time::{Instant, timeout};
@@ -18,7 +24,7 @@ use crate::causes::with_causes;
 use crate::consensus::route::Route;
 use crate::peers::hello::LinkKind;
 use crate::peers::wire::{Rebuilding, Reply, Request};
-use crate::peers::{ServiceFuture, SnapshotSink, Target, snapshot};
+use crate::peers::{Link, ServiceFuture, SnapshotSink, Target, snapshot};
 
 /// How long another member may take to build, send and have installed what it sends.
 const SENT_WITHIN: Duration = Duration::from_mins(10);
@@ -26,6 +32,8 @@ const SENT_WITHIN: Duration = Duration::from_mins(10);
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// Since which version of the messages a state is sent.
 const SENT_SINCE: u16 = 2;
+/// The same for a node whose log has diverged.
+const SENT_BEYOND_SINCE: u16 = 3;
 
 /// How far this node is with it.
 #[derive(Debug, Default)]
@@ -35,6 +43,8 @@ pub(super) struct Rebuild(Mutex<Stage>);
 enum Stage {
     #[default]
     Idle,
+    /// The present state is being written to a backup.
+    Keeping,
     /// A state that comes now is taken.
     UnderWay,
     /// It was.
@@ -45,7 +55,7 @@ enum Stage {
 
 impl Rebuild {
     /// A snapshot that comes now is to take the place of the state.
-    pub(super) fn is_under_way(&self) -> bool {
+    pub(super) fn takes_snapshots(&self) -> bool {
         matches!(*self.0.lock(), Stage::UnderWay)
     }
 
@@ -114,7 +124,7 @@ impl Inner {
     pub(super) fn rebuild_here(self: &Arc<Self>) -> Rebuilding {
         let mut stage = self.rebuild.0.lock();
         match &*stage {
-            Stage::UnderWay | Stage::Taken => return Rebuilding::UnderWay,
+            Stage::Keeping | Stage::UnderWay | Stage::Taken => return Rebuilding::UnderWay,
             Stage::Ended(ended) => {
                 let told = match ended {
                     Ok(()) => Rebuilding::Done,
@@ -140,22 +150,20 @@ impl Inner {
                 );
             }
         }
-        *stage = Stage::UnderWay;
+        *stage = Stage::Keeping;
         Rebuilding::UnderWay
     }
 
     /// Asks the leader for its state, and waits until it has been taken.
     async fn state_fetch(&self) -> Result<(), String> {
-        let (leader, link) = match self.router.route() {
-            Route::Peer(leader, link) => (leader, link),
-            Route::Me(_) => {
-                return Err("this node leads, and only another one has a state to send; have another one lead, or add members".to_owned());
-            }
-            Route::Nobody => return Err("there is no leader to ask for its state".to_owned()),
-        };
+        let (leader, link, request) = self.state_source()?;
         self.speaks_of_states(leader)?;
-        tracing::info!(from = leader, "the state is made anew from another node's");
-        let sent = link.call(&Request::StateSend, Instant::now() + SENT_WITHIN);
+        let kept = self.state_keep().await;
+        let kept =
+            kept.map_err(|error| format!("its state could not be kept as a backup: {error}"))?;
+        tracing::info!(from = leader, previous_state = %kept.display(), "the state is made anew from another node's");
+        *self.rebuild.0.lock() = Stage::UnderWay;
+        let sent = link.call(&request, Instant::now() + SENT_WITHIN);
         match sent.await {
             Ok(Reply::StateSent) => {
                 self.state_is_sound();
@@ -167,6 +175,59 @@ impl Inner {
             Ok(_) => Err("the reply is to something else".to_owned()),
             Err(error) => Err(format!("node {leader} did not send its state: {error}")),
         }
+    }
+
+    /// The leader, the link to it, and the request for its state.
+    fn state_source(&self) -> Result<(u64, Link, Request), String> {
+        if let Some((leader, index)) = self.check.diverged() {
+            // This node takes no appends, so it has no route to the leader.
+            let standing = self.consensus.standing();
+            let member = standing.members.all.get(&leader);
+            let card = self.peers.card(leader);
+            let member =
+                member.filter(|_| card.is_some_and(|card| card.protocol_max >= SENT_BEYOND_SINCE));
+            let member = member.ok_or_else(|| {
+                format!("the leader, node {leader}, does not answer, joined later or runs an older version")
+            })?;
+            let target = Target {
+                node: leader,
+                instance: Some(member.instance),
+                address: member.peer_address.clone(),
+            };
+            let link = self.peers.link(&target, LinkKind::Calls);
+            return Ok((leader, link, Request::StateSendBeyond { index }));
+        }
+        match self.router.route() {
+            Route::Peer(leader, link) => Ok((leader, link, Request::StateSend)),
+            Route::Me(_) => Err("this node leads, and only another one has a state to send; have another one lead, or add members".to_owned()),
+            Route::Nobody => Err("there is no leader to ask for its state".to_owned()),
+        }
+    }
+
+    /// Writes this node's state into its data directory as a backup.
+    async fn state_keep(&self) -> io::Result<PathBuf> {
+        let control = self.store.lock().as_ref().map(|hold| hold.control.clone());
+        let control = control.ok_or_else(|| io::Error::other("this node is stopping"))?;
+        let name = format!(
+            "before-rebuild-{}.backup",
+            self.applied.at().index.unwrap_or(0)
+        );
+        let backup = BackupStream::of(&self.applied).await?;
+        tokio::task::spawn_blocking(move || control.backup_keep(backup, &name)).await?
+    }
+
+    /// Sends a state that covers more entries than the peer has applied: a log cannot move backwards, so only such a
+    /// snapshot can replace a diverged one. Empty entries fill the gap.
+    pub(super) async fn answer_state_send_beyond(&self, peer: u64, index: u64) -> Reply {
+        let deadline = Instant::now() + SENT_WITHIN / 2;
+        while self.applied.at().index <= Some(index) {
+            let tick = Envelope::of_node(Command::Tick);
+            if let Err(error) = self.propose(tick, deadline).await {
+                let reason = error.to_string();
+                return Reply::Unable { reason };
+            }
+        }
+        self.answer_state_send(peer).await
     }
 
     /// Sends this node's state to a peer that has lost its own.

@@ -64,9 +64,17 @@ impl Service for PeerService {
             if let Some(vote) = newer {
                 return Err(Reply::SnapshotDone { vote });
             }
-            let rebuilds = replica
-                .upgrade()
-                .is_some_and(|inner| inner.rebuild.is_under_way());
+            let (rebuilds, diverged) = replica.upgrade().map_or((false, false), |inner| {
+                (
+                    inner.rebuild.takes_snapshots(),
+                    inner.check.diverged().is_some(),
+                )
+            });
+            if diverged && !(rebuilds && meta.last.map(|id| id.index) > applied) {
+                return Err(unable("it has committed entries that the leader lacks"));
+            }
+            // A diverged log cannot be applied to the new state, so Raft installs the snapshot and drops the log.
+            let rebuilds = rebuilds && !diverged;
             if meta.last.map(|id| id.index) <= applied && !rebuilds {
                 // All of it is in the state already: installed a moment ago, and the reply was lost.
                 return Err(Reply::SnapshotDone { vote });
@@ -159,10 +167,7 @@ impl Inner {
                 if !append.entries.is_empty() {
                     self.wait_for_apply().await;
                 }
-                match self.consensus.append(append).await {
-                    Ok(reply) => Reply::Append(reply),
-                    Err(error) => unable(&error.to_string()),
-                }
+                self.answer_append(append).await
             }
             Request::Vote(vote) => match self.consensus.vote(vote).await {
                 Ok(reply) => Reply::Vote(reply),
@@ -219,6 +224,11 @@ impl Inner {
             }
             Request::Lead { node } => self.answer_lead(node).await,
             Request::StateSend => self.answer_state_send(peer).await,
+            Request::StateSendBeyond { index } => self.answer_state_send_beyond(peer, index).await,
+            Request::Introduce(introduction) => {
+                self.local.note_introduction(peer, introduction);
+                Reply::Noted
+            }
             Request::StateRebuild => Reply::StateRebuild(self.rebuild_here()),
         }
     }

@@ -21,6 +21,7 @@ use raft_store::DigestAnswer;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Inner;
+use super::divergence::Verified;
 use crate::peers::Target;
 use crate::peers::hello::LinkKind;
 use crate::peers::wire::{Reply, Request};
@@ -42,6 +43,7 @@ const ASKED_SINCE: u16 = 2;
 pub(super) struct StateCheck {
     is_damaged: AtomicBool,
     damage: Mutex<Option<Damage>>,
+    pub(super) verified: Verified,
 }
 
 /// Why the state cannot be trusted.
@@ -58,6 +60,13 @@ pub(super) enum Damage {
         /// and there.
         theirs: u128,
     },
+    /// The state is sound, but the leader lacks entries that it contains (`divergence.rs`).
+    Diverged {
+        /// The leader.
+        leader: u64,
+        /// The last entry applied here.
+        index: u64,
+    },
 }
 
 impl fmt::Display for Damage {
@@ -72,6 +81,10 @@ impl fmt::Display for Damage {
                 f,
                 "after entry {index} its digest is {ours:032x}, and most members have {theirs:032x}"
             ),
+            Self::Diverged { leader, index } => write!(
+                f,
+                "has committed entries that the leader, node {leader}, lacks (up to entry {index})"
+            ),
         }
     }
 }
@@ -80,6 +93,14 @@ impl StateCheck {
     /// The state cannot be trusted. Cheap, since every request asks.
     pub(super) fn is_damaged(&self) -> bool {
         self.is_damaged.load(Ordering::Acquire)
+    }
+
+    /// The leader that lacks entries of this node, and the last entry applied here.
+    pub(super) fn diverged(&self) -> Option<(u64, u64)> {
+        match self.damage()? {
+            Damage::Diverged { leader, index } => Some((leader, index)),
+            Damage::Records | Damage::Differs { .. } => None,
+        }
     }
 
     /// Why.
@@ -157,6 +178,9 @@ impl Inner {
         } else {
             Some(Damage::Records)
         };
+        if self.check.diverged().is_some() {
+            return;
+        }
         if damage.is_some() {
             self.check.set(damage);
             tracing::error!(reason = self.damage(), "this node serves nobody");
@@ -165,10 +189,26 @@ impl Inner {
         }
     }
 
+    /// Stops serving, because the leader lacks entries that were applied here.
+    pub(super) fn mark_diverged(&self, leader: u64, index: u64) {
+        let is_new = self.check.diverged().is_none();
+        self.check.set(Some(Damage::Diverged { leader, index }));
+        if is_new {
+            tracing::error!(reason = self.damage(), "this node serves nobody");
+        }
+    }
+
     /// Why nobody is served from this node's state, if it is so, and the way out.
     pub(super) fn damage(&self) -> Option<String> {
         let damage = self.check.damage()?;
         let node = self.local.node_id();
+        if matches!(damage, Damage::Diverged { .. }) {
+            return Some(format!(
+                "node {node} {damage}. The cluster has lost acknowledged writes, probably because a member's disk was rolled \
+                 back, and this node may have the only copy. Keep its data directory, and follow \"A disk was rolled back\" in \
+                 docs/operations.md"
+            ));
+        }
         let way_out = if self.consensus.standing().members.all.len() > 1 {
             format!("run `ipamctl cluster rebuild {node}`")
         } else {

@@ -89,6 +89,10 @@ pub struct MemberStatus {
     pub last_contact_ms: Option<u64>,
     /// The newest version of the state that its program knows, if this node was connected to it.
     pub knows_version: Option<u32>,
+    /// The version of its binary, while this node is connected to it.
+    pub version: Option<String>,
+    /// Why there is no connection to it although it is reachable.
+    pub connection_error: Option<String>,
 }
 
 /// What a member may do.

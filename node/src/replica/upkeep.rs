@@ -19,6 +19,8 @@ use crate::peers::Target;
 use crate::peers::hello::LinkKind;
 use crate::peers::wire::{Reply, Report, Request};
 
+/// The version of the messages that has introductions.
+pub(super) const INTRODUCED_SINCE: u16 = 3;
 /// Interval of the rounds.
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// The same as long as no majority's wall time is known: what is written until then has no time
@@ -68,6 +70,7 @@ pub(super) async fn run(replica: Weak<Inner>) {
         inner.forget_strangers();
         inner.local.note_version();
         members::finish_half_done(inner.member_parts()).await;
+        inner.store_new_addresses().await;
         inner.bound_log().await;
         let applied_index = inner.applied.at().index.unwrap_or(0);
         let apart_seconds = inner.clock.apart_seconds();
@@ -108,6 +111,14 @@ impl Inner {
                 if let Ok(Reply::Report(report)) = link.call(&request, sent + REPORT_MAX).await {
                     // Read half-way between the question and the answer, as far as anyone can tell.
                     self.note_report(*id, report, sent.elapsed() / 2);
+                }
+                if link
+                    .card()
+                    .is_some_and(|card| card.protocol_max >= INTRODUCED_SINCE)
+                {
+                    let introduction = Request::Introduce(self.local.introduction());
+                    // If it is lost, the next round repeats it.
+                    drop(link.tell(&introduction, Instant::now() + REPORT_MAX));
                 }
                 if is_told {
                     let crowd = Request::Crowd { tenants, tokens };

@@ -11,12 +11,13 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use parking_lot::Mutex;
 use thiserror::Error;
 
-use super::Backup;
+use super::{Backup, WAITING};
 use crate::applied::Loaded;
 use crate::checkpoint::{AppliedBackend, AppliedStore, RowChange, RowVisitor, SledBackend};
-use crate::env::Env;
+use crate::env::{Env, Fs};
 use crate::identity::{self, Identity, IdentityError};
 use crate::open::{OpenError, StoreOptions, open};
+use crate::snapshot::SnapshotError;
 use crate::types::StorageError;
 
 /// How many entries are applied at once.
@@ -65,6 +66,20 @@ pub struct Found {
 }
 
 impl Backup {
+    /// Checks the snapshot files of a data directory, and a restored backup that waits in it. Changes nothing.
+    ///
+    /// # Errors
+    /// The first file that is damaged or cannot be read.
+    pub fn check_snapshots(fs: &dyn Fs, dir: &Path) -> Result<(), SnapshotError> {
+        let snapshots = dir.join("snapshots");
+        // Opening the directory reports one that cannot be listed.
+        let names = fs.list(&snapshots).unwrap_or_default();
+        let names = names.iter().filter(|name| name.ends_with(".snapshot"));
+        let waiting = Some(dir.join(WAITING)).filter(|path| fs.exists(path).unwrap_or(false));
+        let mut paths = names.map(|name| snapshots.join(name)).chain(waiting);
+        paths.try_for_each(|path| Self::read(fs, &path).map(drop))
+    }
+
     /// The state that the directory of a stopped node has. Entries are in it that no quorum may have had.
     ///
     /// # Errors

@@ -8,6 +8,7 @@
 //!    cluster follows: nothing leads back to the cluster that it came from.
 
 mod directory;
+mod stream;
 mod waiting;
 
 use std::io;
@@ -23,6 +24,7 @@ use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotWriter, format};
 use crate::types::{LogId, Member, Membership, SnapshotMeta, StoredMembership};
 
 pub use self::directory::{DirectoryError, Found, LogEnd};
+pub use self::stream::BackupStream;
 pub(crate) use self::waiting::FILE as WAITING;
 pub use self::waiting::Waiting;
 

@@ -115,6 +115,17 @@ impl Snapshots {
         Ok(SnapshotFile::temporary(path, file, Arc::clone(&self.fs)))
     }
 
+    /// Makes a file from [`Snapshots::create`] durable under a name in the data directory, and returns its path.
+    pub(crate) fn move_out(&self, file: &SnapshotFile, name: &str) -> io::Result<PathBuf> {
+        let data_dir = self.dir.parent().unwrap_or(&self.dir);
+        let path = data_dir.join(name);
+        file.file().sync_all()?;
+        self.fs.rename(file.path(), &path)?;
+        file.keep();
+        self.fs.sync_dir(data_dir)?;
+        Ok(path)
+    }
+
     /// A name for a snapshot that is built here.
     pub(crate) fn new_id(&self, last: Option<LogId>) -> String {
         let random = self.env.random_u64();

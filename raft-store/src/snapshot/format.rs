@@ -20,6 +20,15 @@ use crate::env::File;
 use crate::types::SnapshotMeta;
 
 const MAGIC: [u8; 8] = *b"IPAMsnp\x02";
+/// The first bytes of compressed files, with the format's name and the command that unpacks it.
+const COMPRESSED: [(&[u8], &str, &str); 6] = [
+    (b"\x1f\x8b", "gzip", "gzip -d"),
+    (b"\xfd7zXZ\0", "xz", "xz -d"),
+    (b"\x28\xb5\x2f\xfd", "zstd", "zstd -d"),
+    (b"BZh", "bzip2", "bzip2 -d"),
+    (b"\x04\x22\x4d\x18", "lz4", "lz4 -d"),
+    (b"PK\x03\x04", "zip", "unzip"),
+];
 /// Stands in the place of a page's size after the last page.
 const END: u32 = u32::MAX;
 /// How much is read at once.
@@ -56,14 +65,78 @@ impl Record for PageRecord {
     }
 }
 
+/// Encodes a snapshot, page by page.
+#[derive(Debug, Clone)]
+pub(crate) struct SnapshotEncoder {
+    pages: u64,
+    /// Of the bytes that were taken.
+    checksum: u32,
+    buffer: Vec<u8>,
+}
+
+impl SnapshotEncoder {
+    /// Encodes the header.
+    pub(crate) fn begin(
+        meta: &SnapshotMeta,
+        mark: Option<DigestMark>,
+        digest: u128,
+    ) -> io::Result<Self> {
+        let header = HeaderRecord {
+            meta: meta.clone().into(),
+            mark,
+            digest,
+        };
+        let mut encoder = Self {
+            pages: 0,
+            checksum: 0,
+            buffer: MAGIC.to_vec(),
+        };
+        encoder.framed(&codec::encode(&header).map_err(io::Error::other)?);
+        Ok(encoder)
+    }
+
+    /// Encodes a page.
+    pub(crate) fn page(&mut self, key: PageKey, page: Page) -> io::Result<()> {
+        let record = codec::encode(&PageRecord { key, page }).map_err(io::Error::other)?;
+        self.framed(&record);
+        self.pages += 1;
+        Ok(())
+    }
+
+    /// The number of bytes that were encoded and not taken yet.
+    pub(crate) fn waiting(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Takes those bytes.
+    pub(crate) fn take(&mut self) -> Vec<u8> {
+        self.checksum = crc32c::crc32c_append(self.checksum, &self.buffer);
+        std::mem::take(&mut self.buffer)
+    }
+
+    /// Takes those bytes, followed by the end of the snapshot.
+    pub(crate) fn finish(&mut self) -> Vec<u8> {
+        self.buffer.extend_from_slice(&END.to_le_bytes());
+        self.buffer.extend_from_slice(&self.pages.to_le_bytes());
+        let mut bytes = self.take();
+        bytes.extend_from_slice(&self.checksum.to_le_bytes());
+        bytes
+    }
+
+    fn framed(&mut self, record: &[u8]) {
+        let size =
+            u32::try_from(record.len()).expect("a record's size is bounded, far below 4 GiB");
+        self.buffer.extend_from_slice(&size.to_le_bytes());
+        self.buffer.extend_from_slice(record);
+    }
+}
+
 /// Writes a snapshot's file, page by page.
 #[derive(Debug)]
 pub(crate) struct SnapshotWriter {
     file: Arc<dyn File>,
     offset: u64,
-    pages: u64,
-    checksum: u32,
-    buffer: Vec<u8>,
+    encoder: SnapshotEncoder,
 }
 
 impl SnapshotWriter {
@@ -74,35 +147,27 @@ impl SnapshotWriter {
         mark: Option<DigestMark>,
         digest: u128,
     ) -> io::Result<Self> {
-        let header = HeaderRecord {
-            meta: meta.clone().into(),
-            mark,
-            digest,
-        };
-        let header = codec::encode(&header).map_err(io::Error::other)?;
         let mut writer = Self {
             file,
             offset: 0,
-            pages: 0,
-            checksum: 0,
-            buffer: MAGIC.to_vec(),
+            encoder: SnapshotEncoder::begin(meta, mark, digest)?,
         };
-        writer.framed(&header);
         writer.flush()?;
         Ok(writer)
     }
 
     /// Adds a page; it is on its way to the file after the next [`SnapshotWriter::flush`].
     pub(crate) fn page(&mut self, key: PageKey, page: Page) -> io::Result<()> {
-        let record = codec::encode(&PageRecord { key, page }).map_err(io::Error::other)?;
-        self.framed(&record);
-        self.pages += 1;
-        Ok(())
+        self.encoder.page(key, page)
     }
 
     /// Bytes that the file will have when so many more pages are in it, if they are like those before them.
     pub(crate) fn reckoned(&self, more: usize) -> u64 {
-        reckoned(self.offset + self.buffer.len() as u64, self.pages, more)
+        reckoned(
+            self.offset + self.waiting() as u64,
+            self.encoder.pages,
+            more,
+        )
     }
 
     /// Bytes that are in the file.
@@ -112,34 +177,27 @@ impl SnapshotWriter {
 
     /// Bytes that wait for the next flush.
     pub(crate) fn waiting(&self) -> usize {
-        self.buffer.len()
+        self.encoder.waiting()
     }
 
     /// Writes what waits, and has it on the disk: if the whole file waited for the sync at its end, those of the log would
     /// wait for it, and with them every write.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
-        self.checksum = crc32c::crc32c_append(self.checksum, &self.buffer);
-        self.file.write_at(self.offset, &self.buffer)?;
-        self.file.sync_data()?;
-        self.offset += self.buffer.len() as u64;
-        self.buffer.clear();
-        Ok(())
+        let bytes = self.encoder.take();
+        self.write(&bytes)
     }
 
     /// Writes the end. The file is for the caller to sync.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
-        self.buffer.extend_from_slice(&END.to_le_bytes());
-        self.buffer.extend_from_slice(&self.pages.to_le_bytes());
-        self.flush()?;
-        self.file
-            .write_at(self.offset, &self.checksum.to_le_bytes())
+        let bytes = self.encoder.finish();
+        self.write(&bytes)
     }
 
-    fn framed(&mut self, record: &[u8]) {
-        let size =
-            u32::try_from(record.len()).expect("a record's size is bounded, far below 4 GiB");
-        self.buffer.extend_from_slice(&size.to_le_bytes());
-        self.buffer.extend_from_slice(record);
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_at(self.offset, bytes)?;
+        self.file.sync_data()?;
+        self.offset += bytes.len() as u64;
+        Ok(())
     }
 }
 
@@ -204,8 +262,19 @@ impl<'a> Reading<'a> {
     }
 
     fn header(&mut self) -> Result<HeaderRecord, SnapshotError> {
-        if self.take(MAGIC.len())? != MAGIC {
-            return Err(self.damaged("it does not begin as a snapshot"));
+        let magic = self.take(MAGIC.len())?;
+        if magic != MAGIC {
+            let compressed = COMPRESSED
+                .iter()
+                .find(|(start, ..)| magic.starts_with(start));
+            return Err(match compressed {
+                Some((_, format, command)) => SnapshotError::Compressed {
+                    path: self.path.to_owned(),
+                    format,
+                    command,
+                },
+                None => self.damaged("it does not begin as a snapshot"),
+            });
         }
         let size = self.u32()? as usize;
         if size > HeaderRecord::SIZE_MAX {

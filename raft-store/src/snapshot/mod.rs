@@ -59,6 +59,16 @@ pub enum SnapshotError {
         /// What is wrong.
         problem: &'static str,
     },
+    /// The file was compressed after it was written.
+    #[error("{} is compressed with {format}; unpack it first, with `{command}`", path.display())]
+    Compressed {
+        /// The file.
+        path: PathBuf,
+        /// The compression format.
+        format: &'static str,
+        /// The command that unpacks it.
+        command: &'static str,
+    },
     /// A record in the file cannot be read.
     #[error("the snapshot {} has a record that cannot be read", path.display())]
     Record {

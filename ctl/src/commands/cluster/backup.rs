@@ -6,6 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use api::scalar::Time;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::clock;
 use crate::context::Context;
@@ -72,24 +73,33 @@ async fn save(context: &Context, path: &Path) -> Result<(), Failure> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(".part");
     let unfinished = PathBuf::from(unfinished);
+    // A service manager or a Job ends a backup with this signal; by default it would leave the file behind.
+    let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
     let mut options = File::options();
     // It tells who is where, and has what is kept of each token.
     options.write(true).create(true).truncate(true).mode(0o600);
     let mut file = options.open(&unfinished).map_err(failed)?;
-    let copied = copy(context, &mut file, failed).await;
-    let size = match copied {
-        Ok(size) => size,
-        Err(failure) => {
-            std::fs::remove_file(&unfinished).ok();
-            return Err(failure);
-        }
+    let unfinished = RemovedOnDrop(unfinished);
+    let size = tokio::select! {
+        size = copy(context, &mut file, failed) => size?,
+        _ = terminated.recv() => return Err(Failure::Aborted),
     };
     let kept = file
         .sync_all()
-        .and_then(|()| std::fs::rename(&unfinished, path));
+        .and_then(|()| std::fs::rename(&unfinished.0, path));
     kept.map_err(failed)?;
     output::note(&format!("{} has the backup: {size} bytes", path.display()));
     Ok(())
+}
+
+/// A file that must not stay if the command fails or is interrupted.
+struct RemovedOnDrop(PathBuf);
+
+impl Drop for RemovedOnDrop {
+    fn drop(&mut self) {
+        // After success it has been renamed.
+        std::fs::remove_file(&self.0).ok();
+    }
 }
 
 /// Copies it piece by piece and compares its checksum; its size.

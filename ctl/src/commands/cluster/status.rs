@@ -27,7 +27,7 @@ pub(super) fn show_with(
 }
 
 const MEMBER_COLUMNS: &[Column] =
-    columns!("ID" "ROLE" "ADDRESS" "MATCHED" "CONTACT" "KNOWS"; wide "HTTP");
+    columns!("ID" "ROLE" "ADDRESS" "MATCHED" "CONTACT" "KNOWS" "VERSION"; wide "HTTP");
 
 fn text(cluster: &Cluster, said: &[String], wide: bool) -> String {
     let id = cluster
@@ -64,44 +64,80 @@ fn text(cluster: &Cluster, said: &[String], wide: bool) -> String {
 
 /// A member that was not heard for longer is worth a look.
 const SILENCE_MS: u64 = 10_000;
-/// The same of one that lacks more entries.
+/// A voter that was not heard for longer does not count for a majority. Members report every second.
+const QUORUM_SILENCE_MS: u64 = 3_000;
+/// A member that lacks more entries is worth a look.
 const LAG: u64 = 10_000;
 
 /// What is wrong, and what to do about it.
 fn advice(cluster: &Cluster) -> Vec<String> {
-    let voters = cluster.members.iter();
-    let voters = voters
-        .filter(|member| member.role == MemberRole::Voter)
-        .count();
+    let is_voter = |member: &&Member| member.role == MemberRole::Voter;
+    let voters = cluster.members.iter().filter(is_voter).count();
+    let heard = cluster.members.iter().filter(is_voter);
+    let heard = heard.filter(|member| {
+        member
+            .last_contact_ms
+            .is_some_and(|ms| ms <= QUORUM_SILENCE_MS)
+    });
+    // A node goes on naming the last leader after the majority is gone.
+    let has_quorum = heard.count() * 2 > voters;
     let mut advice = Vec::new();
     if cluster.cluster_id.is_none() {
         advice.push(
-            "No cluster yet: it forms once all named members run with empty directories."
+            "This node is in no cluster yet. A new one forms once all named members run, if none of them has data."
                 .to_owned(),
         );
-    } else if cluster.leader.is_none() && voters > 0 {
+    } else if !has_quorum && voters > 0 {
+        let misconfigured = cluster.members.iter().any(|member| {
+            member
+                .connection_error
+                .as_ref()
+                .is_some_and(|error| error.contains("TLS"))
+        });
         advice.push(format!(
-            "No leader, so nothing can be written: start the members that do not answer, until {} of {voters} voters run.",
+            "No leader with a majority, so nothing can be written: node {} needs {} of {voters} voters.",
+            cluster.node,
             voters / 2 + 1
         ));
+        if !misconfigured {
+            advice.push(
+                "Start the members that do not answer. If they have new addresses, name those in --cluster. If their disks are lost, follow \"A majority has lost its disks\" in docs/recipes/backup.md."
+                    .to_owned(),
+            );
+        }
+    } else if cluster.leader.is_none() && voters > 0 {
+        advice.push(
+            "No leader yet, so nothing can be written. If this lasts, see the members' logs."
+                .to_owned(),
+        );
     }
     if voters == 2 {
         advice
             .push("Two voters: if either is lost, nothing can be written. Add a third.".to_owned());
     }
     for member in &cluster.members {
-        advice.extend(advice_on(member, cluster));
+        advice.extend(advice_on(member, cluster, has_quorum));
     }
     advice
 }
 
-fn advice_on(member: &Member, cluster: &Cluster) -> Option<String> {
+fn advice_on(member: &Member, cluster: &Cluster, has_quorum: bool) -> Option<String> {
     let id = member.id;
+    if let Some(error) = &member.connection_error {
+        return Some(format!(
+            "Node {} has no connection to node {id}: {error}.",
+            cluster.node
+        ));
+    }
     let silent = member.last_contact_ms.filter(|ms| *ms > SILENCE_MS);
     if let Some(ms) = silent {
+        // Replacing a member needs a leader.
+        let replace = has_quorum
+            .then(|| format!(" If its disk or machine is lost: ipamctl cluster replace {id}"));
         return Some(format!(
-            "Node {id} was not heard for {}: see whether it runs, and its log. If its disk or machine is lost: ipamctl cluster replace {id}",
-            age::span(ms / 1_000)
+            "Node {id} was not heard for {}: see whether it runs, and its log.{}",
+            age::span(ms / 1_000),
+            replace.unwrap_or_default()
         ));
     }
     let lag = cluster.last_log_index.saturating_sub(member.matched_index?);
@@ -152,6 +188,7 @@ fn cells(member: &Member, leader: Option<u64>) -> Vec<String> {
                 .knows_state_version
                 .map(|version| format!("version {version}")),
         ),
+        member.version.clone().unwrap_or_default(),
         member.http_url.clone().unwrap_or_default(),
     ]
 }
@@ -178,7 +215,7 @@ mod tests {
             "clusterId": "00000000000000000000000000000007", "node": 1, "leader": 1, "term": 3, "lastLogIndex": 40,
             "appliedIndex": 39, "revision": 17, "stateVersion": 1,
             "members": [
-                member(1, "voter", json!({ "matchedIndex": 40, "lastContactMs": 0, "httpUrl": "http://10.0.0.1:7400", "knowsStateVersion": 2 })),
+                member(1, "voter", json!({ "matchedIndex": 40, "lastContactMs": 0, "httpUrl": "http://10.0.0.1:7400", "knowsStateVersion": 2, "version": "0.3.0" })),
                 member(2, "voter", json!({ "matchedIndex": 39, "lastContactMs": 125, "knowsStateVersion": 2 })),
                 member(4, "learner", json!({ "lastContactMs": 200_000, "knowsStateVersion": 2 })),
             ],

@@ -5,31 +5,27 @@ use std::io;
 use api::problem::Problem;
 use api::requests::query::Reading;
 use axum::body::Body;
-use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, HeaderValue};
-use raft_store::SnapshotFile;
+use raft_store::backup::BackupStream;
+use tokio::task::spawn_blocking;
 
 use crate::causes::with_causes;
 use crate::http::answer::{self, Answered, Stamp};
 use crate::http::call::Call;
 use crate::http::read::ready;
 use crate::http::server::Server;
-use crate::replica::BackupError;
-
-/// How much is read from the disk at once.
-const CHUNK: usize = 256 << 10;
 
 pub(super) async fn backup_show(server: &Server, call: Call) -> Answered {
     let reading = Reading::parse(call.query())?;
     let granted = ready(server, &call, reading).await?;
-    let built = server.replica().backup().await;
-    let file = built.map_err(|error| match error {
-        BackupError::Stopping => Problem::stopping(),
-        BackupError::Store(_) => failed(&error),
-    })?;
-    let size = file.size().map_err(|error| failed(&error))?;
-    let chunks = futures::stream::unfold((file, 0), next_chunk);
+    let backup = BackupStream::of(server.replica().applied()).await;
+    let backup = backup.map_err(|error| failed(&error))?;
+    // Clients compare the length with what they have received.
+    let sized = spawn_blocking(move || backup.size().map(|size| (backup, size))).await;
+    let sized = sized.map_err(|error| failed(&error))?;
+    let (backup, size) = sized.map_err(|error| failed(&error))?;
+    let chunks = futures::stream::unfold(backup, next_chunk);
     let kind = HeaderValue::from_static("application/octet-stream");
     let mut response = answer::plain(StatusCode::OK, kind, Body::from_stream(chunks));
     let headers = response.headers_mut();
@@ -51,25 +47,8 @@ fn failed(error: &dyn std::error::Error) -> Problem {
     Problem::backup_failed()
 }
 
-/// The next bytes, read away from the threads that serve others.
-async fn next_chunk(
-    (file, offset): (SnapshotFile, u64),
-) -> Option<(io::Result<Bytes>, (SnapshotFile, u64))> {
-    let reading = tokio::task::spawn_blocking(move || {
-        let mut chunk = vec![0; CHUNK];
-        let read = file.read_at(offset, &mut chunk).map(|read| {
-            chunk.truncate(read);
-            Bytes::from(chunk)
-        });
-        (file, read)
-    });
-    let (file, read) = reading.await.ok()?;
-    match read {
-        Ok(chunk) if chunk.is_empty() => None,
-        Ok(chunk) => {
-            let next = offset + chunk.len() as u64;
-            Some((Ok(chunk), (file, next)))
-        }
-        Err(error) => Some((Err(error), (file, offset))),
-    }
+/// The next bytes, encoded away from the threads that serve others.
+async fn next_chunk(mut backup: BackupStream) -> Option<(io::Result<Vec<u8>>, BackupStream)> {
+    let encoding = spawn_blocking(move || Some((backup.next()?, backup)));
+    encoding.await.ok()?
 }

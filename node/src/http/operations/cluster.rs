@@ -229,6 +229,8 @@ fn member(status: &MemberStatus) -> Member {
         matched_index: status.matched_index,
         last_contact_ms: status.last_contact_ms,
         knows_state_version: status.knows_version,
+        version: status.version.clone(),
+        connection_error: status.connection_error.clone(),
     }
 }
 

@@ -1,0 +1,249 @@
+//! What an operator is shown on a bad day, and the way out: moved nodes, lost disks, TLS mismatches.
+
+use std::path::Path;
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::access::Certificates;
+use cluster_tests::ports::PortBlock;
+use cluster_tests::process::Process;
+use cluster_tests::tenant::Tenant;
+use cluster_tests::{TestCluster, binary, wait};
+use raft_store::backup::Backup;
+use raft_store::env::{Env, RealEnv};
+use serde_json::json;
+
+const WITHIN: Duration = Duration::from_secs(30);
+
+fn ipamctl(cluster: &TestCluster, id: u64, line: &str) -> Result<Output> {
+    let mut command = Command::new(binary::ipamctl()?);
+    command.args(["--endpoint", &format!("http://{}", cluster.address(id))]);
+    Ok(command.args(line.split(' ')).output()?)
+}
+
+/// Waits until `cluster status` at a node contains all of these texts and not `absent`.
+async fn status_says(cluster: &TestCluster, id: u64, texts: &[&str], absent: &str) -> Result<()> {
+    let status = || String::from_utf8(ipamctl(cluster, id, "cluster status").ok()?.stdout).ok();
+    wait::until(&format!("node {id} says {texts:?}"), WITHIN, || async {
+        let status = status()?;
+        (texts.iter().all(|text| status.contains(text)) && !status.contains(absent)).then_some(())
+    })
+    .await
+    .with_context(|| status().unwrap_or_default())
+}
+
+/// Starts a node outside the cluster's care, with an environment variable.
+fn start_with(cluster: &TestCluster, id: u64, name: &str, value: &Path) -> Result<Process> {
+    let mut command = cluster.command(id)?;
+    command.env(name, value);
+    Process::start(&mut command, &cluster.data_dir(id).with_extension("log"))
+}
+
+async fn with_pool(cluster: &TestCluster) -> Result<Tenant> {
+    let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/16"] });
+    Tenant::with_pool(&mut cluster.connection(1), "acme", &pool).await
+}
+
+async fn claim(cluster: &TestCluster, tenant: &Tenant, id: u64, name: &str) -> Result<()> {
+    let claim = json!({ "name": name, "pool": "p" });
+    wait::until(&format!("{name} is claimed"), WITHIN, || async {
+        let reply = tenant.claim(&mut cluster.connection(id), &claim).await;
+        matches!(reply.ok()?.status, 200 | 201).then_some(())
+    })
+    .await
+}
+
+/// Waits until every node's membership has the addresses at which the nodes listen.
+async fn addresses_are_stored(cluster: &TestCluster) -> Result<()> {
+    for id in cluster.ids() {
+        wait::until("the addresses are stored", WITHIN, || async {
+            let status = cluster.status(id).await.ok()?;
+            let mut members = (1..).zip(status["members"].as_array()?);
+            members
+                .all(|(id, member)| member["address"] == cluster.peer_address(id).to_string())
+                .then_some(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_comes_back_at_new_peer_addresses() -> Result<()> {
+    let mut cluster = TestCluster::three().await?;
+    let tenant = with_pool(&cluster).await?;
+    let ports = PortBlock::take()?;
+    // All new, and then each at the previous address of another member.
+    for (name, order) in [("new", [1, 2, 3]), ("swapped", [2, 3, 1])] {
+        cluster.kill_all()?;
+        cluster.hear_peers_at(&order.map(|id| ports.peer(id)));
+        cluster.start_all()?;
+        claim(&cluster, &tenant, 2, name).await?;
+        addresses_are_stored(&cluster).await?;
+    }
+    ensure!(tenant.claims(&mut cluster.connection(3)).await?.len() == 2);
+    cluster.same_digest().await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_member_moves_and_the_outdated_flags_of_the_others_do_no_harm() -> Result<()> {
+    let mut cluster = TestCluster::three().await?;
+    let tenant = with_pool(&cluster).await?;
+    let ports = PortBlock::take()?;
+    cluster.kill(3)?;
+    cluster.hear_peers_at(&[
+        cluster.peer_address(1),
+        cluster.peer_address(2),
+        ports.peer(3),
+    ]);
+    cluster.start(3)?;
+    addresses_are_stored(&cluster).await?;
+    // Node 2 still runs with the old address of node 3, and needs that node for a majority.
+    cluster.kill(1)?;
+    claim(&cluster, &tenant, 2, "a").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_stops_without_waiting_for_its_turn() -> Result<()> {
+    let mut cluster = TestCluster::prepared(3, &["--stop-wait-ms", "3600000"], None)?
+        .started()
+        .await?;
+    let (leader, _) = cluster.leader().await?;
+    let removed = cluster.follower().await?;
+    let path = format!("/v1/cluster/members/{removed}");
+    cluster
+        .connection(leader)
+        .delete(&path)
+        .await?
+        .expect(200)?;
+    wait::until("it has no leader", WITHIN, || async {
+        let ready = cluster.connection(removed).get("/readyz").await.ok()?;
+        (ready.status == 503).then_some(())
+    })
+    .await?;
+    cluster.stop(removed).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_majority_says_so_and_names_the_recovery_recipe() -> Result<()> {
+    let mut cluster = TestCluster::three().await?;
+    let (leader, _) = cluster.leader().await?;
+    let lost: Vec<u64> = cluster
+        .ids()
+        .into_iter()
+        .filter(|id| *id != leader)
+        .collect();
+    let is_leader = async |cluster: &TestCluster, value: u8| {
+        let line = format!("\nipam_raft_is_leader {value}\n");
+        wait::until(&line, WITHIN, || async {
+            let metrics = cluster.connection(leader).get("/metrics").await.ok()?;
+            String::from_utf8_lossy(&metrics.body)
+                .contains(&line)
+                .then_some(())
+        })
+        .await
+    };
+    is_leader(&cluster, 1).await?;
+    for id in &lost {
+        cluster.kill(*id)?;
+        cluster.wipe(*id)?;
+    }
+    is_leader(&cluster, 0).await?;
+    let recipe = "\"A majority has lost its disks\" in docs/recipes/backup.md";
+    status_says(&cluster, leader, &[recipe], "cluster replace").await?;
+
+    for id in &lost {
+        cluster.start(*id)?;
+    }
+    let texts = [recipe, "empty or replaced data directories"];
+    status_says(&cluster, leader, &texts, "cluster replace").await?;
+    status_says(&cluster, lost[0], &texts, "cluster replace").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_a_tls_mismatch_on_both_sides() -> Result<()> {
+    let certificates = Certificates::new(&["ours"])?;
+    let certificate = certificates.node("ours", "any", "127.0.0.1")?;
+    let mut cluster = TestCluster::three().await?;
+    cluster.stop(3).await?;
+    let _secured = start_with(&cluster, 3, "IPAMD_PEER_CERT", &certificate)?;
+    let plain = [
+        "no connection to node 3: the peer requires TLS",
+        "--allow-plain",
+    ];
+    status_says(&cluster, 1, &plain, "cluster replace").await?;
+    let secured = ["no connection to node 1: the peer does not speak TLS"];
+    status_says(&cluster, 3, &secured, "lost its disks").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_entries_that_the_leader_lacks_says_so_and_keeps_them() -> Result<()> {
+    let mut cluster = TestCluster::three().await?;
+    let tenant = with_pool(&cluster).await?;
+    claim(&cluster, &tenant, 1, "before").await?;
+    cluster.same_digest().await?;
+
+    // Node 3 is down, and an image of node 2's disk is taken.
+    cluster.kill(3)?;
+    cluster.kill(2)?;
+    let image = cluster.data_dir(2).with_extension("image");
+    let mut copy = Command::new("cp");
+    ensure!(
+        copy.arg("-a")
+            .args([cluster.data_dir(2), &image])
+            .status()?
+            .success()
+    );
+    cluster.start(2)?;
+    for number in 0..20 {
+        claim(&cluster, &tenant, 1, &format!("lost-{number}")).await?;
+    }
+    cluster.stop(1).await?;
+    cluster.kill(2)?;
+    cluster.wipe(2)?;
+    std::fs::rename(&image, cluster.data_dir(2))?;
+    cluster.start(2)?;
+    cluster.start(3)?;
+    claim(&cluster, &tenant, 2, "after").await?;
+    // Their term must pass that of node 1, or it would win the next election.
+    for _ in 0..4 {
+        ipamctl(&cluster, 2, "cluster transfer")?;
+    }
+
+    let texts = [
+        "node 1 has committed entries that the leader",
+        "rolled back",
+    ];
+    for _restart in 0..2 {
+        cluster.kill(1).ok();
+        cluster.start(1)?;
+        status_says(&cluster, 2, &texts, "damaged").await?;
+    }
+    let read = cluster.connection(1).get(&tenant.path("claims")).await?;
+    read.expect(503)?;
+
+    let rebuilt = ipamctl(&cluster, 2, "cluster rebuild 1")?;
+    ensure!(rebuilt.status.success(), "{rebuilt:?}");
+    cluster.ready(1).await?;
+    claim(&cluster, &tenant, 1, "rebuilt").await?;
+    cluster.same_digest().await?;
+    cluster.kill(1)?;
+    cluster.start(1)?;
+    cluster.ready(1).await?;
+    ensure!(tenant.claims(&mut cluster.connection(1)).await?.len() == 3);
+
+    let files = std::fs::read_dir(cluster.data_dir(1))?.flatten();
+    let mut kept = files.filter(|file| {
+        file.file_name()
+            .to_string_lossy()
+            .starts_with("before-rebuild-")
+    });
+    let kept = kept
+        .next()
+        .context("a backup of the previous state")?
+        .path();
+    let kept = Backup::read(RealEnv::new().fs().as_ref(), &kept)?;
+    ensure!(kept.state().claims_total() == 21);
+    Ok(())
+}

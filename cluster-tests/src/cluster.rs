@@ -35,6 +35,8 @@ pub struct TestCluster {
     /// Where the nodes hear each other, if not at ports of ours: their memberships may name others.
     peers: Vec<SocketAddr>,
     folder: Option<TempDir>,
+    /// Sent with every request.
+    token: Option<String>,
 }
 
 #[derive(Debug)]
@@ -89,6 +91,7 @@ impl TestCluster {
             ports,
             peers: Vec::new(),
             folder: Some(folder),
+            token: None,
         })
     }
 
@@ -148,7 +151,16 @@ impl TestCluster {
 
     /// A connection of its own to node `id`.
     pub fn connection(&self, id: u64) -> Connection {
-        Connection::new(self.address(id))
+        let connection = Connection::new(self.address(id));
+        match &self.token {
+            Some(token) => connection.with_token(token),
+            None => connection,
+        }
+    }
+
+    /// Connections send this token from now on.
+    pub fn use_token(&mut self, token: &str) {
+        self.token = Some(token.to_owned());
     }
 
     /// The data directory of node `id`.

@@ -1,80 +1,95 @@
-//! The program of the release before, and data that it wrote: what is new has to go on with both.
+//! Earlier releases: the binaries of the previous one, and data that each of them wrote.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use serde::de::DeserializeOwned;
 
 use crate::requirements::{MUST_RUN, say};
 
-/// The commit of the release.
-const RELEASE: &str = "01fdbc1";
-/// Names the folder with the release's `ipamd`, `data.tar.xz` and `ports.json`, where it is not beside the checkout.
-const FOLDER: &str = "IPAM_TESTS_RELEASED";
+/// The version of the previous release.
+pub const PREVIOUS: &str = "0.2.0";
+/// Names a directory with the previous release's binaries.
+const DIRECTORY: &str = "IPAM_TESTS_RELEASED";
+/// Where they are otherwise, relative to the workspace. `.ci/released` has the same list.
+const DEFAULT_DIRECTORIES: [&str; 2] = ["../shared/released/d53fd60", "target/released/0.2.0"];
 
-/// What there is of the release.
+/// The binaries of the previous release.
 #[derive(Debug, Clone)]
 pub struct Released {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Released {
-    /// The release, or `None` where it is not to be had, which is said with the way to make it.
+    /// Finds the binaries. If they are missing, reports the test as skipped and returns `None`.
     ///
     /// # Panics
-    /// Where tests must run and it is missing.
+    /// They are missing, and [`MUST_RUN`] is set.
     pub fn find(test: &str) -> Option<Self> {
-        let folder = std::env::var_os(FOLDER).map_or_else(
-            || {
-                let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
-                let beside = checkout.and_then(Path::parent).unwrap_or(Path::new("/"));
-                beside.join("shared/released").join(RELEASE)
-            },
-            PathBuf::from,
-        );
-        let released = Self { folder };
-        if released.ipamd().is_file() {
-            return Some(released);
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let named = std::env::var_os(DIRECTORY).map(PathBuf::from);
+        let defaults = DEFAULT_DIRECTORIES.map(|directory| workspace.join(directory));
+        let directories = named.map_or_else(|| defaults.to_vec(), |named| vec![named]);
+        let mut candidates = directories.into_iter().map(|directory| Self { directory });
+        let found = candidates.find(|released| {
+            let binaries = [released.ipamd(), released.ipamctl(), released.ipam_cni()];
+            binaries.iter().all(|binary| binary.is_file())
+        });
+        if found.is_none() {
+            let reason = format!(
+                "needs the binaries of {PREVIOUS}: build them with .ci/released, or set {DIRECTORY} to their directory"
+            );
+            assert!(
+                std::env::var_os(MUST_RUN).is_none(),
+                "{test} must run here, but it {reason}"
+            );
+            say(&format!("skipped: {test}: {reason}"));
         }
-        let reason = format!(
-            "needs the daemon of commit {RELEASE} as {}. To make it: `git worktree add ../old {RELEASE} && cargo build --release \
-             --bin ipamd --manifest-path ../old/Cargo.toml`, then set {FOLDER} to ../old/target/release",
-            released.ipamd().display()
-        );
-        assert!(
-            std::env::var_os(MUST_RUN).is_none(),
-            "{test} must run here, but it {reason}"
-        );
-        say(&format!("skipped: {test}: {reason}"));
-        None
+        found
     }
 
     /// Its daemon.
     pub fn ipamd(&self) -> PathBuf {
-        self.folder.join("ipamd")
+        self.directory.join("ipamd")
     }
 
-    /// Unpacks the data directories that it wrote: `one/1`, and `three/1` to `three/3`. `None` where there are none.
-    pub fn data(&self, into: &Path) -> Result<Option<Ports>> {
-        let archive = self.folder.join("data.tar.xz");
-        if !archive.is_file() {
-            say(&format!("left out: {} is not there", archive.display()));
-            return Ok(None);
-        }
-        let mut tar = Command::new("tar");
-        let tar = tar.arg("-xJf").arg(&archive).arg("-C").arg(into);
-        ensure!(tar.status()?.success(), "{tar:?}");
-        let ports = self.folder.join("ports.json");
-        let text = std::fs::read_to_string(&ports).with_context(|| ports.display().to_string())?;
-        Ok(Some(serde_json::from_str(&text)?))
+    /// Its CLI.
+    pub fn ipamctl(&self) -> PathBuf {
+        self.directory.join("ipamctl")
+    }
+
+    /// Its CNI plugin.
+    pub fn ipam_cni(&self) -> PathBuf {
+        self.directory.join("ipam-cni")
     }
 }
 
-/// The ports on loopback at which the nodes of its data know each other, by order of id.
-#[derive(Debug, Clone, serde::Deserialize)]
-pub struct Ports {
-    /// Of the node that was alone.
-    pub one: Vec<u16>,
-    /// Of the three.
-    pub three: Vec<u16>,
+/// The data that a release wrote, from `cluster-tests/data`.
+#[derive(Debug, Clone, Copy)]
+pub struct ReleasedData(pub &'static str);
+
+impl ReleasedData {
+    /// The path of one of its files, such as `ipamd.backup`.
+    pub fn file(self, name: &str) -> PathBuf {
+        let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("data");
+        data.join(self.0).join(name)
+    }
+
+    /// The contents of one of its JSON files.
+    pub fn json<T: DeserializeOwned>(self, name: &str) -> Result<T> {
+        let path = self.file(name);
+        let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+        Ok(serde_json::from_str(&text)?)
+    }
+
+    /// Unpacks the data directories of the cluster `one` or `three` as `node-1` and so on.
+    pub fn unpack(self, cluster: &str, into: &Path) -> Result<()> {
+        let mut tar = Command::new("tar");
+        tar.arg("-xJf").arg(self.file("data.tar.xz"));
+        tar.arg("-C").arg(into).arg("--no-same-owner");
+        tar.arg(format!("--transform=s,^{cluster}/,node-,"));
+        ensure!(tar.arg(cluster).status()?.success(), "{tar:?}");
+        Ok(())
+    }
 }

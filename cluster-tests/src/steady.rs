@@ -43,12 +43,26 @@ impl Steady {
         pool: &str,
         claims_a_second: u32,
     ) -> Result<Self> {
+        Self::begin_with_token(nodes, tenant, pool, claims_a_second, None)
+    }
+
+    /// The same with a token, for a cluster with access control.
+    pub fn begin_with_token(
+        nodes: &[SocketAddr],
+        tenant: &str,
+        pool: &str,
+        claims_a_second: u32,
+        token: Option<&str>,
+    ) -> Result<Self> {
         let ended = Arc::new(AtomicBool::new(false));
         let mut clients = JoinSet::new();
         for number in 0..CLIENTS {
             let first = usize::try_from(number)? % nodes.len();
             let in_turn = nodes.iter().cycle().skip(first).take(nodes.len());
-            let options = Options::new(in_turn.map(|node| format!("http://{node}")));
+            let options = Options {
+                token: token.map(str::to_owned),
+                ..Options::new(in_turn.map(|node| format!("http://{node}")))
+            };
             let client = Client::new(&options)?;
             let tenant = Name::new(tenant).map_err(|_| anyhow!("{tenant} is no name"))?;
             let (pool, ended) = (pool.to_owned(), Arc::clone(&ended));

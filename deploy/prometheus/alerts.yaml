@@ -166,6 +166,36 @@ groups:
           description: "{{ $labels.instance }} serves nobody until you rebuild it with `ipamctl cluster rebuild`. Suspect the memory of its machine."
           runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamstatedamaged
 
+      - alert: IPAMMemoryNearlyFull
+        expr: max by (job) (ipam_memory_utilization_ratio) >= 0.8 unless max by (job) (ipam_memory_alarm) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The state takes {{ $value | humanizePercentage }} of the memory that the cluster has for it"
+          description: "Give the nodes more memory, or release claims. At 100% new claims are refused."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemorynearlyfull
+
+      - alert: IPAMMemoryAlarm
+        expr: max by (job) (ipam_memory_alarm) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The cluster's memory is full"
+          description: "New claims are refused with memory_full. Give the nodes more memory, or release claims."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemoryalarm
+
+      - alert: IPAMProcessMemoryHigh
+        expr: ipam_memory_resident_bytes / ipam_memory_limit_bytes >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
+          description: "Give {{ $labels.instance }} more memory, or lower its --connections-max and --watches-max."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamprocessmemoryhigh
+
       - alert: IPAMNoRoomForCheckpoints
         expr: ipam_raft_checkpoints_wait_for_room == 1
         for: 1m

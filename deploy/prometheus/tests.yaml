@@ -562,6 +562,62 @@ tests:
       - eval_time: 22m
         alertname: IPAMStateDamaged
 
+  # Memory fills up, and is freed.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_memory_utilization_ratio{job="ipamd",instance="ipamd-1:7400"}'
+        values: '0.79x9 0.85x9 1x9 0.5x9'
+      - series: 'ipam_memory_alarm{job="ipamd",instance="ipamd-1:7400"}'
+        values: '0x19 1x9 0x9'
+      - series: 'ipam_memory_resident_bytes{job="ipamd",instance="ipamd-1:7400"}'
+        values: '50x19 85x9 50x9'
+      - series: 'ipam_memory_limit_bytes{job="ipamd",instance="ipamd-1:7400"}'
+        values: '100x39'
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: IPAMMemoryNearlyFull
+      - eval_time: 12m
+        alertname: IPAMMemoryNearlyFull
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              severity: warning
+            exp_annotations:
+              summary: "The state takes 85% of the memory that the cluster has for it"
+              description: "Give the nodes more memory, or release claims. At 100% new claims are refused."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemorynearlyfull"
+      - eval_time: 12m
+        alertname: IPAMMemoryAlarm
+      - eval_time: 22m
+        alertname: IPAMMemoryNearlyFull
+      - eval_time: 22m
+        alertname: IPAMMemoryAlarm
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              severity: critical
+            exp_annotations:
+              summary: "The cluster's memory is full"
+              description: "New claims are refused with memory_full. Give the nodes more memory, or release claims."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemoryalarm"
+      - eval_time: 22m
+        alertname: IPAMProcessMemoryHigh
+      - eval_time: 26m
+        alertname: IPAMProcessMemoryHigh
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              instance: ipamd-1:7400
+              severity: warning
+            exp_annotations:
+              summary: "ipamd-1:7400 uses 85% of its memory limit"
+              description: "Give ipamd-1:7400 more memory, or lower its --connections-max and --watches-max."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamprocessmemoryhigh"
+      - eval_time: 32m
+        alertname: IPAMMemoryAlarm
+      - eval_time: 32m
+        alertname: IPAMProcessMemoryHigh
+
   # One disk is full, and has room again.
   - interval: 1m
     input_series:

@@ -18,6 +18,7 @@ mod health_check;
 pub mod http;
 pub mod logging;
 mod members;
+pub mod memory;
 mod metrics;
 mod offline;
 pub mod peers;

@@ -17,6 +17,7 @@ use crate::config::{Profile, Settings};
 use crate::http;
 use crate::http::{AccessOptions, FirstTokenError, first_token_if_needed};
 use crate::logging::Log;
+use crate::memory::{ByteSize, Limit, Shares, at_most};
 use crate::metrics::MetricsError;
 use crate::peers::{Net, SecureNet, TokioNet};
 use crate::process::{self, Signals};
@@ -120,7 +121,15 @@ async fn serve_until(
         None => Arc::new(TokioNet),
         Some(door) => Arc::new(SecureNet::new(door)),
     };
-    let replica = Replica::start(Arc::clone(&env) as _, net, options(&settings))
+    let limit = Limit::find(None);
+    let shares = Shares::of(limit.bytes);
+    tracing::info!(
+        limit = %ByteSize(limit.bytes),
+        source = %limit.source,
+        state = %ByteSize(shares.state_bytes),
+        "memory"
+    );
+    let replica = Replica::start(Arc::clone(&env) as _, net, options(&settings, shares))
         .await
         .map_err(ServeError::Start)?;
     let first_token = settings.bootstrap_token_file.as_deref();
@@ -136,7 +145,10 @@ async fn serve_until(
     let server = http::Server::new(
         env,
         replica.clone(),
-        settings.limits.clone(),
+        http::Limits {
+            bodies_bytes_max: at_most(settings.limits.bodies_bytes_max, shares.bodies_bytes),
+            ..settings.limits.clone()
+        },
         Some(log.dropped_lines()),
         access,
     )
@@ -173,10 +185,13 @@ async fn serve_until(
     Ok(())
 }
 
-fn options(settings: &Settings) -> ReplicaOptions {
+fn options(settings: &Settings, shares: Shares) -> ReplicaOptions {
+    let mut store = raft_store::StoreOptions::new(settings.data_dir.clone(), settings.node_id);
+    store.wal.cache_size = at_most(store.wal.cache_size, shares.log_cache_bytes);
+    store.background.checkpoint_memory_bytes = shares.checkpoint_bytes;
     ReplicaOptions {
         node_id: settings.node_id,
-        store: raft_store::StoreOptions::new(settings.data_dir.clone(), settings.node_id),
+        store,
         peer_listen: PeerListen::Address(settings.peer_listen.to_string()),
         cluster: settings
             .cluster

@@ -1,0 +1,103 @@
+//! Finds the process's memory limit, and its use.
+
+use std::fmt;
+use std::fs::read_to_string;
+
+use rustix::process::{Resource, getrlimit};
+
+use super::{MIB, cgroup};
+
+/// Thread stacks count against a resource limit in full, although they are hardly touched.
+const STACKS_BYTES: u64 = 40 * MIB;
+
+/// The most memory that this process can have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limit {
+    /// The limit.
+    pub bytes: u64,
+    /// What sets it.
+    pub source: LimitSource,
+}
+
+/// What sets a limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LimitSource {
+    /// `--memory-limit`.
+    Flag,
+    /// The control group.
+    Cgroup,
+    /// `RLIMIT_DATA`.
+    Data,
+    /// `RLIMIT_AS`.
+    AddressSpace,
+    /// The host's memory.
+    Physical,
+}
+
+impl Limit {
+    /// The smallest of all limits. The flag can only lower it: the kernel enforces the others anyway.
+    pub fn find(flag_bytes: Option<u64>) -> Self {
+        let read = |path: &str| read_to_string(path).unwrap_or_default();
+        let cgroup = cgroup::limit_bytes(
+            &read("/proc/self/cgroup"),
+            &read("/proc/self/mountinfo"),
+            |path| read_to_string(path).ok(),
+        );
+        // Code and libraries take address space, too.
+        let address_space = getrlimit(Resource::As).current.map(|bytes| {
+            let status = read("/proc/self/status");
+            let [code, libraries] = ["VmExe:", "VmLib:"].map(|name| field(&status, name));
+            bytes.saturating_sub(code.unwrap_or(0) + libraries.unwrap_or(0))
+        });
+        let host = rustix::system::sysinfo();
+        let physical = Self {
+            bytes: (host.totalram as u64).saturating_mul(host.mem_unit.into()),
+            source: LimitSource::Physical,
+        };
+        [
+            (flag_bytes, LimitSource::Flag),
+            (cgroup, LimitSource::Cgroup),
+            (getrlimit(Resource::Data).current, LimitSource::Data),
+            (address_space, LimitSource::AddressSpace),
+        ]
+        .into_iter()
+        .filter_map(|(bytes, source)| bytes.map(|bytes| Self { bytes, source }))
+        .min_by_key(|limit| limit.bytes)
+        .filter(|limit| limit.bytes <= physical.bytes)
+        .unwrap_or(physical)
+    }
+
+    /// How much of the limit the heap can have.
+    pub fn heap_bytes(self) -> u64 {
+        match self.source {
+            LimitSource::Data | LimitSource::AddressSpace => {
+                self.bytes.saturating_sub(STACKS_BYTES)
+            }
+            LimitSource::Flag | LimitSource::Cgroup | LimitSource::Physical => self.bytes,
+        }
+    }
+}
+
+impl fmt::Display for LimitSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Flag => "--memory-limit",
+            Self::Cgroup => "cgroup",
+            Self::Data => "RLIMIT_DATA",
+            Self::AddressSpace => "RLIMIT_AS",
+            Self::Physical => "physical memory",
+        })
+    }
+}
+
+/// The memory that this process has touched and the kernel cannot reclaim without swap; `None` without `/proc`.
+pub fn resident_bytes() -> Option<u64> {
+    field(&read_to_string("/proc/self/status").ok()?, "RssAnon:")
+}
+
+/// A size in `/proc/self/status`, in bytes.
+fn field(status: &str, name: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
+    Some(kib << 10)
+}

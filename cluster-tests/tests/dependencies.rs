@@ -251,7 +251,13 @@ fn storage_consensus_and_server_are_each_named_by_few() {
 #[test]
 fn what_talks_to_a_server_has_no_server_below_it() {
     let graph = Graph::of_the_workspace();
-    for program in ["ipam-api", "ipam-client", "ipamctl", "ipam-cni"] {
+    for program in [
+        "ipam-api",
+        "ipam-client",
+        "ipamctl",
+        "ipam-cni",
+        "ipam-kube",
+    ] {
         let below = graph.below(program, None);
         let found: Vec<_> = SERVER
             .iter()

@@ -1,0 +1,257 @@
+//! `ipam-kube agent`: keeps a route on this host to the blocks of every other Kubernetes node, as flannel's host-gw does.
+//!
+//! 1. It deletes only routes that it made, and replaces none that another program made.
+//! 2. It deletes no route while ipamd cannot be read, or while the pool is closed after a restore: ipamd may not know all
+//!    blocks then.
+//! 3. Routes stay when it ends, so that a restart interrupts no traffic.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use allocator::view::PoolPhase;
+use anyhow::{Context, Result};
+use api::views::Pool;
+use client::Filter;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::ipamd::{self, Connection};
+use crate::kubernetes::{self, Kubernetes, Node};
+use crate::log::{self, Problems};
+use crate::netlink::{self, Route};
+
+/// How often the pool is checked for new blocks: one small read.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How often the Nodes are listed to notice a changed address.
+const NODES_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    kubernetes: kubernetes::Arguments,
+    #[command(flatten)]
+    ipamd: ipamd::Arguments,
+    /// The pool from which the blocks are carved
+    #[arg(long, value_name = "NAME", env = "IPAM_CNI_POOL", value_parser = ipamd::name)]
+    pool: Name,
+    /// Name of this host's Node
+    #[arg(long, value_name = "NAME", env = "NODE_NAME")]
+    node: String,
+    /// Add no routes, and delete those that were added before
+    #[arg(long)]
+    no_routes: bool,
+    /// File that records this host's blocks
+    #[arg(
+        long,
+        value_name = "FILE",
+        default_value = "/var/lib/cni/ipam-cni/blocks.json"
+    )]
+    state_file: PathBuf,
+}
+
+struct Agent<'a> {
+    arguments: &'a Arguments,
+    kubernetes: Kubernetes,
+    connection: Connection,
+    /// The pool as last read.
+    pool: Option<Pool>,
+    /// Its blocks, with their owners.
+    blocks: BTreeMap<Prefix, String>,
+    nodes: BTreeMap<String, Node>,
+    nodes_due: Instant,
+}
+
+/// The content of the state file.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct OwnBlocks {
+    node_uid: String,
+    blocks: BTreeSet<String>,
+}
+
+pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+    let mut agent = Agent {
+        arguments,
+        kubernetes: Kubernetes::new(&arguments.kubernetes)?,
+        connection: Connection::default(),
+        pool: None,
+        blocks: BTreeMap::new(),
+        nodes: BTreeMap::new(),
+        nodes_due: Instant::now(),
+    };
+    let (mut failures, mut route_problems) = (Problems::default(), Problems::default());
+    loop {
+        let mut results = vec![agent.read_blocks().await, agent.read_nodes().await];
+        if results.iter().all(Result::is_ok) {
+            results.push(agent.report_lost_blocks().await);
+        }
+        let errors = results.into_iter().filter_map(Result::err);
+        failures.set(errors.map(|error| format!("{error:#}")));
+        let problems = agent.update_routes().context("cannot list the routes")?;
+        // One event is enough to draw attention to the log.
+        if let Some(problem) = route_problems.set(problems).first() {
+            agent.event("RouteFailed", problem).await;
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+impl Agent<'_> {
+    async fn read_blocks(&mut self) -> Result<()> {
+        let Arguments { ipamd, pool, .. } = self.arguments;
+        let client = self.connection.client(ipamd)?;
+        let current = client.pool_show(&ipamd.tenant, pool).await;
+        let current = current.with_context(|| format!("cannot read pool {pool}"))?;
+        let revision = |pool: &Pool| (pool.status.revision, pool.status.content_revision);
+        if self.pool.as_ref().map(revision) != Some(revision(&current.body)) {
+            let filter = Filter::new().by("parent", pool.as_str());
+            let blocks = ipamd::blocks(client, &ipamd.tenant, filter).await;
+            let blocks = blocks.context("cannot list the blocks, which needs the role viewer")?;
+            let with_owner = |block: &Pool| {
+                let cidr = block.status.allocated_cidrs.first()?;
+                Some((cidr.0, block.owner.as_ref()?.to_string()))
+            };
+            self.blocks = blocks.iter().filter_map(with_owner).collect();
+            if !self.blocks.values().all(|one| self.nodes.contains_key(one)) {
+                self.nodes_due = Instant::now();
+            }
+        }
+        self.pool = Some(current.body);
+        Ok(())
+    }
+
+    async fn read_nodes(&mut self) -> Result<()> {
+        if Instant::now() >= self.nodes_due {
+            let nodes = self.kubernetes.nodes().await?.into_iter();
+            self.nodes = nodes.map(|one| (one.metadata.name.clone(), one)).collect();
+            self.nodes_due = Instant::now() + NODES_INTERVAL;
+        }
+        Ok(())
+    }
+
+    /// A closed pool shows as draining.
+    fn knows_all_blocks(&self) -> bool {
+        let pool = self.pool.as_ref();
+        pool.is_some_and(|pool| pool.status.phase != PoolPhase::Draining)
+    }
+
+    /// Returns a problem for each route that could not be added or deleted.
+    fn update_routes(&self) -> Result<Vec<String>> {
+        let Some(pool) = &self.pool else {
+            return Ok(Vec::new());
+        };
+        let cidrs = &pool.status.allocated_cidrs;
+        let mut routes: BTreeSet<Route> = netlink::list()?.into_iter().collect();
+        routes.retain(|route| cidrs.iter().any(|cidr| cidr.0.contains(route.destination)));
+        let mut problems = Vec::new();
+        for route in routes.iter().filter(|route| self.is_obsolete(route)) {
+            let block = route.destination;
+            match netlink::delete(*route) {
+                Ok(()) => log::line(&format!("deleted the route to {block}")),
+                Err(error) => problems.push(format!("cannot delete the route to {block}: {error}")),
+            }
+        }
+        for (block, owner) in &self.blocks {
+            if self.arguments.no_routes || *owner == self.arguments.node {
+                continue;
+            }
+            // A deleted Node keeps its route as long as its block.
+            let Some(gateway) = self.address_of(owner) else {
+                continue;
+            };
+            let route = Route {
+                destination: *block,
+                gateway,
+            };
+            if !routes.contains(&route) {
+                problems.extend(add(route, owner).err());
+            }
+        }
+        Ok(problems)
+    }
+
+    fn is_obsolete(&self, route: &Route) -> bool {
+        match self.blocks.get(&route.destination) {
+            _ if self.arguments.no_routes => true,
+            None => self.knows_all_blocks(),
+            Some(owner) if *owner == self.arguments.node => true,
+            Some(owner) => self.address_of(owner).is_some_and(|to| to != route.gateway),
+        }
+    }
+
+    fn address_of(&self, node: &str) -> Option<Ipv4Addr> {
+        let mut addresses = self.nodes.get(node)?.internal_addresses();
+        addresses.find_map(|address| match address {
+            IpAddr::V4(address) => Some(address),
+            IpAddr::V6(_) => None,
+        })
+    }
+
+    /// Reports the blocks that this host had before its Node was deleted, and has no more.
+    async fn report_lost_blocks(&self) -> Result<()> {
+        let Arguments {
+            node, state_file, ..
+        } = self.arguments;
+        let Some(own) = self.nodes.get(node).filter(|_| self.knows_all_blocks()) else {
+            return Ok(());
+        };
+        let blocks = self.blocks.iter().filter(|(_, owner)| *owner == node);
+        let now = OwnBlocks {
+            node_uid: own.metadata.uid.clone(),
+            blocks: blocks.map(|(block, _)| block.to_string()).collect(),
+        };
+        // Only the report depends on this file, so a missing or torn one counts as empty.
+        let text = fs::read(state_file).unwrap_or_default();
+        let before: OwnBlocks = serde_json::from_slice(&text).unwrap_or_default();
+        if before == now {
+            return Ok(());
+        }
+        let written = fs::write(state_file, serde_json::to_vec(&now)?);
+        written.with_context(|| format!("cannot write {}", state_file.display()))?;
+        let lost: Vec<String> = before.blocks.difference(&now.blocks).cloned().collect();
+        if before.node_uid != now.node_uid && !lost.is_empty() {
+            let message = format!(
+                "this host lost its blocks {} while its Node was deleted; new pods get their addresses from new blocks",
+                lost.join(", ")
+            );
+            log::line(&format!("warning: {message}"));
+            self.event("BlocksLost", &message).await;
+        }
+        Ok(())
+    }
+
+    async fn event(&self, reason: &str, message: &str) {
+        let node = &self.arguments.node;
+        if let Err(error) = self.kubernetes.node_warn(node, reason, message).await {
+            log::line(&format!("warning: cannot record an event: {error:#}"));
+        }
+    }
+}
+
+fn add(route: Route, owner: &str) -> Result<(), String> {
+    let Route {
+        destination,
+        gateway,
+    } = route;
+    let Err(error) = netlink::add(route) else {
+        log::line(&format!(
+            "added a route to {destination} via {gateway} ({owner})"
+        ));
+        return Ok(());
+    };
+    let reason = match error.kind() {
+        ErrorKind::NetworkUnreachable => format!(
+            "{gateway} is not on a link of this host. Put all Kubernetes nodes on one link, or route the blocks by other means and set podNetwork.routes=false"
+        ),
+        ErrorKind::AlreadyExists => "another program has made one, which stays".to_owned(),
+        _ => error.to_string(),
+    };
+    Err(format!(
+        "cannot add a route to {destination} of {owner}: {reason}"
+    ))
+}

@@ -1,0 +1,94 @@
+//! The connection to ipamd.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use allocator::name::Name;
+use anyhow::{Result, anyhow};
+use api::views::{Claim, Pool};
+use client::{Client, Consistency, Filter, Options, Trust};
+
+use crate::kubernetes::read;
+
+/// Where ipamd is.
+#[derive(Debug, clap::Args)]
+#[group(id = "ipamd")]
+pub(crate) struct Arguments {
+    /// URLs of ipamd, separated by commas
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "IPAM_CNI_ENDPOINTS",
+        value_delimiter = ',',
+        required = true
+    )]
+    endpoints: Vec<String>,
+    /// The tenant that holds this Kubernetes cluster's addresses
+    #[arg(long, value_name = "NAME", env = "IPAM_CNI_TENANT", default_value = "default", value_parser = name)]
+    pub(crate) tenant: Name,
+    /// Token for ipamd; the file is read again when it changes
+    #[arg(long, value_name = "FILE")]
+    token: PathBuf,
+    /// CA of ipamd's certificates
+    #[arg(long, value_name = "FILE")]
+    ca: PathBuf,
+}
+
+/// A client that follows its token and CA files.
+#[derive(Debug, Default)]
+pub(crate) struct Connection(Option<((String, String), Client)>);
+
+impl Connection {
+    pub(crate) fn client(&mut self, arguments: &Arguments) -> Result<&Client> {
+        let files = (read(&arguments.token)?, read(&arguments.ca)?);
+        let current = match self.0.take() {
+            Some(current) if current.0 == files => current,
+            _ => (files.clone(), arguments.client_with(files.0)?),
+        };
+        Ok(&self.0.insert(current).1)
+    }
+}
+
+impl Arguments {
+    /// A client with linearizable reads: a node that is cut off must not answer with old blocks.
+    pub(crate) fn client_with(&self, token: String) -> Result<Client> {
+        let options = Options {
+            token: Some(token),
+            deadline: Duration::from_secs(10),
+            attempt_timeout: Duration::from_secs(3),
+            consistency: Consistency::Linearizable,
+            ..Options::new(&self.endpoints)
+        };
+        Ok(Client::trusting(&options, &Trust::only(read(&self.ca)?))?)
+    }
+}
+
+pub(crate) fn name(text: &str) -> Result<Name> {
+    Name::new(text).map_err(|error| anyhow!("{text:?} is {error}"))
+}
+
+/// The pools that match and were carved by `nodeBlock`, which sets an owner and `keepEmptySeconds`.
+pub(crate) async fn blocks(client: &Client, tenant: &Name, filter: Filter) -> Result<Vec<Pool>> {
+    let (mut pools, mut filter) = (Vec::new(), filter.limit(1_000));
+    loop {
+        let page = client.pool_list(tenant, &filter).await?.body;
+        let is_block = |pool: &Pool| pool.owner.is_some() && pool.keep_empty_seconds.is_some();
+        pools.extend(page.items.into_iter().filter(is_block));
+        match page.next_page_token {
+            Some(token) => filter = filter.page_token(token),
+            None => return Ok(pools),
+        }
+    }
+}
+
+pub(crate) async fn claims(client: &Client, tenant: &Name, filter: Filter) -> Result<Vec<Claim>> {
+    let (mut claims, mut filter) = (Vec::new(), filter.limit(1_000));
+    loop {
+        let page = client.claim_list(tenant, &filter).await?.body;
+        claims.extend(page.items);
+        match page.next_page_token {
+            Some(token) => filter = filter.page_token(token),
+            None => return Ok(claims),
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! A client for the few requests that this binary sends to the Kubernetes API.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use reqwest::{Certificate, Method, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+/// Where the API server is. The defaults are right inside a pod.
+#[derive(Debug, clap::Args)]
+#[group(id = "kubernetes")]
+pub(crate) struct Arguments {
+    /// Host of the Kubernetes API server
+    #[arg(long, value_name = "HOST", env = "KUBERNETES_SERVICE_HOST")]
+    api_host: String,
+    /// Port of the Kubernetes API server
+    #[arg(long, value_name = "PORT", env = "KUBERNETES_SERVICE_PORT")]
+    api_port: u16,
+    /// Directory with the service account's token, ca.crt and namespace
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = "/var/run/secrets/kubernetes.io/serviceaccount"
+    )]
+    service_account: PathBuf,
+}
+
+#[derive(Debug)]
+pub(crate) struct Kubernetes {
+    http: reqwest::Client,
+    origin: String,
+    token_file: PathBuf,
+    pub(crate) namespace: String,
+}
+
+/// The fields of a Node that are used here.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Node {
+    pub(crate) metadata: Metadata,
+    #[serde(default)]
+    status: NodeStatus,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Metadata {
+    pub(crate) name: String,
+    pub(crate) uid: String,
+    #[serde(default)]
+    pub(crate) labels: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct NodeStatus {
+    #[serde(default)]
+    addresses: Vec<NodeAddress>,
+}
+
+#[derive(Debug, Deserialize)]
+struct NodeAddress {
+    #[serde(rename = "type")]
+    kind: String,
+    address: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct NodeList {
+    metadata: ListMetadata,
+    items: Vec<Node>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ListMetadata {
+    #[serde(default, rename = "continue")]
+    next: String,
+}
+
+impl Node {
+    pub(crate) fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let addresses = self.status.addresses.iter();
+        let internal = addresses.filter(|address| address.kind == "InternalIP");
+        internal.filter_map(|address| address.address.parse().ok())
+    }
+}
+
+impl Kubernetes {
+    pub(crate) fn new(arguments: &Arguments) -> Result<Self> {
+        #[expect(deprecated, reason = "the same TLS provider as in ipam-client")]
+        drop(rustls::crypto::ring::default_provider().install_default());
+        let directory = &arguments.service_account;
+        let ca = Certificate::from_pem_bundle(read(&directory.join("ca.crt"))?.as_bytes())?;
+        let http = reqwest::Client::builder()
+            .tls_certs_only(ca)
+            .no_proxy()
+            .connect_timeout(Duration::from_secs(3))
+            .timeout(Duration::from_secs(20))
+            .build()?;
+        Ok(Self {
+            http,
+            origin: https_origin(&arguments.api_host, arguments.api_port),
+            token_file: directory.join("token"),
+            namespace: read(&directory.join("namespace"))?,
+        })
+    }
+
+    /// The issuer of this cluster's service account tokens.
+    pub(crate) fn issuer(&self) -> Result<String> {
+        let token = read(&self.token_file)?;
+        let issuer = || {
+            let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+            let claims: Value = serde_json::from_slice(&claims).ok()?;
+            Some(claims["iss"].as_str()?.to_owned())
+        };
+        issuer().context("the service account's token names no issuer")
+    }
+
+    /// All Nodes, by a consistent read: one that is not listed did not exist at that moment.
+    pub(crate) async fn nodes(&self) -> Result<Vec<Node>> {
+        let (mut nodes, mut next) = (Vec::new(), String::new());
+        loop {
+            let token: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
+            let path = format!("/api/v1/nodes?limit=250&continue={token}");
+            let page: Option<NodeList> = self.send(Method::GET, &path, None).await?;
+            let page = page.context("the Kubernetes API has no list of Nodes")?;
+            nodes.extend(page.items);
+            next = page.metadata.next;
+            if next.is_empty() {
+                return Ok(nodes);
+            }
+        }
+    }
+
+    /// Sets a label to `true`, or removes it.
+    pub(crate) async fn node_label(&self, node: &str, label: &str, set: bool) -> Result<()> {
+        let patch = json!({"metadata": {"labels": {label: set.then_some("true")}}});
+        let path = format!("/api/v1/nodes/{node}");
+        self.write(Method::PATCH, &path, &patch).await.map(drop)
+    }
+
+    /// Records a warning that `kubectl describe node` shows.
+    pub(crate) async fn node_warn(&self, node: &str, reason: &str, message: &str) -> Result<()> {
+        let event = json!({
+            "metadata": {"generateName": format!("{node}-")},
+            // As in the kubelet's events, the name stands for the UID.
+            "involvedObject": {"kind": "Node", "name": node, "uid": node},
+            "type": "Warning",
+            "reason": reason,
+            "message": message,
+            "source": {"component": "ipam-kube", "host": node},
+        });
+        let path = "/api/v1/namespaces/default/events";
+        self.write(Method::POST, path, &event).await.map(drop)
+    }
+
+    /// An object of the core API group in this namespace, such as `secrets`, `ipamd-tls`.
+    pub(crate) async fn get(&self, resource: &str, name: &str) -> Result<Option<Value>> {
+        let path = format!("{}/{name}", self.path(resource));
+        self.send(Method::GET, &path, None).await
+    }
+
+    /// Creates an object, or updates one that [`Self::get`] returned. Fails if another client wrote it in between.
+    pub(crate) async fn save(&self, resource: &str, object: &Value) -> Result<Value> {
+        let (path, metadata) = (self.path(resource), &object["metadata"]);
+        if metadata["resourceVersion"].is_null() {
+            return self.write(Method::POST, &path, object).await;
+        }
+        let name = metadata["name"].as_str().unwrap_or_default();
+        self.write(Method::PUT, &format!("{path}/{name}"), object)
+            .await
+    }
+
+    fn path(&self, resource: &str) -> String {
+        format!("/api/v1/namespaces/{}/{resource}", self.namespace)
+    }
+
+    async fn write(&self, method: Method, path: &str, body: &Value) -> Result<Value> {
+        let written = self.send(method, path, Some(body)).await?;
+        written.with_context(|| format!("the Kubernetes API has no {path}"))
+    }
+
+    /// Returns `None` for 404.
+    async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Option<T>> {
+        let content_type = match method {
+            Method::PATCH => "application/merge-patch+json",
+            _ => "application/json",
+        };
+        let url = format!("{}{path}", self.origin);
+        // The kubelet renews the token.
+        let token = read(&self.token_file)?;
+        let mut request = self.http.request(method, url).bearer_auth(token);
+        if let Some(body) = body {
+            request = request.header("content-type", content_type);
+            request = request.body(body.to_string());
+        }
+        let response = request.send().await;
+        let response = response.context("cannot reach the Kubernetes API")?;
+        let status = response.status();
+        let bytes = response.bytes().await?;
+        if status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        if !status.is_success() {
+            let refusal: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+            let message = refusal["message"].as_str().unwrap_or(path);
+            bail!("the Kubernetes API answered {status}: {message}");
+        }
+        let object = serde_json::from_slice(&bytes);
+        object.map(Some).with_context(|| format!("reading {path}"))
+    }
+}
+
+/// A new object without content.
+pub(crate) fn object(name: &str) -> Value {
+    json!({"metadata": {"name": name, "labels": {"app.kubernetes.io/managed-by": "ipam-kube"}}})
+}
+
+/// The value of a key of a Secret.
+pub(crate) fn secret_value(secret: &Value, key: &str) -> Option<String> {
+    let bytes = STANDARD.decode(secret["data"][key].as_str()?).ok()?;
+    String::from_utf8(bytes).ok()
+}
+
+pub(crate) fn https_origin(host: &str, port: u16) -> String {
+    if host.contains(':') {
+        format!("https://[{host}]:{port}")
+    } else {
+        format!("https://{host}:{port}")
+    }
+}
+
+/// A text file, without the white space around it.
+pub(crate) fn read(path: &Path) -> Result<String> {
+    let text = fs::read_to_string(path);
+    let text = text.with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(text.trim().to_owned())
+}

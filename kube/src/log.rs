@@ -1,0 +1,29 @@
+//! The log, on standard error.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+
+pub(crate) fn line(text: &str) {
+    // A closed standard error must not stop the process.
+    drop(writeln!(std::io::stderr().lock(), "{text}"));
+}
+
+/// The problems of a loop. Each is logged once when it appears, and not in every round.
+#[derive(Debug, Default)]
+pub(crate) struct Problems(BTreeSet<String>);
+
+impl Problems {
+    /// Replaces the current problems, and returns the new ones.
+    pub(crate) fn set(&mut self, problems: impl IntoIterator<Item = String>) -> Vec<String> {
+        let problems: BTreeSet<String> = problems.into_iter().collect();
+        let new: Vec<String> = problems.difference(&self.0).cloned().collect();
+        for problem in &new {
+            line(&format!("warning: {problem}"));
+        }
+        if problems.is_empty() && !self.0.is_empty() {
+            line("the problems reported above are resolved");
+        }
+        self.0 = problems;
+        new
+    }
+}

@@ -1,0 +1,142 @@
+//! IPv4 routes in the kernel's main table, by rtnetlink(7).
+//!
+//! Routes are added with their own protocol number, and only those are listed or deleted: `ip route show proto 173`.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::fd::OwnedFd;
+
+use allocator::prefix::Prefix;
+use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketType};
+
+/// Not assigned in `linux/rtnetlink.h` or iproute2's `rt_protos`.
+const PROTOCOL: u8 = 173;
+
+// From `linux/netlink.h` and `linux/rtnetlink.h`.
+const NLMSG_ERROR: u16 = 2;
+const NLMSG_DONE: u16 = 3;
+const RTM_NEWROUTE: u16 = 24;
+const RTM_DELROUTE: u16 = 25;
+const RTM_GETROUTE: u16 = 26;
+const NLM_F_REQUEST: u16 = 0x1;
+const NLM_F_ACK: u16 = 0x4;
+const NLM_F_DUMP: u16 = 0x300;
+const NLM_F_EXCL: u16 = 0x200;
+const NLM_F_CREATE: u16 = 0x400;
+const RTA_DST: u16 = 1;
+const RTA_GATEWAY: u16 = 5;
+const AF_INET: u8 = 2;
+const RT_TABLE_MAIN: u8 = 254;
+const RTN_UNICAST: u8 = 1;
+const NLMSGHDR_BYTES: u16 = 16;
+const RTMSG_BYTES: usize = 12;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Route {
+    pub(crate) destination: Prefix,
+    pub(crate) gateway: Ipv4Addr,
+}
+
+/// The routes that [`add`] made.
+pub(crate) fn list() -> io::Result<Vec<Route>> {
+    let messages = exchange(RTM_GETROUTE, NLM_F_DUMP, &rtmsg(0))?;
+    Ok(messages.iter().filter_map(|body| decode(body)).collect())
+}
+
+/// Fails with `AlreadyExists` if the destination has a route, and `NetworkUnreachable` if the gateway is not on a link.
+pub(crate) fn add(route: Route) -> io::Result<()> {
+    let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
+    exchange(RTM_NEWROUTE, flags, &encode(route)?).map(drop)
+}
+
+/// The kernel deletes it only if the protocol matches.
+pub(crate) fn delete(route: Route) -> io::Result<()> {
+    exchange(RTM_DELROUTE, NLM_F_ACK, &encode(route)?).map(drop)
+}
+
+fn rtmsg(length: u8) -> Vec<u8> {
+    let mut body = vec![
+        AF_INET,
+        length,
+        0,
+        0,
+        RT_TABLE_MAIN,
+        PROTOCOL,
+        0,
+        RTN_UNICAST,
+    ];
+    body.resize(RTMSG_BYTES, 0);
+    body
+}
+
+fn encode(route: Route) -> io::Result<Vec<u8>> {
+    let IpAddr::V4(destination) = route.destination.first() else {
+        return Err(io::Error::other("only IPv4 blocks are routed"));
+    };
+    let mut body = rtmsg(route.destination.length());
+    for (kind, address) in [(RTA_DST, destination), (RTA_GATEWAY, route.gateway)] {
+        body.extend(8_u16.to_ne_bytes());
+        body.extend(kind.to_ne_bytes());
+        body.extend(address.octets());
+    }
+    Ok(body)
+}
+
+fn decode(body: &[u8]) -> Option<Route> {
+    let (header, mut attributes) = body.split_first_chunk::<RTMSG_BYTES>()?;
+    let [AF_INET, length, _, _, RT_TABLE_MAIN, PROTOCOL, ..] = *header else {
+        return None;
+    };
+    let (mut destination, mut gateway) = (None, None);
+    while let Some(size) = field(attributes, 0).map(u16::from_ne_bytes) {
+        let address = field::<4>(attributes, 4).map(Ipv4Addr::from);
+        match field(attributes, 2).map(u16::from_ne_bytes)? {
+            RTA_DST => destination = address,
+            RTA_GATEWAY => gateway = address,
+            _ => {}
+        }
+        attributes = attributes.get(usize::from(size).max(4).next_multiple_of(4)..)?;
+    }
+    Some(Route {
+        destination: Prefix::new(destination?.into(), length).ok()?,
+        gateway: gateway?,
+    })
+}
+
+/// Sends one request on a new socket, and returns the bodies of the answers before the final one.
+fn exchange(kind: u16, flags: u16, body: &[u8]) -> io::Result<Vec<Vec<u8>>> {
+    // The protocol NETLINK_ROUTE is 0, and an unconnected socket sends to the kernel.
+    let socket: OwnedFd = net::socket(AddressFamily::NETLINK, SocketType::RAW, None)?;
+    let header_bytes = usize::from(NLMSGHDR_BYTES);
+    let size = u32::try_from(header_bytes + body.len()).map_err(io::Error::other)?;
+    let mut request = Vec::from(size.to_ne_bytes());
+    request.extend(kind.to_ne_bytes());
+    request.extend((flags | NLM_F_REQUEST).to_ne_bytes());
+    request.resize(header_bytes, 0);
+    request.extend(body);
+    net::send(&socket, &request, SendFlags::empty())?;
+
+    let malformed = || io::Error::other("malformed netlink message");
+    // The kernel sends at most 32 KiB at once.
+    let (mut bodies, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
+    loop {
+        let (received, _) = net::recv(&socket, &mut buffer[..], RecvFlags::empty())?;
+        let mut rest = &buffer[..received];
+        while let Some(size) = field(rest, 0).map(u32::from_ne_bytes) {
+            let size = usize::try_from(size).map_err(io::Error::other)?;
+            let body = rest.get(header_bytes..size).ok_or_else(malformed)?;
+            if let Some(NLMSG_ERROR | NLMSG_DONE) = field(rest, 4).map(u16::from_ne_bytes) {
+                return match field(body, 0).map_or(0, i32::from_ne_bytes) {
+                    0 => Ok(bodies),
+                    errno => Err(io::Error::from_raw_os_error(-errno)),
+                };
+            }
+            bodies.push(body.to_vec());
+            rest = rest.get(size.next_multiple_of(4)..).unwrap_or_default();
+        }
+    }
+}
+
+fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
+    bytes.get(offset..)?.first_chunk().copied()
+}

@@ -1,0 +1,224 @@
+//! `ipam-kube setup`: the chart's hook after an installation or upgrade. It can be repeated, and keeps what an operator has
+//! changed in the tenant and the pool.
+
+use std::time::Duration;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use anyhow::{Context, Result, anyhow, ensure};
+use api::problem::Code;
+use api::requests::{BindingCreate, PoolCreate, TenantCreate, TokenCreate};
+use api::views::RoleRequest;
+use client::Client;
+use serde_json::json;
+use tokio::time::sleep;
+
+use crate::ipamd::{self, Connection};
+use crate::kubernetes::{self, Kubernetes, secret_value};
+use crate::log::{self, Problems};
+
+/// The `ConfigMap` that records that the tenant was created.
+const TENANT_RECORD: &str = "ipamd-tenant";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    kubernetes: kubernetes::Arguments,
+    #[command(flatten)]
+    ipamd: ipamd::Arguments,
+    /// Create the tenant, and bindings for the service accounts ipamd-agent and ipamd-controller
+    #[arg(long)]
+    cni: bool,
+    /// Allow the CNI plugin to create pools for the ranges in network configurations
+    #[arg(long, requires = "cni")]
+    make_pools: bool,
+    /// Create this pool for the pod network
+    #[arg(long, value_name = "NAME", requires_all = ["cni", "cidr"], value_parser = ipamd::name)]
+    pool: Option<Name>,
+    /// The CIDR of that pool
+    #[arg(long, requires = "pool", value_parser = prefix)]
+    cidr: Option<Prefix>,
+    /// Keep a valid token with the role admin in the Secret ipamd-backup
+    #[arg(long)]
+    backup_token: bool,
+    /// Keep a valid token with the role viewer in the Secret ipamd-metrics
+    #[arg(long)]
+    metrics_token: bool,
+}
+
+pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+    let kubernetes = Kubernetes::new(&arguments.kubernetes)?;
+    let (mut connection, mut problems) = (Connection::default(), Problems::default());
+    // The Job's deadline ends the wait.
+    loop {
+        let client = connection.client(&arguments.ipamd)?;
+        match set_up(arguments, &kubernetes, client).await {
+            Err(error) if is_temporary(&error) => {
+                problems.set([format!("waiting for ipamd: {error:#}")]);
+                sleep(Duration::from_secs(1)).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// A new cluster accepts its first token about a second after it has formed.
+fn is_temporary(error: &anyhow::Error) -> bool {
+    match error.downcast_ref::<client::Error>() {
+        Some(client::Error::Refused(problem)) => {
+            problem.retryable || problem.known_code() == Some(Code::Unauthenticated)
+        }
+        other => other.is_some(),
+    }
+}
+
+async fn set_up(arguments: &Arguments, kubernetes: &Kubernetes, client: &Client) -> Result<()> {
+    let tenant = &arguments.ipamd.tenant;
+    // Even with nothing to create, the hook ends only once the cluster serves.
+    client.tenant_list(&client::Filter::new().limit(1)).await?;
+    if arguments.cni {
+        ensure_tenant(kubernetes, client, tenant).await?;
+        if let Some((pool, cidr)) = arguments.pool.as_ref().zip(arguments.cidr) {
+            ensure_pool(client, tenant, pool, cidr).await?;
+        }
+        let role = |role: &str| RoleRequest {
+            role: role.to_owned(),
+            tenant: Some(tenant.to_string()),
+            make_pools: role == "node" && arguments.make_pools,
+            ..RoleRequest::default()
+        };
+        let mut agent = vec![role("node")];
+        // The routes need the blocks of the other hosts.
+        agent.extend(arguments.pool.is_some().then(|| role("viewer")));
+        for (account, roles) in [("agent", agent), ("controller", vec![role("operator")])] {
+            let name = format!("ipamd-{account}");
+            ensure_binding(kubernetes, client, &name, roles).await?;
+        }
+    }
+    if arguments.backup_token {
+        ensure_token(arguments, kubernetes, client, "backup", "admin").await?;
+    }
+    if arguments.metrics_token {
+        ensure_token(arguments, kubernetes, client, "metrics", "viewer").await?;
+    }
+    log::line("ipamd is set up");
+    Ok(())
+}
+
+/// Creates the tenant only once: a second, empty one would hand out the addresses of running pods.
+async fn ensure_tenant(kubernetes: &Kubernetes, client: &Client, tenant: &Name) -> Result<()> {
+    let Some(record) = kubernetes.get("configmaps", TENANT_RECORD).await? else {
+        let request = TenantCreate {
+            name: tenant.to_string(),
+            ..TenantCreate::default()
+        };
+        except(client.tenant_create(&request).await, Code::AlreadyExists)?;
+        let mut record = kubernetes::object(TENANT_RECORD);
+        record["data"] = json!({"tenant": tenant.as_str()});
+        return kubernetes.save("configmaps", &record).await.map(drop);
+    };
+    let way_out = format!("If no pod uses its addresses, delete ConfigMap {TENANT_RECORD}");
+    let recorded = record["data"]["tenant"].as_str().unwrap_or_default();
+    ensure!(
+        recorded == tenant.as_str(),
+        "cni.tenant is {tenant}, but this cluster uses the tenant {recorded}. {way_out}"
+    );
+    let found = except(client.tenant_show(tenant).await, Code::TenantNotFound)?;
+    ensure!(
+        found.is_some(),
+        "ipamd has lost the tenant {tenant}: restore a backup. {way_out}"
+    );
+    Ok(())
+}
+
+async fn ensure_pool(client: &Client, tenant: &Name, name: &Name, cidr: Prefix) -> Result<()> {
+    if let Some(pool) = except(client.pool_show(tenant, name).await, Code::PoolNotFound)? {
+        let cidrs = pool.body.status.allocated_cidrs;
+        let texts: Vec<String> = cidrs.iter().map(|cidr| cidr.0.to_string()).collect();
+        ensure!(
+            cidrs.iter().any(|one| one.0 == cidr),
+            "podNetwork.cidr is {cidr}, but pool {name} exists with {}; the CIDR of a pod network cannot be changed",
+            texts.join(", ")
+        );
+        return Ok(());
+    }
+    let pool = PoolCreate {
+        name: name.to_string(),
+        cidrs: vec![cidr.to_string().as_str().into()],
+        // Blocks inherit the subnet. `ptp` masquerades only traffic that leaves a pod's subnet, so traffic between pods
+        // keeps its source address.
+        subnet: Some(cidr.to_string()),
+        gateway: Some("first".to_owned()),
+        ..PoolCreate::default()
+    };
+    client.pool_create(tenant, &pool).await?;
+    Ok(())
+}
+
+async fn ensure_binding(
+    kubernetes: &Kubernetes,
+    client: &Client,
+    name: &str,
+    roles: Vec<RoleRequest>,
+) -> Result<()> {
+    let namespace = &kubernetes.namespace;
+    let binding = BindingCreate {
+        name: name.to_owned(),
+        issuer: Some(kubernetes.issuer()?),
+        subject: Some(format!("system:serviceaccount:{namespace}:{name}")),
+        roles,
+        ..BindingCreate::default()
+    };
+    if except(client.binding_create(&binding).await, Code::AlreadyExists)?.is_none() {
+        // It has other roles, and bindings cannot be edited.
+        client.binding_delete(&ipamd::name(name)?).await?;
+        client.binding_create(&binding).await?;
+    }
+    Ok(())
+}
+
+/// A restore drops all tokens, so the Secret may hold one that is not valid.
+async fn ensure_token(
+    arguments: &Arguments,
+    kubernetes: &Kubernetes,
+    client: &Client,
+    purpose: &str,
+    role: &str,
+) -> Result<()> {
+    let name = format!("ipamd-{purpose}");
+    let secret = kubernetes.get("secrets", &name).await?;
+    let mut secret = secret.unwrap_or_else(|| kubernetes::object(&name));
+    if let Some(token) = secret_value(&secret, "token") {
+        let bearer = arguments.ipamd.client_with(token.trim().to_owned())?;
+        if except(bearer.whoami_show().await, Code::Unauthenticated)?.is_some() {
+            return Ok(());
+        }
+    }
+    let revoked = client.token_revoke(&ipamd::name(&name)?).await;
+    except(revoked, Code::TokenNotFound)?;
+    let request = TokenCreate {
+        name: name.clone(),
+        roles: vec![RoleRequest {
+            role: role.to_owned(),
+            ..RoleRequest::default()
+        }],
+        ..TokenCreate::default()
+    };
+    let token = client.token_create(&request).await?.body.token;
+    secret["stringData"] = json!({"token": token.context("ipamd returned no token")?});
+    kubernetes.save("secrets", &secret).await?;
+    log::line(&format!("wrote a new token to Secret {name}"));
+    Ok(())
+}
+
+/// Turns one expected refusal into `None`.
+fn except<T>(result: Result<T, client::Error>, code: Code) -> Result<Option<T>> {
+    match result {
+        Err(client::Error::Refused(problem)) if problem.known_code() == Some(code) => Ok(None),
+        result => Ok(Some(result?)),
+    }
+}
+
+fn prefix(text: &str) -> Result<Prefix> {
+    text.parse().map_err(|error| anyhow!("{error}"))
+}

@@ -1,0 +1,9 @@
+apiVersion: v2
+name: ipamd
+description: A replicated IPAM service, and optionally the pod network of its own cluster
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+kubeVersion: ">=1.30.0-0"
+home: https://github.com/ipamd/ipamd
+keywords: [ipam, cni, network]

@@ -1,0 +1,175 @@
+{{- define "ipamd.tag" -}}
+{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{/* Not empty if the image predates ipam-kube. */}}
+{{- define "ipamd.isOldImage" -}}
+{{ if regexMatch "^v?0\\.[0-2]\\.[0-9]+$" (include "ipamd.tag" .) }}true{{ end }}
+{{- end }}
+
+{{- define "ipamd.image" -}}
+image: {{ printf "%s:%s" .Values.image.repository (include "ipamd.tag" .) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end }}
+
+{{- define "ipamd.hookImage" -}}
+image: {{ printf "%s:%s" .Values.image.repository (ternary .Chart.AppVersion (include "ipamd.tag" .) (ne (include "ipamd.isOldImage" .) "")) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end }}
+
+{{/* Not empty if the CNI plugin is installed. */}}
+{{- define "ipamd.hasCni" -}}
+{{ if or .Values.podNetwork.enabled .Values.secondaryNetworks.enabled }}true{{ end }}
+{{- end }}
+
+{{/* The label of the Nodes that run ipamd on the host network. */}}
+{{- define "ipamd.hostLabel" -}}
+ipamd/{{ .Release.Namespace }}
+{{- end }}
+
+{{/* Where pods reach ipamd. With the pod network, that needs neither DNS nor a Service. */}}
+{{- define "ipamd.endpoints" -}}
+{{- if .Values.podNetwork.enabled -}}
+https://{{ join ":7400,https://" .Values.podNetwork.hosts }}:7400
+{{- else -}}
+https://ipamd.{{ .Release.Namespace }}.svc:7400
+{{- end -}}
+{{- end }}
+
+{{/* The names in the certificate, separated by commas. */}}
+{{- define "ipamd.certificateNames" -}}
+{{- $domain := printf "%s.svc" .Release.Namespace -}}
+{{- $names := list (printf "*.ipamd-peers.%s" $domain) (printf "ipamd.%s" $domain) (printf "ipamd.%s.cluster.local" $domain) "localhost" "127.0.0.1" -}}
+{{- if .Values.podNetwork.enabled }}{{ $names = concat $names .Values.podNetwork.hosts }}{{ end -}}
+{{ concat $names .Values.tls.extraNames | uniq | join "," }}
+{{- end }}
+
+{{/* The fields that every pod has. */}}
+{{- define "ipamd.pod" -}}
+# A Service named `ipamd` would set IPAMD_PORT and other variables with our prefix.
+enableServiceLinks: false
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ . | quote }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "ipamd.nonRoot" -}}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- end }}
+
+{{/* For pods that write to directories of the host, which belong to root. */}}
+{{- define "ipamd.rootOnEveryHost" -}}
+hostNetwork: true
+priorityClassName: system-node-critical
+tolerations:
+  - operator: Exists
+securityContext:
+  runAsUser: 0
+  seccompProfile:
+    type: RuntimeDefault
+{{- end }}
+
+{{/* The pod of a Job or of the controller. With the pod network, it must run before any Node is Ready. */}}
+{{- define "ipamd.helperPod" -}}
+{{ include "ipamd.pod" . }}
+{{ include "ipamd.nonRoot" . }}
+{{- if .Values.podNetwork.enabled }}
+hostNetwork: true
+tolerations:
+  - {key: node.kubernetes.io/not-ready, effect: NoSchedule}
+  - {key: node-role.kubernetes.io/control-plane, effect: NoSchedule}
+  {{- range .Values.tolerations }}
+  - {{ toJson . }}
+  {{- end }}
+{{- else if .Values.tolerations }}
+tolerations: {{ toJson .Values.tolerations }}
+{{- end }}
+{{- end }}
+
+{{- define "ipamd.unprivileged" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "ipamd.smallResources" -}}
+resources:
+  requests:
+    cpu: 10m
+    memory: 16Mi
+  limits:
+    memory: 128Mi
+{{- end }}
+
+{{/* The volume with the CA certificate, without ipamd's key. */}}
+{{- define "ipamd.caVolume" -}}
+- name: authority
+  secret:
+    secretName: ipamd-tls
+    defaultMode: 0440
+    items:
+      - key: ca.crt
+        path: ca.crt
+{{- end }}
+
+{{/* The volume with a service account token for ipamd. The kubelet renews it. */}}
+{{- define "ipamd.tokenVolume" -}}
+- name: token
+  projected:
+    sources:
+      - serviceAccountToken:
+          audience: ipamd
+          expirationSeconds: 3600
+          path: token
+{{- end }}
+
+{{- define "ipamd.credentialMounts" -}}
+- name: authority
+  mountPath: /authority
+  readOnly: true
+- name: token
+  mountPath: /token
+  readOnly: true
+{{- end }}
+
+{{/* A ServiceAccount with a Role and a ClusterRole: name, namespace, rules, clusterRules, annotations. */}}
+{{- define "ipamd.account" -}}
+{{- $metadata := dict "name" .name "labels" (dict "app.kubernetes.io/name" .name) }}
+{{- with .annotations }}{{ $_ := set $metadata "annotations" . }}{{ end -}}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{ toJson $metadata }}
+{{- range $kind, $rules := dict "Role" .rules "ClusterRole" .clusterRules }}
+{{- if $rules }}
+{{- $name := ternary $.name (printf "%s:%s" $.name $.namespace) (eq $kind "Role") }}
+{{- $named := merge (dict "name" $name) $metadata }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata: {{ toJson $named }}
+rules:
+  {{- range $rules }}
+  - {apiGroups: [""], {{ . }}}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata: {{ toJson $named }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $.name }}, namespace: {{ quote $.namespace }}}
+{{- end }}
+{{- end }}
+{{- end }}

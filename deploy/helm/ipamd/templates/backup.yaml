@@ -1,0 +1,97 @@
+{{- define "ipamd.backupVolume" -}}
+- name: backup
+  persistentVolumeClaim:
+    claimName: ipamd-backup
+{{- end }}
+
+{{- if .Values.backup.enabled }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: ipamd-backup
+  labels:
+    app.kubernetes.io/name: ipamd-backup
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with .Values.backup.className }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources:
+    requests:
+      storage: {{ .Values.backup.size }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: ipamd-backup
+  labels:
+    app.kubernetes.io/name: ipamd-backup
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: ipamd-backup
+        spec:
+          {{- include "ipamd.helperPod" . | nindent 10 }}
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          containers:
+            - name: backup
+              {{- include "ipamd.image" . | nindent 14 }}
+              command: [/usr/bin/ipamctl]
+              args: [cluster, backup, /backup, --keep, {{ quote .Values.backup.keep }}]
+              env:
+                - name: IPAMCTL_ENDPOINTS
+                  value: {{ include "ipamd.endpoints" . }}
+                - name: IPAMCTL_CA_FILE
+                  value: /authority/ca.crt
+                - name: IPAMCTL_TOKEN_FILE
+                  value: /token/token
+              resources:
+                requests:
+                  cpu: 50m
+                  memory: 64Mi
+                limits:
+                  memory: 64Mi
+              {{- include "ipamd.unprivileged" . | nindent 14 }}
+              volumeMounts:
+                {{- include "ipamd.credentialMounts" . | nindent 16 }}
+                - name: backup
+                  mountPath: /backup
+          volumes:
+            {{- include "ipamd.caVolume" . | nindent 12 }}
+            - name: token
+              secret:
+                secretName: ipamd-backup
+                defaultMode: 0440
+            {{- include "ipamd.backupVolume" . | nindent 12 }}
+---
+# Many storage classes bind a volume only when a pod uses it. Without this Job, `helm --wait` would wait for the first backup.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: ipamd-backup-volume-{{ list .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+  labels:
+    app.kubernetes.io/name: ipamd-backup-volume
+spec:
+  template:
+    spec:
+      {{- include "ipamd.helperPod" . | nindent 6 }}
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      containers:
+        - name: bind
+          {{- include "ipamd.image" . | nindent 10 }}
+          args: [--version]
+          {{- include "ipamd.smallResources" . | nindent 10 }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+      volumes:
+        {{- include "ipamd.backupVolume" . | nindent 8 }}
+{{- end }}

@@ -1,0 +1,49 @@
+{{- if include "ipamd.hasCni" . }}
+{{- $rules := list
+  "resources: [configmaps], verbs: [create]"
+  "resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]" }}
+{{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, patch" "list" .Values.podNetwork.enabled)) }}
+{{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules) }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ipamd-controller
+  labels:
+    app.kubernetes.io/name: ipamd-controller
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipamd-controller
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ipamd-controller
+    spec:
+      {{- include "ipamd.helperPod" . | nindent 6 }}
+      serviceAccountName: ipamd-controller
+      priorityClassName: system-cluster-critical
+      containers:
+        - name: controller
+          {{- include "ipamd.image" . | nindent 10 }}
+          command: [/usr/bin/ipam-kube]
+          args:
+            - controller
+            - --endpoints={{ include "ipamd.endpoints" . }}
+            - --tenant={{ .Values.cni.tenant }}
+            - --token=/token/token
+            - --ca=/authority/ca.crt
+            - --grace-seconds={{ int .Values.cni.deletedNodeGraceSeconds }}
+            {{- if .Values.podNetwork.enabled }}
+            - --hosts={{ join "," .Values.podNetwork.hosts }}
+            - --label={{ include "ipamd.hostLabel" . }}
+            {{- end }}
+          {{- include "ipamd.smallResources" . | nindent 10 }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            {{- include "ipamd.credentialMounts" . | nindent 12 }}
+      volumes:
+        {{- include "ipamd.caVolume" . | nindent 8 }}
+        {{- include "ipamd.tokenVolume" . | nindent 8 }}
+{{- end }}

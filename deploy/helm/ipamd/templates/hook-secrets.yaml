@@ -1,0 +1,65 @@
+{{- /* Secrets are made in the cluster, not in templates, so that `helm template` and Argo CD never see or replace them. */ -}}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hasService := and .Values.secondaryNetworks.enabled (not .Values.podNetwork.enabled) }}
+{{- $rules := list
+  "resources: [secrets], verbs: [create]"
+  "resources: [secrets], resourceNames: [ipamd-ca, ipamd-first-token], verbs: [get]"
+  "resources: [secrets], resourceNames: [ipamd-tls], verbs: [get, update]" }}
+{{- if $hasService }}
+  {{- $rules = append $rules "resources: [services, configmaps], verbs: [create]" }}
+  {{- $rules = append $rules "resources: [services, configmaps], resourceNames: [ipamd-hosts], verbs: [get, update]" }}
+{{- end }}
+{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list]") list .Values.podNetwork.enabled }}
+{{- include "ipamd.account" (dict "name" "ipamd-secrets" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" $hook) }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: ipamd-secrets
+  labels:
+    app.kubernetes.io/name: ipamd-secrets
+  annotations:
+    {{- toYaml $hook | nindent 4 }}
+    helm.sh/hook-weight: "1"
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 1
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ipamd-secrets
+    spec:
+      {{- include "ipamd.helperPod" . | nindent 6 }}
+      serviceAccountName: ipamd-secrets
+      restartPolicy: Never
+      containers:
+        - name: secrets
+          {{- include "ipamd.hookImage" . | nindent 10 }}
+          command: [/usr/bin/ipam-kube]
+          args:
+            - secrets
+            {{- if not .Values.tls.certManager.enabled }}
+            - --certificate-names={{ include "ipamd.certificateNames" . }}
+            - --days={{ .Values.tls.days }}
+            {{- end }}
+            {{- if .Values.podNetwork.enabled }}
+            - --hosts={{ join "," .Values.podNetwork.hosts }}
+            {{- end }}
+            {{- if include "ipamd.hasCni" . }}
+            - --issuer={{ .Values.serviceAccountIssuer }}
+            {{- end }}
+            {{- if $hasService }}
+            - --service
+            {{- with .Values.secondaryNetworks.clusterIP }}
+            - --service-address={{ . }}
+            {{- end }}
+            {{- end }}
+          {{- include "ipamd.smallResources" . | nindent 10 }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: tmp
+          emptyDir:
+            medium: Memory

@@ -1,0 +1,66 @@
+{{- if or (include "ipamd.hasCni" .) .Values.backup.enabled .Values.monitoring.enabled }}
+{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $rules := list
+  "resources: [secrets, configmaps], verbs: [create]"
+  "resources: [configmaps], resourceNames: [ipamd-tenant], verbs: [get]"
+  "resources: [secrets], resourceNames: [ipamd-backup, ipamd-metrics], verbs: [get, update]" }}
+{{- include "ipamd.account" (dict "name" "ipamd-setup" "namespace" .Release.Namespace "rules" $rules "annotations" $hook) }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: ipamd-setup
+  labels:
+    app.kubernetes.io/name: ipamd-setup
+  annotations:
+    {{- toYaml $hook | nindent 4 }}
+    helm.sh/hook-weight: "1"
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 1
+  activeDeadlineSeconds: 900
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ipamd-setup
+    spec:
+      {{- include "ipamd.helperPod" . | nindent 6 }}
+      serviceAccountName: ipamd-setup
+      restartPolicy: Never
+      containers:
+        - name: setup
+          {{- include "ipamd.hookImage" . | nindent 10 }}
+          command: [/usr/bin/ipam-kube]
+          args:
+            - setup
+            - --endpoints={{ include "ipamd.endpoints" . }}
+            - --token=/token/token
+            - --ca=/authority/ca.crt
+            {{- if include "ipamd.hasCni" . }}
+            - --cni
+            - --tenant={{ .Values.cni.tenant }}
+            {{- end }}
+            {{- if .Values.podNetwork.enabled }}
+            - --pool=pods
+            - --cidr={{ .Values.podNetwork.cidr }}
+            {{- end }}
+            {{- if .Values.secondaryNetworks.enabled }}
+            - --make-pools
+            {{- end }}
+            {{- if .Values.backup.enabled }}
+            - --backup-token
+            {{- end }}
+            {{- if .Values.monitoring.enabled }}
+            - --metrics-token
+            {{- end }}
+          {{- include "ipamd.smallResources" . | nindent 10 }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            {{- include "ipamd.credentialMounts" . | nindent 12 }}
+      volumes:
+        {{- include "ipamd.caVolume" . | nindent 8 }}
+        - name: token
+          secret:
+            secretName: ipamd-first-token
+            defaultMode: 0440
+{{- end }}

@@ -1,0 +1,255 @@
+{{- $pods := .Values.podNetwork }}
+{{- $settings := dict
+  "IPAMD_DATA_DIR" "/data"
+  "IPAMD_LISTEN" "0.0.0.0:7400"
+  "IPAMD_PEER_LISTEN" "0.0.0.0:7401"
+  "IPAMD_LOG_FORMAT" "json"
+  "IPAMD_TLS_CERT" "/tls"
+  "IPAMD_PEER_CERT" "/tls"
+  "IPAMD_BOOTSTRAP_TOKEN_FILE" "/first-token/token"
+  "IPAMCTL_ENDPOINTS" "https://localhost:7400"
+  "IPAMCTL_CA_FILE" "/tls/ca.crt"
+  "IPAMCTL_TOKEN_FILE" "/first-token/token" }}
+{{- if $pods.enabled }}
+  {{- $members := list }}
+  {{- range $index, $host := $pods.hosts }}{{ $members = append $members (printf "%d=%s:7401" (add1 $index) $host) }}{{ end }}
+  {{- $_ := set $settings "IPAMD_CLUSTER" (join "," $members) }}
+  {{- $_ := set $settings "IPAMD_DATA_DIR" "/data/node" }}
+  {{- $_ := set $settings "IPAMCTL_ENDPOINTS" (include "ipamd.endpoints" .) }}
+{{- else }}
+  {{- $_ := set $settings "IPAMD_REPLICAS" (toString .Values.replicas) }}
+{{- end }}
+{{- range $name, $value := .Values.env }}
+  {{- $_ := set $settings $name (kindIs "string" $value | ternary $value (toJson $value)) }}
+{{- end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: ipamd
+  labels:
+    app.kubernetes.io/name: ipamd
+data:
+  {{- toYaml $settings | nindent 2 }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: ipamd
+  labels:
+    app.kubernetes.io/name: ipamd
+spec:
+  selector:
+    app.kubernetes.io/name: ipamd
+  ports:
+    - name: http
+      port: 7400
+      targetPort: http
+---
+{{- if $pods.enabled }}
+# The data is on the host, so the node id follows the host's address.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: ipamd-members
+  labels:
+    app.kubernetes.io/name: ipamd
+data:
+  {{- range $index, $host := $pods.hosts }}
+  {{ $host }}.toml: node-id = {{ add1 $index }}
+  {{- end }}
+{{- else }}
+# A DNS name for each pod. No pod is ready before all have met.
+apiVersion: v1
+kind: Service
+metadata:
+  name: ipamd-peers
+  labels:
+    app.kubernetes.io/name: ipamd
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: ipamd
+  ports:
+    - name: http
+      port: 7400
+      targetPort: http
+    - name: peers
+      port: 7401
+      targetPort: peers
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: ipamd
+  labels:
+    app.kubernetes.io/name: ipamd
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipamd
+{{- end }}
+---
+apiVersion: apps/v1
+kind: {{ ternary "DaemonSet" "StatefulSet" $pods.enabled }}
+metadata:
+  name: ipamd
+  labels:
+    app.kubernetes.io/name: ipamd
+spec:
+  {{- if not $pods.enabled }}
+  replicas: {{ .Values.replicas }}
+  serviceName: ipamd-peers
+  podManagementPolicy: Parallel
+  {{- end }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipamd
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ipamd
+      annotations:
+        checksum/settings: {{ toJson $settings | sha256sum }}
+    spec:
+      {{- include "ipamd.pod" . | nindent 6 }}
+      # Only to fetch the keys that sign service account tokens.
+      automountServiceAccountToken: {{ ne (include "ipamd.hasCni" .) "" }}
+      # 3 s for preStop, up to 60 s until it is this node's turn to stop, 15 s to stop.
+      terminationGracePeriodSeconds: 90
+      {{- if $pods.enabled }}
+      {{- include "ipamd.rootOnEveryHost" . | nindent 6 }}
+      # The controller keeps this label on the Nodes of podNetwork.hosts.
+      nodeSelector:
+        {{ include "ipamd.hostLabel" . }}: "true"
+      {{- else }}
+      {{- include "ipamd.nonRoot" . | nindent 6 }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{ toJson . }}
+      {{- end }}
+      {{- if .Values.antiAffinity }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: ipamd
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: ipamd
+      {{- end }}
+      containers:
+        - name: ipamd
+          {{- include "ipamd.image" . | nindent 10 }}
+          args: [serve]
+          envFrom:
+            - configMapRef:
+                name: ipamd
+          env:
+            {{- if $pods.enabled }}
+            - name: HOST_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.hostIP
+            - name: IPAMD_CONFIG
+              value: /members/$(HOST_IP).toml
+            {{- else }}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: IPAMD_CLUSTER_DNS
+              value: ipamd-peers.$(NAMESPACE).svc:7401
+            {{- end }}
+            {{- if include "ipamd.hasCni" . }}
+            {{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" }}
+            {{- $own := printf "%s,audience=ipamd,keys=https://$(KUBERNETES_SERVICE_HOST):$(KUBERNETES_SERVICE_PORT)/openid/v1/jwks,ca=%s/ca.crt,token=%s/token" .Values.serviceAccountIssuer $account $account }}
+            # The keys are fetched by address: cluster DNS may be waiting for a pod address.
+            - name: IPAMD_JWT_ISSUER
+              value: {{ list $own .Values.env.IPAMD_JWT_ISSUER | compact | join ";" | quote }}
+            {{- end }}
+          ports:
+            - name: http
+              containerPort: 7400
+            - name: peers
+              containerPort: 7401
+          # Replaying a long log takes time.
+          startupProbe:
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
+            periodSeconds: 1
+            timeoutSeconds: 3
+            failureThreshold: 1800
+          # A node that hangs must be replaced before the others give up waiting for their turn to stop.
+          livenessProbe:
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
+            periodSeconds: 5
+            timeoutSeconds: 3
+            failureThreshold: 3
+            terminationGracePeriodSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 2
+          lifecycle:
+            preStop:
+              # Until no Service sends new requests here.
+              sleep:
+                seconds: 3
+          resources: {{ toJson .Values.resources }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+          volumeMounts:
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+            - name: first-token
+              mountPath: /first-token
+              readOnly: true
+            - name: data
+              mountPath: /data
+            {{- if $pods.enabled }}
+            - name: members
+              mountPath: /members
+              readOnly: true
+            {{- end }}
+      volumes:
+        - name: tls
+          secret:
+            secretName: ipamd-tls
+            defaultMode: 0440
+        - name: first-token
+          secret:
+            secretName: ipamd-first-token
+            defaultMode: 0440
+            optional: true
+  {{- if $pods.enabled }}
+        - name: data
+          hostPath:
+            path: {{ quote $pods.dataDir }}
+            type: DirectoryOrCreate
+        - name: members
+          configMap:
+            name: ipamd-members
+  {{- else }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}
+  {{- end }}

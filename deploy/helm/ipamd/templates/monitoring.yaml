@@ -1,0 +1,36 @@
+{{- if .Values.monitoring.enabled }}
+{{- $labels := merge (dict "app.kubernetes.io/name" "ipamd") .Values.monitoring.labels }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: ipamd
+  labels: {{ toJson $labels }}
+spec:
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipamd
+  podMetricsEndpoints:
+    - port: http
+      scheme: https
+      tlsConfig:
+        serverName: ipamd.{{ .Release.Namespace }}.svc
+        ca:
+          secret:
+            name: ipamd-tls
+            key: ca.crt
+      authorization:
+        credentials:
+          name: ipamd-metrics
+          key: token
+{{- range list "alerts" "recording" }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: ipamd-{{ . }}
+  labels: {{ toJson $labels }}
+spec:
+  {{- $.Files.Get (printf "rules/%s.yaml" .) | required "the chart lacks its rules" | nindent 2 }}
+{{- end }}
+{{- end }}

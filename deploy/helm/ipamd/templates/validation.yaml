@@ -1,0 +1,83 @@
+{{- /* The checks that values.schema.json cannot express, or not with a readable reason. Renders nothing. */ -}}
+
+{{- define "ipamd.ipv4Pattern" -}}
+((25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])\.){3}(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])
+{{- end }}
+
+{{- define "ipamd.ipv4Number" -}}
+{{- $number := 0 }}
+{{- range splitList "." . }}{{ $number = add (mul $number 256) (atoi .) }}{{ end }}
+{{- $number }}
+{{- end }}
+
+{{- $pods := .Values.podNetwork }}
+{{- $ipv4 := include "ipamd.ipv4Pattern" . }}
+{{- $even := "an even number of nodes tolerates no more failures than one node fewer; use 1, 3 or 5" }}
+
+{{- if eq (mod .Values.replicas 2) 0 }}
+  {{- fail (printf "replicas is %v: %s" .Values.replicas $even) }}
+{{- end }}
+{{- if and (include "ipamd.hasCni" .) (include "ipamd.isOldImage" .) }}
+  {{- fail "podNetwork and secondaryNetworks need the image of 0.3.0 or later" }}
+{{- end }}
+{{- if and .Values.tls.certManager.issuerRef (not .Values.tls.certManager.enabled) }}
+  {{- fail "tls.certManager.issuerRef is set, but tls.certManager.enabled is false" }}
+{{- end }}
+
+{{- if $pods.enabled }}
+  {{- if not $pods.hosts }}
+    {{- fail "podNetwork.hosts is empty: list the addresses of three Kubernetes nodes, as in --set 'podNetwork.hosts={10.0.0.1,10.0.0.2,10.0.0.3}'" }}
+  {{- end }}
+  {{- if eq (mod (len $pods.hosts) 2) 0 }}
+    {{- fail (printf "podNetwork.hosts has %d addresses: %s" (len $pods.hosts) $even) }}
+  {{- end }}
+  {{- if not (has (int .Values.replicas) (list 3 (len $pods.hosts))) }}
+    {{- fail "replicas differs from the number of podNetwork.hosts, each of which runs one node; leave it out" }}
+  {{- end }}
+  {{- if or .Values.nodeSelector .Values.storage.className }}
+    {{- fail "nodeSelector and storage do not apply with podNetwork: ipamd runs on podNetwork.hosts and keeps its data in podNetwork.dataDir" }}
+  {{- end }}
+  {{- if .Values.tls.certManager.enabled }}
+    {{- fail "tls.certManager cannot be used with podNetwork: cert-manager's pods need the network that would wait for their certificate" }}
+  {{- end }}
+  {{- if not (regexMatch (printf "^%s/([1-9]|[12][0-9]|30)$" $ipv4) $pods.cidr) }}
+    {{- fail (printf "podNetwork.cidr is %q: it must be an IPv4 CIDR such as 10.244.0.0/16" $pods.cidr) }}
+  {{- end }}
+  {{- $length := splitList "/" $pods.cidr | last | atoi }}
+  {{- $first := splitList "/" $pods.cidr | first | include "ipamd.ipv4Number" | int64 }}
+  {{- $size := 1 }}
+  {{- range until (sub 32 $length | int) }}{{ $size = mul $size 2 }}{{ end }}
+  {{- if ne (mod $first $size) 0 }}
+    {{- $n := sub $first (mod $first $size) }}
+    {{- fail (printf "podNetwork.cidr %s has host bits set; the network is %d.%d.%d.%d/%d" $pods.cidr (div $n 16777216) (mod (div $n 65536) 256) (mod (div $n 256) 256) (mod $n 256) $length) }}
+  {{- end }}
+  {{- $blocks := 1 }}
+  {{- range until (sub $pods.blockLength $length | max 0 | int) }}{{ $blocks = mul $blocks 2 }}{{ end }}
+  {{- if or (lt (int $pods.blockLength) $length) (lt (int $blocks) (len $pods.hosts)) }}
+    {{- fail (printf "podNetwork.cidr %s has no room for a /%v (podNetwork.blockLength) for each host" $pods.cidr $pods.blockLength) }}
+  {{- end }}
+  {{- range $pods.hosts }}
+    {{- if not (regexMatch (printf "^%s$" $ipv4) .) }}
+      {{- fail (printf "podNetwork.hosts has %q, which is not an IPv4 address" .) }}
+    {{- end }}
+    {{- if eq (div (include "ipamd.ipv4Number" . | int64) $size) (div $first $size) }}
+      {{- fail (printf "podNetwork.cidr %s contains the host %s" $pods.cidr .) }}
+    {{- end }}
+  {{- end }}
+  {{- with lookup "v1" "Service" "default" "kubernetes" }}
+    {{- if and (regexMatch (printf "^%s$" $ipv4) .spec.clusterIP) (eq (div (include "ipamd.ipv4Number" .spec.clusterIP | int64) $size) (div $first $size)) }}
+      {{- fail (printf "podNetwork.cidr %s overlaps the addresses of Services, such as %s" $pods.cidr .spec.clusterIP) }}
+    {{- end }}
+  {{- end }}
+{{- else }}
+  {{- if or $pods.cidr $pods.hosts }}
+    {{- fail "podNetwork.cidr or podNetwork.hosts is set, but podNetwork.enabled is false" }}
+  {{- end }}
+  {{- if and .Values.secondaryNetworks.enabled .Values.tls.certManager.enabled (not .Values.secondaryNetworks.clusterIP) }}
+    {{- fail "secondaryNetworks.clusterIP is required with cert-manager, since the certificate must name it: choose a free address in the range of Services" }}
+  {{- end }}
+{{- end }}
+
+{{- if lookup "apps/v1" (ternary "StatefulSet" "DaemonSet" $pods.enabled) .Release.Namespace "ipamd" }}
+  {{- fail "podNetwork.enabled cannot be changed in an existing installation: ipamd would start again without its data. Did you forget --reuse-values?" }}
+{{- end }}

@@ -1,0 +1,88 @@
+# See docs/kubernetes.md. Objects have fixed names, so a namespace holds one release.
+
+image:
+  repository: ipamd
+  # Default: the chart's appVersion. The image of 0.2.0 lacks the hooks, which then use the image of appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# Number of ipamd nodes; must be odd. With podNetwork, there is one on each of podNetwork.hosts.
+replicas: 3
+# Never put two ipamd nodes on one Kubernetes node.
+antiAffinity: true
+nodeSelector: {}
+tolerations: []
+# 1 GiB holds about a million allocations.
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    memory: 1Gi
+# The volume of each ipamd node. With podNetwork, podNetwork.dataDir is used instead.
+storage:
+  size: 10Gi
+  className: ""
+# More environment variables for `ipamd serve`, such as IPAMD_PROFILE: slow-disk.
+env: {}
+
+tls:
+  # More host names and addresses by which clients reach ipamd.
+  extraNames: []
+  # How long the certificate is valid.
+  days: 365
+  # Get the certificate from cert-manager, which also renews it.
+  certManager:
+    enabled: false
+    # Default: a self-signed CA for this release.
+    issuerRef: {}
+
+# A PodMonitor and alerts for the Prometheus operator.
+monitoring:
+  enabled: false
+  # Labels by which your Prometheus selects them.
+  labels: {}
+
+# A CronJob that writes backups to a volume.
+backup:
+  enabled: false
+  schedule: "30 2 * * *"
+  keep: 14
+  size: 10Gi
+  className: ""
+
+# Be the pod network of this cluster, which must have no other.
+podNetwork:
+  enabled: false
+  # The IPv4 addresses of all pods, such as 10.244.0.0/16. It cannot be changed later.
+  cidr: ""
+  # The internal IPv4 addresses of the Kubernetes nodes that run ipamd. Their order gives the node ids.
+  hosts: []
+  # Each Kubernetes node gets blocks of this prefix length, as many as it needs.
+  blockLength: 26
+  mtu: 1500
+  # Keep routes to the other Kubernetes nodes' blocks, which requires all of them to be on one link.
+  routes: true
+  # Masquerade traffic that leaves the pod network.
+  masquerade: true
+  # Where ipamd keeps its data on the hosts.
+  dataDir: /var/lib/ipamd
+
+# Install the CNI plugin for networks that Multus attaches. The cluster's own network is not touched.
+secondaryNetworks:
+  enabled: false
+  # Address of the Service by which hosts reach ipamd. Required with cert-manager; otherwise Kubernetes chooses one.
+  clusterIP: ""
+
+# For podNetwork and secondaryNetworks.
+cni:
+  tenant: default
+  binDir: /opt/cni/bin
+  confDir: /etc/cni/net.d
+  # How long a Node must stay deleted before its addresses and blocks are released.
+  deletedNodeGraceSeconds: 600
+
+# The `iss` of service account tokens: kubectl get --raw /.well-known/openid-configuration
+serviceAccountIssuer: https://kubernetes.default.svc.cluster.local

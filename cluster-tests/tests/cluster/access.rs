@@ -1,5 +1,7 @@
 //! Access control: who may do what on every route, what a revocation ends, and how it begins.
 
+mod fail_closed;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;

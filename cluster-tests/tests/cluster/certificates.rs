@@ -1,5 +1,7 @@
 //! Certificates: who is let in at the two ports, and what their exchange costs those who are served.
 
+mod files;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;

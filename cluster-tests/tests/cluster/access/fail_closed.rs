@@ -1,0 +1,175 @@
+//! Access control when something has gone wrong: a forgotten upgrade, a lost token, a partition.
+
+use std::fs;
+use std::process::{Command, Output};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::access::{FIRST_TOKEN, closed, token};
+use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::released::ReleasedData;
+use cluster_tests::{TestCluster, binary, wait};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const RECOVERY_TOKEN: &str = "another-token-of-an-administrator-0123456789";
+const RECOVERY_FILE: &str = "new-admin-token";
+
+/// Runs `ipamctl` with the file `token` of a directory.
+fn ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Result<Output> {
+    let output = Command::new(binary::ipamctl()?)
+        .env(
+            "IPAMCTL_ENDPOINTS",
+            format!("http://{}", cluster.address(1)),
+        )
+        .env("IPAMCTL_TOKEN_FILE", directory.path().join("token"))
+        .env("XDG_CONFIG_HOME", directory.path())
+        .args(arguments)
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(output)
+}
+
+async fn answers(
+    cluster: &TestCluster,
+    id: u64,
+    token: &str,
+    path: &str,
+    status: u16,
+) -> Result<Value> {
+    wait::until(
+        &format!("{path} is answered {status}"),
+        READY_WITHIN,
+        || async {
+            let mut connection = cluster.connection(id).with_token(token);
+            connection.get(path).await.ok()?.expect(status).ok()
+        },
+    )
+    .await
+    .with_context(|| cluster.printed(id))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn before_the_upgrade_only_the_bootstrap_token_is_accepted() -> Result<()> {
+    let directory = TempDir::with_prefix("ipam-access-")?;
+    ReleasedData("0.1.0").unpack("one", directory.path())?;
+    let file = directory.path().join("token");
+    fs::write(&file, FIRST_TOKEN)?;
+    let flag = format!("--bootstrap-token-file={}", file.display());
+    let homes = [directory.path().to_owned()];
+    let cluster = TestCluster::prepared(1, &[&flag], Some(&homes))?;
+    let cluster = cluster.started().await?;
+
+    let mut anonymous = cluster.connection(1);
+    let refused = anonymous.get("/v1/tenants").await?.expect(401)?;
+    ensure!(refused.to_string().contains("cluster upgrade"), "{refused}");
+    anonymous
+        .post("/v1/tenants", &json!({ "name": "x" }))
+        .await?
+        .expect(401)?;
+    let mut stranger = cluster.connection(1).with_token(RECOVERY_TOKEN);
+    stranger.get("/v1/cluster/backup").await?.expect(401)?;
+    let health = anonymous.get("/readyz").await?.expect(200)?;
+    ensure!(
+        health["warnings"].to_string().contains("cluster upgrade"),
+        "{health}"
+    );
+
+    ipamctl(&cluster, &directory, &["cluster", "upgrade"])?;
+    ensure!(anonymous.get("/v1/tenants").await?.status != 200);
+    let tokens = answers(&cluster, 1, FIRST_TOKEN, "/v1/tokens", 200).await?;
+    ensure!(tokens["items"][0]["name"] == "bootstrap", "{tokens}");
+    anonymous.get("/v1/tenants").await?.expect(401)?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_token_works_once_wherever_it_was_written() -> Result<()> {
+    let (mut cluster, _first) = closed(3, &[]).await?;
+    let status = answers(
+        &cluster,
+        1,
+        FIRST_TOKEN,
+        "/v1/cluster?consistency=linearizable",
+        200,
+    )
+    .await?;
+    let leader = status["leader"].as_u64().context("a leader")?;
+    let (follower, stopped) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    cluster.kill(stopped)?;
+    for id in [follower, stopped] {
+        fs::write(cluster.data_dir(id).join(RECOVERY_FILE), RECOVERY_TOKEN)?;
+    }
+    answers(&cluster, leader, RECOVERY_TOKEN, "/v1/tokens", 200).await?;
+    let mut admin = cluster.connection(leader).with_token(RECOVERY_TOKEN);
+    admin.delete("/v1/tokens/recovery").await?.expect(200)?;
+
+    fs::write(cluster.data_dir(leader).join(RECOVERY_FILE), RECOVERY_TOKEN)?;
+    cluster.start(stopped)?;
+    wait::until("all copies are removed", READY_WITHIN, || async {
+        let is_gone = |id| !cluster.data_dir(id).join(RECOVERY_FILE).exists();
+        cluster.ids().into_iter().all(is_gone).then_some(())
+    })
+    .await?;
+    admin.get("/v1/whoami").await?.expect(401)?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_leader_refuses_admin_reads_and_unknown_tokens_with_503() -> Result<()> {
+    let (mut cluster, _first) = closed(3, &["--request-timeout-ms", "500"]).await?;
+    for id in [2, 3] {
+        cluster.kill(id)?;
+    }
+    let refused = answers(&cluster, 1, FIRST_TOKEN, "/v1/tokens", 503).await?;
+    ensure!(
+        refused.to_string().contains("contact with the leader"),
+        "{refused}"
+    );
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    for path in [
+        "/v1/tokens?maxStalenessMs=3600000",
+        "/v1/bindings",
+        "/v1/audit",
+        "/v1/cluster/backup?consistency=local",
+    ] {
+        admin.get(path).await?.expect(503)?;
+    }
+    admin.get("/v1/pools").await?.expect(200)?;
+    let mut unknown = cluster.connection(1).with_token(RECOVERY_TOKEN);
+    unknown.get("/v1/pools").await?.expect(503)?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flag_bounds_how_long_a_node_without_a_leader_answers_reads() -> Result<()> {
+    let flags = ["--request-timeout-ms=500", "--read-staleness-ms-max=1000"];
+    let (mut cluster, _first) = closed(3, &flags).await?;
+    answers(&cluster, 1, FIRST_TOKEN, "/v1/pools", 200).await?;
+    for id in [2, 3] {
+        cluster.kill(id)?;
+    }
+    answers(&cluster, 1, FIRST_TOKEN, "/v1/pools", 503).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    for path in ["/v1/cluster", "/metrics"] {
+        admin.get(path).await?.expect(200)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revoking_the_last_admin_token_warns_with_the_way_back() -> Result<()> {
+    let (cluster, first) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    token(&mut admin, "second", json!([{ "role": "admin" }])).await?;
+    token(&mut admin, "operator", json!([{ "role": "operator" }])).await?;
+    for (name, how, is_warned) in [
+        ("second", "--yes", false),
+        ("bootstrap", "--dry-run", true),
+        ("bootstrap", "--yes", true),
+    ] {
+        let output = ipamctl(&cluster, &first, &["token", "revoke", name, how])?;
+        let warned = String::from_utf8_lossy(&output.stderr).contains(RECOVERY_FILE);
+        ensure!(warned == is_warned, "{name} {how}: {output:?}");
+    }
+    Ok(())
+}

@@ -206,6 +206,26 @@ groups:
           description: "Make room on the disk with the data directory of {{ $labels.instance }}. The node ends when its log finds no room."
           runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoroomforcheckpoints
 
+      - alert: IPAMCertificateRefused
+        expr: ipam_certificate_reload_failed == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses its new certificate (port: {{ $labels.port }})"
+          description: "The previous certificate stays in use until {{ $labels.instance }} restarts. Its /readyz names the fault; correct the files."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificaterefused
+
+      - alert: IPAMIssuerKeysFailing
+        expr: ipam_jwt_issuer_up == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot load the keys of {{ $labels.issuer }}"
+          description: "Tokens that are signed with a key that {{ $labels.instance }} lacks are answered with 503. Its /readyz names the cause."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamissuerkeysfailing
+
       - alert: IPAMCertificateEnds
         expr: ipam_certificate_end_timestamp_seconds - time() < 14 * 86400
         for: 10m

@@ -646,6 +646,56 @@ tests:
       - eval_time: 22m
         alertname: IPAMNoRoomForCheckpoints
 
+  # One node has the fault from minute 11 to minute 31.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_certificate_reload_failed{job="ipamd",instance="ipamd-1:7400",port="peers"}'
+        values: '0x10 1x20 0x10'
+      - series: 'ipam_certificate_reload_failed{job="ipamd",instance="ipamd-2:7400",port="peers"}'
+        values: '0x40'
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: IPAMCertificateRefused
+      - eval_time: 22m
+        alertname: IPAMCertificateRefused
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              instance: ipamd-1:7400
+              port: peers
+              severity: warning
+            exp_annotations:
+              summary: "ipamd-1:7400 refuses its new certificate (port: peers)"
+              description: "The previous certificate stays in use until ipamd-1:7400 restarts. Its /readyz names the fault; correct the files."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificaterefused"
+      - eval_time: 33m
+        alertname: IPAMCertificateRefused
+
+  # One node has the fault from minute 11 to minute 31.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_jwt_issuer_up{job="ipamd",instance="ipamd-1:7400",issuer="https://login.example"}'
+        values: '1x10 0x20 1x10'
+      - series: 'ipam_jwt_issuer_up{job="ipamd",instance="ipamd-2:7400",issuer="https://login.example"}'
+        values: '1x40'
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: IPAMIssuerKeysFailing
+      - eval_time: 22m
+        alertname: IPAMIssuerKeysFailing
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              instance: ipamd-1:7400
+              issuer: https://login.example
+              severity: warning
+            exp_annotations:
+              summary: "ipamd-1:7400 cannot load the keys of https://login.example"
+              description: "Tokens that are signed with a key that ipamd-1:7400 lacks are answered with 503. Its /readyz names the cause."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamissuerkeysfailing"
+      - eval_time: 33m
+        alertname: IPAMIssuerKeysFailing
+
   # Fourteen days and half an hour are left at the start. One hour later the certificate is replaced.
   - interval: 1m
     input_series:

@@ -25,8 +25,9 @@ use tokio::net::TcpStream;
 use tokio::sync::Barrier;
 use tokio::time::{sleep, timeout};
 
-/// What the role `node` may ask about a pool, and about a claim that no other machine has.
-const OF_A_MACHINE: [&str; 5] = [
+/// What the role `node` may ask about a pool, a recovery, and a claim that no other machine has.
+const OF_A_MACHINE: [&str; 6] = [
+    "tenant_recovery_show",
     "pool_show",
     "claim_show",
     "claim_release",

@@ -226,9 +226,7 @@ async fn sighup_reloads_certificates_and_a_worse_one_replaces_nothing() -> Resul
         "--allow-plain",
     ];
     let cluster = TestCluster::prepared(1, &flags, None)?.started().await?;
-    let ends = metric(&cluster, ENDS, "peers")
-        .await
-        .context("the expiry")?;
+    let ends = wait::until(ENDS, READY_WITHIN, || metric(&cluster, ENDS, "peers")).await?;
     let through = |end: &str| {
         format!(
             "issue sub ca '{end}' basicConstraints=CA:TRUE; issue $n sub '2 years' $HOST; cat sub/tls.crt >>$n/tls.crt"

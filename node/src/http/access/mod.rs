@@ -175,6 +175,8 @@ impl Access {
             }
         };
         let reloads = async {
+            // The certificates were loaded before metrics were recorded: have them reported again.
+            self.certificates.iter().for_each(|keys| keys.reload());
             loop {
                 self.reload.notified().await;
                 self.certificates.iter().for_each(|keys| keys.reload());

@@ -12,6 +12,7 @@ pub mod fields;
 pub mod handout;
 pub mod headers;
 mod json;
+pub mod lookalikes;
 pub mod openapi;
 mod parse;
 mod patch;

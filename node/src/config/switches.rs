@@ -149,7 +149,8 @@ impl ServeSwitches {
 
     /// Reads a configuration file's text; the error names the key and the line.
     pub(super) fn from_toml(text: &str) -> Result<Self, String> {
-        toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())
+        toml::from_str(text)
+            .map_err(|error| api::lookalikes::explain(&error.to_string(), text, error.span()))
     }
 
     /// What these say, and `other` where these say nothing.

@@ -1,0 +1,56 @@
+//! Characters that look like TOML syntax and are not, as pasted from web pages and word processors.
+//!
+//! `ipamd` and `ipamctl` both read a configuration file, and this is the crate that they share.
+
+use std::ops::Range;
+
+/// A parser's error message, preceded by the look-alike character that probably caused it. `span` is the error's
+/// byte range in `text`.
+pub fn explain(message: &str, text: &str, span: Option<Range<usize>>) -> String {
+    let message = message.trim_end();
+    match span.and_then(|span| cause(text, &span)) {
+        Some(cause) => format!("{cause}\n{message}"),
+        None => message.to_owned(),
+    }
+}
+
+fn cause(text: &str, span: &Range<usize>) -> Option<String> {
+    let before = text.get(..span.start)?;
+    let start = before.rfind('\n').map_or(0, |at| at + 1);
+    let line = text[start..].lines().next()?;
+    let mut quote = None;
+    for (column, (at, character)) in line.char_indices().enumerate() {
+        match (quote, character) {
+            (None, '#') => break,
+            (None, '"' | '\'') => quote = Some(character),
+            (Some(open), _) if open == character => quote = None,
+            _ => {}
+        }
+        // A string may contain anything, unless the error is about that string.
+        if (quote.is_none() || span.contains(&(start + at)))
+            && let Some((name, fix)) = lookalike(character)
+        {
+            return Some(format!(
+                "line {}, column {} has {name} (U+{:04X}); {fix}",
+                before.matches('\n').count() + 1,
+                column + 1,
+                u32::from(character)
+            ));
+        }
+    }
+    None
+}
+
+fn lookalike(character: char) -> Option<(&'static str, &'static str)> {
+    const SPACE: &str = "delete it, or type an ordinary space";
+    Some(match character {
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", SPACE),
+        '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => {
+            ("an invisible character", "delete it")
+        }
+        '\u{2018}'..='\u{201f}' | '«' | '»' => ("a typographic quote", "replace it with \""),
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "replace it with -"),
+        _ if character.is_whitespace() && !character.is_ascii() => ("a typographic space", SPACE),
+        _ => return None,
+    })
+}

@@ -22,6 +22,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("ipam-client", &["ipam-allocator", "ipam-api"]),
     ("ipamctl", &["ipam-allocator", "ipam-api", "ipam-client"]),
     ("ipam-cni", &["ipam-allocator", "ipam-api", "ipam-client"]),
+    ("ipam-kube", &["ipam-allocator", "ipam-api", "ipam-client"]),
     (
         "ipamd",
         &["ipam-allocator", "ipam-heap", "ipam-raft-store", "ipam-api"],

@@ -44,7 +44,7 @@ class Compose:
             self._images[release] = f"{self._project}:{release}"
         self._image = self._images[release]
 
-    def start(self, order=None, gap_seconds=None):
+    def start(self):
         self._compose("up", "-d")
 
     def stop(self, grace_seconds=None):

@@ -1,4 +1,4 @@
-"""A real cluster, which KUBECONFIG names: the same overlay in a namespace of its own, by kubectl."""
+"""The cluster that KUBECONFIG names: the overlay `try` in a namespace of its own, by kubectl."""
 
 import json
 import os
@@ -14,17 +14,12 @@ HTTP_PORT = 7400
 class Elsewhere:
     """Runs while its `with` block does; the namespace is removed at its end."""
 
-    def __init__(self, work, overlay, manifests, image, before):
+    def __init__(self, work, overlay, image, before, is_local):
         self._work, self._overlay = work, overlay
         self._images = {TESTED: image, BEFORE: before}
         self._image = image
-        document = manifests.only("StatefulSet")
-        self._set = document["metadata"]["name"]
-        self._claims = [claim["metadata"]["name"] for claim in document["spec"].get("volumeClaimTemplates", [])]
-        headless = document["spec"]["serviceName"]
-        services = (service["metadata"]["name"] for service in manifests.all("Service"))
-        self._service = next(name for name in services if name != headless)
-        self.replicas = document["spec"]["replicas"]
+        self._is_local = is_local
+        self._set, self._service, self._claims, self.replicas = "ipamd", "ipamd", ["data"], 3
         self._namespace = f"ipamd-acceptance-{secrets.token_hex(4)}"
         self._proxy = None
 
@@ -36,7 +31,7 @@ class Elsewhere:
         return self
 
     def __exit__(self, *_):
-        self._kubectl("delete", "namespace", self._namespace, "--ignore-not-found")
+        self._kubectl("delete", "namespace", self._namespace, "--ignore-not-found", f"--wait={not self._is_local}")
         self._proxy.terminate()
         self._proxy.wait()
 
@@ -49,8 +44,7 @@ class Elsewhere:
         if not self._image:
             raise NotPossible("--image and --before have to name the images of both releases")
 
-    def start(self, order=None, gap_seconds=None):
-        """The controller creates all pods together, in whatever order they start."""
+    def start(self):
         kustomization = {
             "namespace": self._namespace,
             "resources": [os.path.relpath(self._overlay.resolve(), self._work.resolve())],
@@ -65,7 +59,7 @@ class Elsewhere:
         if self._kubectl("get", "statefulset", "--output=name"):
             self._kubectl("scale", "statefulset", self._set, "--replicas=0")
             if grace_seconds == 0:
-                self._kubectl("delete", "pod", "--all", "--force", "--grace-period=0")
+                self._kubectl("delete", "pod", "--all", "--grace-period=1")
             self._kubectl("wait", "pod", "--all", "--for=delete", "--timeout=180s")
 
     def replace(self, ordinals):
@@ -97,10 +91,15 @@ class Elsewhere:
         self._kubectl("delete", "pod", self._pod(ordinal), "--force", "--grace-period=0")
 
     def freeze(self, ordinal):
-        raise NotPossible("a process is stopped by a signal on its machine, which kubectl does not reach")
+        if not self._is_local:
+            raise NotPossible("a process is stopped by a signal on its machine, which kubectl does not reach")
+        node = self._kubectl("get", "pod", self._pod(ordinal), "--output=jsonpath={.spec.nodeName}")
+        container = self.life(ordinal)[0].removeprefix("containerd://")
+        subprocess.run(["cluster", "on", node, "ctr", "-n", "k8s.io", "task", "kill", "-s", "STOP", container], check=True)
 
     def log(self, ordinal):
-        return self._kubectl("logs", self._pod(ordinal))
+        command = ["kubectl", "--namespace", self._namespace, "logs", self._pod(ordinal)]
+        return subprocess.run(command, capture_output=True, text=True).stdout  # none while it starts
 
     def ipamctl(self, ordinal, *arguments):
         command = ["kubectl", "--namespace", self._namespace, "exec", self._pod(ordinal), "--", "ipamctl", *arguments]
@@ -111,6 +110,8 @@ class Elsewhere:
         return Endpoint(f"{self._url}/pods/{self._pod(ordinal)}:{HTTP_PORT}/proxy")
 
     def service(self, avoided=None):
+        if avoided is not None:
+            return self.endpoint(secrets.choice([ordinal for ordinal in range(self.replicas) if ordinal != avoided]))
         return Endpoint(f"{self._url}/services/{self._service}:{HTTP_PORT}/proxy")
 
     def _pod(self, ordinal):

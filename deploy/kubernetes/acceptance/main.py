@@ -4,70 +4,129 @@ import argparse
 import os
 import random
 import secrets
+import shutil
 import signal
 import sys
+import tempfile
 import time
 import traceback
 from pathlib import Path
 
+import images
+import kube
 from checks.cases import Cases
+from checks.chart import Chart
+from checks.control_plane import ControlPlane
+from checks.documents import Documents
+from checks.external import External
+from checks.installation import Context
+from checks.pod_network import PodNetwork
 from checks.requests import Failed, NotPossible
+from compose import Compose
+from elsewhere import Elsewhere
+from reader import Reader
 
 HERE = Path(__file__).resolve().parent
 WORKSPACE = HERE.parents[2]
-QUICK = ["forming", "claiming", "rolling", "losing_a_volume"]
-ALL = QUICK[:3] + ["deleting_all", "killing_the_leader", "losing_a_volume", "freezing", "ordering", "upgrading"]
-COMPOSE = QUICK[:3] + ["upgrading"]
 # Where the tests of the workspace look for the programs of the release before, too.
-RELEASED = os.environ.get("IPAM_TESTS_RELEASED") or WORKSPACE.parent / "shared" / "released" / "01fdbc1"
+RELEASED = [WORKSPACE.parent / "shared" / "released" / "d53fd60", WORKSPACE / "target" / "released" / "0.2.0"]
+BEFORE = os.environ.get("IPAM_TESTS_RELEASED") or next(filter(Path.exists, RELEASED), RELEASED[-1])
+
+# Each suite has a cluster of its own: the flags of up.sh, the class, the cases that always run, and the others.
+SUITES = {
+    "control-plane": (
+        ["--control-plane-only"],
+        ControlPlane,
+        [],
+        ["refusing_values", "matching_kustomize", "creating_secrets", "releasing_nodes"],
+    ),
+    "pod-network": (
+        ["--no-pod-network"],
+        PodNetwork,
+        ["installing"],
+        ["losing_power", "churning", "routing", "deleting_a_node", "renewing", "restoring"],
+    ),
+    "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing"]),
+    "manifests": (
+        [],
+        Cases,
+        ["forming", "claiming"],
+        ["rolling", "deleting_all", "killing_the_leader", "losing_a_volume", "freezing", "upgrading"],
+    ),
+    "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
+    "external": (["--no-pod-network"], External, [], ["installing"]),
+}
+QUICK = ["control-plane", "pod-network/installing"]
+COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 
 def main():
     options = parse()
-    from pods.manifests import Manifests  # --help needs none of the packages
-
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # ends the `with` blocks in good order
-    if options.plugin:
-        return plugin_check(options)
-    if options.documents:
-        return follow_documents(options)
     say(f"seed {options.seed}")
-    manifests = Manifests.render(options.overlay)
-    with cluster_of(options, manifests) as cluster:
-        say(f"{cluster}, {options.overlay.name}")
-        cases = Cases(cluster, random.Random(options.seed), say)
-        usual = QUICK if options.quick else COMPOSE if options.compose else ALL
-        names = ["random_round"] * options.rounds or options.case or usual
-        failed = 0
-        for name in names:
-            if not run(cases, name):
-                failed += 1
-                show_logs(cluster)
-                if not options.rounds:
-                    break  # the next cases build on this one
-    say(f"{failed} of {len(names)} failed" if failed else "all good")
-    return 1 if failed else 0
-
-
-def plugin_check(options):
-    import plugin
-
-    try:
-        plugin.check(options.work, options.programs.resolve(), say)
-    except Exception:
-        say(traceback.format_exc())
-        return 1
-    return 0
-
-
-def follow_documents(options):
-    from checks.documents import CASES
-    from reader import reading
-
-    with reading(options.work, options.programs) as cases:
-        good = all(run(cases, name) for name in CASES)  # each builds on the one before
+    with tempfile.TemporaryDirectory(prefix="ipamd-acceptance.") as folder:
+        work = Path(folder)
+        if options.compose:
+            # Its project is named after the folder.
+            (work := work / f"ipamd-acceptance.{os.getpid()}").mkdir()
+            good = run_on(Compose(work, options.programs, Path(options.before or BEFORE)), COMPOSE, options)
+        elif options.kubeconfig:
+            os.environ["KUBECONFIG"] = str(options.kubeconfig)
+            cluster = Elsewhere(work, HERE.parent / "try", options.image, options.before, is_local=False)
+            good = run_on(cluster, options.cases["manifests"], options)
+        else:
+            good = run_locally(work, options)
     say("all good" if good else "failed")
     return 0 if good else 1
+
+
+def run_locally(work, options):
+    tools = options.tools or work / "tools"
+    if os.geteuid() != 0:
+        sys.exit("error: the local cluster needs root; --kubeconfig uses another cluster")
+    if not (tools / "bin" / "helm").exists() and not shutil.which("micromamba"):
+        sys.exit("error: Kubernetes and Helm are installed from conda-forge by micromamba, which is missing")
+    good = True
+    for suite, names in options.cases.items():
+        flags, kind, _, _ = SUITES[suite]
+        if "--control-plane-only" not in flags and not Path("/sys/fs/cgroup/memory").is_dir():
+            say(f"skip           {suite}: kubelets cannot start here, since they need cgroup v1")
+            continue
+        say(f"--- {suite}")
+        (folder := work / suite).mkdir()
+        context = Context(folder, options.programs, Path(options.before or BEFORE), Reader(folder, options.programs))
+        with kube.local_cluster(folder / "cluster", tools, flags):
+            if kind is Cases:
+                passed = run_on(local_pods(context), names, options)
+            else:
+                cases = kind(context)
+                passed = all(run(cases, name) for name in names)  # each builds on the one before
+            if not passed:
+                good = False
+                say(kube.diagnosis())
+                if options.pause:
+                    say(f"the cluster stays until you interrupt this: export PATH={folder}/cluster/bin:$PATH")
+                    signal.pause()
+    return good
+
+
+def local_pods(context):
+    images.load_ipamd(context.programs, "ipamd:latest")
+    has_before = (context.before / "ipamd").exists()
+    if has_before:
+        images.load_ipamd(context.before, "ipamd:before")
+    before = "ipamd:before" if has_before else None
+    return Elsewhere(context.work, HERE.parent / "try", "ipamd:latest", before, is_local=True)
+
+
+def run_on(cluster, names, options):
+    with cluster:
+        say(str(cluster))
+        cases = Cases(cluster, random.Random(options.seed), say)
+        good = all(run(cases, name) for name in names)
+        if not good:
+            show_logs(cluster)
+    return good
 
 
 def run(cases, name):
@@ -100,62 +159,49 @@ def show_logs(cluster):
         say("\n".join([f"--- pod {ordinal}, the end of its log", *lines[-15:]]))
 
 
-def cluster_of(options, manifests):
-    if options.compose:
-        from compose import Compose
-
-        return Compose(options.work, options.programs, path(options.before or RELEASED))
-    if os.environ.get("KUBECONFIG"):
-        from elsewhere import Elsewhere
-
-        return Elsewhere(options.work, options.overlay, manifests, options.image, options.before)
-    from here import Here
-
-    before = path(options.before or RELEASED)
-    return Here(options.work, manifests, options.programs, options.image, before, options.dns_cache)
-
-
 def parse():
+    listed = [f"  {suite}: {' '.join(first + others)}" for suite, (_, _, first, others) in SUITES.items()]
     parser = argparse.ArgumentParser(
         prog="run",
-        description="Runs the Kubernetes manifests as real pods, and checks what a user relies on. As root, the pods "
-        "run on this machine through a containerd of the test's own; with KUBECONFIG set, on that cluster.",
+        description="Tests the Helm chart and the manifests on a Kubernetes that it starts on this machine. Needs root.",
+        epilog="\n".join(["suites and their cases:", *listed]),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    parser.add_argument("--quick", action="store_true", help="the cases that matter most, in at most 90 seconds")
-    parser.add_argument("--plugin", action="store_true", help="in place of all cases: pods whose addresses come by ipam-cni")
-    parser.add_argument("--rounds", type=int, default=0, metavar="N", help="form N clusters in random orders instead")
-    parser.add_argument("--case", action="append", choices=ALL, help="only this case; may be repeated, forming first")
-    parser.add_argument(
-        "--documents", action="store_true", help="run the commands of ../../../docs for Kubernetes instead"
-    )
+    parser.add_argument("selected", nargs="*", metavar="SUITE[/CASE]", help="only these [default: all]")
+    parser.add_argument("--quick", action="store_true", help=f"only {' and '.join(QUICK)}")
     parser.add_argument("--seed", type=int, default=secrets.randbits(32), help="repeats the random choices of a run")
-    parser.add_argument("--overlay", type=path, default=HERE.parent / "try", help="folder to render [default: ../try]")
     parser.add_argument(
         "--programs",
         type=path,
         default=WORKSPACE / "target" / "release",
-        help="folder with ipamd and ipamctl, of which an image is made [default: target/release of the workspace]",
+        help="folder with ipamd, ipamctl, ipam-cni and ipam-kube [default: target/release of the workspace]",
     )
-    parser.add_argument(
-        "--before",
-        help="folder with ipamd and ipamctl of the release before, for upgrades; with KUBECONFIG the name of its image",
-    )
+    parser.add_argument("--before", help="folder with the binaries of 0.2.0; with --kubeconfig the name of its image")
+    parser.add_argument("--tools", type=path, help="install Kubernetes and Helm there, and keep them for the next run")
+    parser.add_argument("--pause", action="store_true", help="keep the cluster running after a failure")
     parser.add_argument("--compose", action="store_true", help="containers of ../../compose.yaml by Docker, no pods")
-    parser.add_argument("--image", help="an image in place of --programs: an archive; with KUBECONFIG its name")
-    parser.add_argument(
-        "--dns-cache",
-        type=float,
-        default=0,
-        metavar="SECONDS",
-        help="how long the DNS on this machine repeats an answer, as that of many clusters does [default: 0]",
-    )
-    parser.add_argument("--work", type=path, required=True, help=argparse.SUPPRESS)
-    return parser.parse_args()
+    parser.add_argument("--kubeconfig", type=path, help="use this cluster, only for `manifests`, in a new namespace")
+    parser.add_argument("--image", help="with --kubeconfig: the image to test, as NAME:TAG")
+    options = parser.parse_args()
+    if options.image and not options.kubeconfig:
+        parser.error("--image needs --kubeconfig")
+
+    default = ["manifests"] if options.kubeconfig else QUICK if options.quick else SUITES
+    options.cases = {}
+    for selected in options.selected or default:
+        suite, _, case = selected.partition("/")
+        _, _, first, others = SUITES.get(suite, (None, None, [], []))
+        if suite not in SUITES or case not in ["", *first, *others]:
+            parser.error(f"there is no {selected}; --help lists the suites and cases")
+        if options.kubeconfig and suite != "manifests":
+            parser.error(f"{suite} changes the whole cluster, so it runs only on the local one")
+        names = options.cases.setdefault(suite, list(first))
+        names += [name for name in others if case in ("", name) and name not in names]
+    return options
 
 
 def path(text):
-    """A path as the caller of `run` means it."""
-    return Path(os.environ.get("IPAMD_INVOKED_FROM", ".")) / text
+    return Path(text).resolve()
 
 
 def say(text):

@@ -4,6 +4,7 @@ kind: Kustomization
 namespace: kube-system
 resources:
   - plugin.yaml
+  - controller.yaml
 images:
   - name: ipamd
     newName: ipamd
@@ -15,6 +16,8 @@ configMapGenerator:
       # Where the machines reach ipamd, with commas between. Machines know no names of services.
       - IPAM_CNI_ENDPOINTS=https://192.0.2.1:7400,https://192.0.2.2:7400,https://192.0.2.3:7400
       - IPAM_CNI_TENANT=default
+      # The pool in 10-podnet.conflist, whose blocks are routed.
+      - IPAM_CNI_POOL=pods
   - name: ipam-cni-network
     files:
       - 10-podnet.conflist

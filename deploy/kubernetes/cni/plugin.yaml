@@ -5,6 +5,22 @@ metadata:
   labels:
     app.kubernetes.io/name: ipam-cni
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ipam-cni
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [list]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ipam-cni
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ipam-cni}
+subjects:
+  - {kind: ServiceAccount, name: ipam-cni, namespace: kube-system}
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -24,7 +40,6 @@ spec:
         app.kubernetes.io/name: ipam-cni
     spec:
       serviceAccountName: ipam-cni
-      automountServiceAccountToken: false
       enableServiceLinks: false
       # There is no pod network before it has run.
       hostNetwork: true
@@ -101,6 +116,38 @@ spec:
               mountPath: /var/run/netns
               mountPropagation: HostToContainer
               readOnly: true
+        - name: routes
+          image: ipamd:latest
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/ipam-kube]
+          # Add --no-routes if you route the blocks by other means.
+          args:
+            - agent
+            - --token=/token/token
+            - --ca=/authority/ca.crt
+          envFrom:
+            - configMapRef:
+                name: ipam-cni
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+          resources: *resources
+          securityContext:
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+              add: [NET_ADMIN]
+            seccompProfile:
+              type: RuntimeDefault
+          volumeMounts:
+            - name: state
+              mountPath: /var/lib/cni
+            - *token
+            - *authority
       volumes:
         - name: programs
           hostPath:

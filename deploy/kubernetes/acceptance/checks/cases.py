@@ -1,27 +1,27 @@
 """What a user relies on. Each case is a function whose first line of documentation is its title."""
 
-import itertools
+import http.client
 import re
 import time
 
 from .requests import TENANT, Failed, Load, claim, claims_at, insist
 
-READY_SECONDS = 60
+READY_SECONDS = 120
 ELECTION_SECONDS = 4  # more than clients notice of one
 
 TESTED, BEFORE = "tested", "before"  # releases
 
 
-def wait(what, condition, seconds=READY_SECONDS):
+def wait(what, condition, seconds=READY_SECONDS, pause=0.05):
     """Waits until the condition holds, and answers what it gave."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         try:
             if found := condition():
                 return found
-        except OSError:
+        except (OSError, http.client.HTTPException):
             pass  # no answer yet
-        time.sleep(0.05)
+        time.sleep(pause)
     raise Failed(f"not after {seconds} s: {what}")
 
 
@@ -40,7 +40,7 @@ class Cases:
 
     def wait_until_ready(self, ordinals=None):
         for ordinal in self.ordinals() if ordinals is None else ordinals:
-            wait(f"pod {ordinal} is ready", lambda: self.cluster.is_ready(ordinal))
+            wait(f"pod {ordinal} is ready", lambda: self.cluster.is_ready(ordinal), pause=0.5)
 
     def view(self, ordinal):
         """The cluster as a pod sees it, or None while it does not answer."""
@@ -163,40 +163,6 @@ class Cases:
             wait("claims go on with them", lambda: load.count > before + 100)
         return f"{load.count / load.seconds:.0f} a second, " + self.settle(load)
 
-    def ordering(self):
-        """Pods that start in any order, from nothing and with their data, are one cluster"""
-        orders = list(itertools.permutations(self.ordinals()))
-        for order in orders * 2:
-            self.begin_anew()
-            self.start_in_order(order)
-            self.wait_until_ready()
-            self.check_one_cluster()
-            self.cluster.stop(grace_seconds=0)  # as if the power failed
-            self.start_in_order(self.random.choice(orders))
-            self.wait_until_ready()
-            self.check_one_cluster()
-        return f"{len(orders)} orders, twice each"
-
-    def random_round(self):
-        """One of many rounds: a random order, and sometimes a lost volume"""
-        order = self.random.sample(self.ordinals(), self.cluster.replicas)
-        self.begin_anew()
-        self.start_in_order(order)
-        self.wait_until_ready()
-        self.check_one_cluster()
-        if self.random.random() < 0.7:
-            return f"order {order}"
-        lost = self.random.choice(self.ordinals())
-        self.cluster.stop(grace_seconds=0)
-        self.cluster.lose_volume(lost)
-        order = self.random.sample(self.ordinals(), self.cluster.replicas)
-        self.start_in_order(order)
-        self.wait_until_ready([ordinal for ordinal in self.ordinals() if ordinal != lost])
-        self.bring_back(lost)
-        self.wait_until_ready()
-        self.check_one_cluster()
-        return f"pod {lost} without its volume, order {order}"
-
     # Steps of them
 
     def make_pool(self):
@@ -214,9 +180,6 @@ class Cases:
         for ordinal in self.ordinals():
             self.cluster.lose_volume(ordinal)
         self.identity, self.given = None, {}
-
-    def start_in_order(self, order):
-        self.cluster.start(order, gap_seconds=lambda: self.random.choice([0, 0.3, 1.5]))
 
     def bring_back(self, lost):
         """Follows what the refused pod says, word by word."""

@@ -1,23 +1,35 @@
-"""The commands of the documents for Kubernetes, in the order in which an operator needs them.
+"""The commands of the documents for the kustomize manifests, in the order in which an operator needs them.
 
 Each function's first line of documentation is its title. .ci/commands finds here which blocks are run.
 """
 
+import images
+
+from .control_plane import define_foreign_kinds
+from .installation import nightly_backup
 from .requests import Failed
 
 SETTINGS = "resources: [deploy/kubernetes/try]\n"
+# The local volumes cannot grow.
+NO_EXPANSION = 'kubectl() { [[ $* == *"patch pvc"* ]] || command kubectl "$@"; }'
 
 
 class Documents:
-    def __init__(self, reader, kubectl):
-        self._reader, self._kubectl = reader, kubectl
-        self._follow = reader.follow
+    def __init__(self, context):
+        self._reader, self._programs = context.reader, context.programs
+        self._follow = context.reader.follow
 
     def _ipamctl(self, words):
         return self._reader.run(f"kubectl -n ipam exec ipamd-0 -- ipamctl {words}")
 
+    def _expect_claims(self, expected):
+        claims = self._ipamctl("claim list --tenant acme -o name").split()
+        if claims != expected:
+            raise Failed(f"the claims are {claims}")
+
     def open(self):
         """A cluster for a look"""
+        images.load_ipamd(self._programs, "ipamd:latest")
         self._follow("docs/install.md", "Kubernetes", 1)
         self._ipamctl("tenant create acme")
         self._ipamctl("pool create hosts --tenant acme --cidr 10.1.0.0/16")
@@ -25,36 +37,30 @@ class Documents:
 
     def restoring(self):
         """A nightly backup, and what it knows in new volumes"""
-        self._follow("docs/recipes/backup.md", "On Kubernetes", 1)
-        self._kubectl.run_nightly("ipamd-backup")
+        self._follow("docs/recipes/backup.md", "On Kubernetes", 2)
+        nightly_backup("open")
         self._ipamctl("claim create late --tenant acme --pool hosts")
-        self._follow("docs/recipes/backup.md", "On Kubernetes", 3)
-        self._reader.run("kubectl -n ipam rollout status statefulset/ipamd")
-        claims = self._ipamctl("claim list --tenant acme -o name").split()
-        if claims != ["early"]:
-            raise Failed(f"restored are the claims {claims}")
+        self._follow("docs/recipes/backup.md", "On Kubernetes", 5)
+        self._expect_claims(["early"])
 
     def machines(self):
-        """Larger volumes, and a machine that is gone"""
+        """A new set around running pods, and a machine that is gone"""
         (self._reader.folder / "kustomization.yaml").write_text(SETTINGS)
-        self._follow("docs/install.md", "Larger volumes", 1)
-        self._follow("docs/install.md", "A dead machine", 1)
-        self._ipamctl("cluster status")
+        self._follow("docs/install.md", "Larger volumes", 1, NO_EXPANSION)
+        self._follow("docs/install.md", "A dead machine", 1, 'kubectl() { command kubectl "${@/MACHINE/node-3}"; }')
+        self._reader.run("kubectl taint nodes node-3 node.kubernetes.io/out-of-service-")
+        self._reader.run("sleep 5; kubectl -n ipam rollout status statefulset/ipamd --timeout 5m")
+        self._expect_claims(["early"])
 
-    def secured(self):
-        """Certificates by cert-manager, and access control"""
-        self._kubectl.begin_anew()
-        self._follow("docs/install.md", "Kubernetes", 2)
-
-    def own_authority(self):
-        """Certificates by an authority of one's own, metrics, and a nightly backup with a token"""
-        self._kubectl.begin_anew()
-        self._follow("docs/install.md", "Kubernetes", 3)
-        self._reader.run("kubectl -n ipam rollout status statefulset/ipamd")
+    def securing(self):
+        """The open cluster gets certificates and access control, metrics, and a nightly backup with a token"""
+        define_foreign_kinds()
+        # No cert-manager runs here, and an open cluster takes these manifests only by way of `securing`.
+        dry = 'kubectl() { case $* in *"apply -k"*) command kubectl "$@" --dry-run=server ;; *exec*) ;; *) command kubectl "$@" ;; esac; }'
+        self._follow("docs/install.md", "Kubernetes", 2, dry)
+        self._follow("docs/install.md", "Kubernetes", 3, dry)
+        self._follow("docs/install.md", "Securing an open cluster", 1)
+        self._expect_claims(["early"])
         self._follow("docs/install.md", "Kubernetes", 4)
-        self._follow("docs/recipes/backup.md", "On Kubernetes", 2)
-        self._reader.run("kubectl apply -k deploy/kubernetes/backup-secured")
-        self._kubectl.run_nightly("ipamd-backup")
-
-
-CASES = ["open", "restoring", "machines", "secured", "own_authority"]
+        self._follow("docs/recipes/backup.md", "On Kubernetes", 3)
+        nightly_backup("secured")

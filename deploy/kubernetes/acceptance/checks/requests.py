@@ -38,21 +38,21 @@ class Endpoint:
     token: str | None = None
     authority: ssl.SSLContext | None = None
 
-    def ask(self, method, path, body=None):
+    def ask(self, method, path, body=None, seconds=None):
         """Answers the status and the document. Raises OSError or HTTPException if there is no answer."""
         parts = urlsplit(self.url)
         if parts.scheme == "https":
             connection = http.client.HTTPSConnection(
-                parts.hostname, parts.port, timeout=CONNECT_SECONDS, context=self.authority
+                parts.hostname, parts.port, timeout=seconds or CONNECT_SECONDS, context=self.authority
             )
         else:
-            connection = http.client.HTTPConnection(parts.hostname, parts.port, timeout=CONNECT_SECONDS)
+            connection = http.client.HTTPConnection(parts.hostname, parts.port, timeout=seconds or CONNECT_SECONDS)
         headers = {"Content-Type": "application/json"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
         try:
             connection.connect()
-            connection.sock.settimeout(ANSWER_SECONDS)
+            connection.sock.settimeout(seconds or ANSWER_SECONDS)
             text = None if body is None else json.dumps(body)
             connection.request(method, parts.path + path, text, headers)
             answer = connection.getresponse()

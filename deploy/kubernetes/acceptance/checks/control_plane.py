@@ -1,0 +1,209 @@
+"""What needs an API server but no kubelet. The first line of each case's docstring is its title."""
+
+import contextlib
+import json
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from kube import CHART, CHECKOUT, CONTROL_PLANE, NAMESPACE, Object, Word, apply, get, kubectl, refused, run
+
+from .cases import wait
+from .installation import Context, endpoint, expect, items, secret
+
+HOSTS = "podNetwork.hosts={10.99.0.11,10.99.0.12,10.99.0.13}"
+POD_NETWORK = f"podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16,{HOSTS}"
+BAD_VALUES = {
+    "replicas=2": "replicas is 2: an even number",
+    "replica=3": "replica",
+    "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
+    "podNetwork.cidr=10.244.0.0/16": "podNetwork.enabled is false",
+    f"podNetwork.enabled=true,{HOSTS}": "must be an IPv4 CIDR",
+    f"{POD_NETWORK},podNetwork.cidr=10.244.0.1/16": "has host bits set; the network is 10.244.0.0/16",
+    f"{POD_NETWORK},podNetwork.cidr=10.244.0.0/25": "has no room",
+    f"{POD_NETWORK},podNetwork.cidr=10.99.0.0/16": "contains the host",
+    f"{POD_NETWORK},podNetwork.cidr=10.96.0.0/16": "overlaps the addresses of Services",
+    f"{POD_NETWORK},podNetwork.hosts={{10.99.0.11,10.99.0.12}}": "has 2 addresses",
+    f"{POD_NETWORK},podNetwork.hosts={{node-1}}": "not an IPv4 address",
+    f"{POD_NETWORK},tls.certManager.enabled=true": "cannot be used with podNetwork",
+}
+ISSUER = "https://kubernetes.default.svc.cluster.local"
+GRACE_SECONDS = 2
+
+
+class ControlPlane:
+    def __init__(self, context: Context) -> None:
+        self._work, self._programs = context.work, context.programs
+        run("kubectl", "create", "namespace", NAMESPACE)
+
+    def refusing_values(self) -> None:
+        """Values that cannot work fail at `helm install`, with the reason"""
+        for values, reason in BAD_VALUES.items():
+            refused(reason, "helm", "install", "ipamd", CHART, "--namespace", NAMESPACE, f"--set={values}")
+        expect(get("secrets,jobs")["items"], [], "objects after refusals")
+
+    def matching_kustomize(self) -> None:
+        """The chart and the kustomize manifests describe the same objects"""
+        manifests = CHECKOUT / "deploy/kubernetes"
+        define_foreign_kinds()
+        texts = [run("kubectl", "kustomize", manifests / overlay) for overlay in ("secured", "backup-secured")]
+        texts += [(manifests / "monitored/secured.yaml").read_text(), run(manifests / "monitored/rules")]
+        expected = _objects("\n---\n".join(texts))
+        chart = _objects(_render("tls.certManager.enabled=true,tls.days=90,backup.enabled=true,monitoring.enabled=true"))
+        for name, content in expected.items():
+            expect(chart.get(name), content, f"{name} of the chart")
+
+        network = _objects(_render(POD_NETWORK))["ConfigMap/ipamd-network"]["10-podnet.conflist"]
+        expect(json.loads(network), json.loads((manifests / "cni/10-podnet.conflist").read_text()), "the conflist")
+
+    def creating_secrets(self) -> None:
+        """The hook creates its Secrets once, with the chart's permissions, and refuses what cannot work"""
+        hook = self._ipam_kube("ipamd-secrets", "hook-secrets.yaml", "secrets")
+        refused(f"set serviceAccountIssuer={ISSUER}", *hook, "--issuer=https://other.example")
+        refused("the address of no Node", *hook, "--hosts=10.99.0.11")
+        expect(get("secrets")["items"], [], "Secrets after refusals")
+        keys = [("ipamd-ca", "ca.key"), ("ipamd-first-token", "token"), ("ipamd-tls", "tls.crt")]
+        run(*hook, "--certificate-names=localhost")
+        first = [secret(*key) for key in keys]
+        run(*hook, "--certificate-names=localhost")
+        expect([secret(*key) for key in keys], first, "the Secrets after a second run")
+        run(*hook, "--certificate-names=localhost,ipam.example")
+        unchanged = [secret(*key) == old for key, old in zip(keys, first, strict=True)]
+        expect(unchanged, [True, True, False], "unchanged after a name was added")
+
+    def releasing_nodes(self) -> None:
+        """The controller releases a deleted Node's addresses and blocks, and nothing else"""
+        run(*self._ipam_kube("ipamd-secrets", "hook-secrets.yaml", "secrets"), "--certificate-names=localhost")
+        tls = self._work / "tls"
+        tls.mkdir()
+        for name in ("ca.crt", "tls.crt", "tls.key"):
+            (tls / name).write_text(secret("ipamd-tls", name))
+        (tls / "token").write_text(secret("ipamd-first-token", "token"))
+        serve: list[Word] = [self._programs / "ipamd", "serve", "--node-id=1", f"--data-dir={self._work}/data"]
+        serve += ["--listen=127.0.0.1:7400", "--peer-listen=127.0.0.1:7401", "--cluster=1=127.0.0.1:7401"]
+        serve += [f"--tls-cert={tls}", f"--bootstrap-token-file={tls}/token"]
+        access = ["--endpoints=https://localhost:7400", f"--token={tls}/token", f"--ca={tls}/ca.crt"]
+        setup = self._ipam_kube("ipamd-setup", "hook-setup.yaml", "setup")
+        controller = self._ipam_kube("ipamd-controller", "controller.yaml", "controller")
+        controller += [*access, f"--grace-seconds={GRACE_SECONDS}"]
+        self._ipamd, log = endpoint("127.0.0.1"), self._work / "controller.log"
+
+        with _running(serve, self._work / "ipamd.log"):
+            run("timeout", "120", *setup, *access, "--cni", "--pool=pods", "--cidr=10.244.0.0/16")
+            nodes = ["gone", "gone-2", "not-ready", "busy"]
+            apply(*({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}} for node in nodes))
+            for node in [*nodes, "of-another-cluster"]:
+                self._claim(node, node)
+            by_hand = {"name": "by-hand", "pool": "pods", "owner": "gone/by-hand"}
+            expect(self._ipamd.ask("POST", "/v1/tenants/default/claims", by_hand)[0], 201, "a claim")
+            everything = self._held()
+            with _running(controller, log):
+                wait("the Nodes are recorded", lambda: "busy" in kubectl("get", "cm", "-o", "json"), pause=0.3)
+
+            # Deleted while no controller runs, and then the list of Nodes cannot be read.
+            run("kubectl", "delete", "node", "gone", "busy")
+            run("kubectl", "delete", "clusterrolebinding", f"ipamd-controller:{NAMESPACE}")
+            with _running(controller, log):
+                wait("the controller reports it", lambda: "403" in log.read_text())
+                time.sleep(2 * GRACE_SECONDS)
+                expect(self._held(), everything, "held while the API refuses")
+                self._ipam_kube("ipamd-controller", "controller.yaml", "controller")
+
+                def busy_is_spared() -> bool:
+                    self._claim("busy", f"busy.{time.monotonic_ns()}")
+                    return "busy has claimed" in log.read_text()
+
+                wait("a host that still claims is spared", busy_is_spared, pause=0.2)
+                wait("the other one is released", lambda: "Node gone: released" in log.read_text())
+                expect(everything - self._held(), {"claim gone", "block of gone"}, "released")
+
+    def _claim(self, node: str, name: str) -> None:
+        """As the CNI plugin does."""
+        claim = {
+            "name": name,
+            "owner": f"{node}/podnet/{name}/eth0",
+            "labels": {"node": node, "container": name, "interface": "eth0"},
+            "nodeBlock": {"parent": "pods", "prefixLength": 26, "owner": node, "keepEmptySeconds": 300},
+        }
+        expect(self._ipamd.ask("POST", "/v1/tenants/default/claims", claim)[0], 201, "a claim")
+
+    def _held(self) -> set[str]:
+        blocks = {f"block of {pool['owner']}" for pool in items(self._ipamd, "pools") if "owner" in pool}
+        return blocks | {f"claim {claim['name']}" for claim in items(self._ipamd, "claims")}
+
+    def _ipam_kube(self, account: str, template: str, command: str) -> list[Word]:
+        """Applies a template of the chart, and returns the command line that runs as its service account."""
+        kubectl("apply", "--filename=-", stdin=_render(POD_NETWORK, f"--show-only=templates/{template}"))
+        folder = self._work / account
+        if not folder.exists():
+            folder.mkdir()
+            (folder / "token").write_text(kubectl("create", "token", account))
+            (folder / "ca.crt").write_text((self._work / "cluster/state/keys/ca.crt").read_text())
+            (folder / "namespace").write_text(NAMESPACE)
+        api = [f"--api-host={CONTROL_PLANE}", "--api-port=6443", f"--service-account={folder}"]
+        return [self._programs / "ipam-kube", command, *api]
+
+
+def define_foreign_kinds() -> None:
+    """Lets the API server accept the objects of cert-manager and the Prometheus operator, which do not run here."""
+    apply(*(_definition("cert-manager.io", kind) for kind in ("Issuer", "Certificate")))
+    apply(*(_definition("monitoring.coreos.com", kind) for kind in ("PodMonitor", "PrometheusRule")))
+    kubectl("wait", "crd", "--all", "--for=condition=Established")
+
+
+@contextlib.contextmanager
+def _running(command: list[Word], log: Path) -> Iterator[None]:
+    with log.open("w") as file, subprocess.Popen(command, stderr=file) as process:
+        try:
+            yield
+        except Exception:
+            print(log.read_text()[-2000:])
+            raise
+        finally:
+            process.kill()
+
+
+def _render(values: str, *flags: str) -> str:
+    return run("helm", "template", "ipamd", CHART, "--namespace", NAMESPACE, f"--set=image.tag=latest,{values}", *flags)
+
+
+def _objects(text: str) -> dict[str, Object]:
+    """The content of each object as the API server would store it, without what the two tools do differently."""
+    output = kubectl("create", "--dry-run=server", "--output=json", "--filename=-", stdin=_without_namespace(text))
+    objects, decoder = {}, json.JSONDecoder()
+    while output := output.lstrip():
+        one, end = decoder.raw_decode(output)
+        output = output[end:]
+        name, content = one["metadata"]["name"], one.get("spec") or one.get("data") or {}
+        if "IPAMD_LISTEN" in content:
+            name = "ipamd"
+        for key in ("clusterIP", "clusterIPs"):
+            if "None" not in content.get(key, ""):
+                content.pop(key, None)
+        if one["kind"] == "StatefulSet":
+            # Each has its own way to restart pods when settings change.
+            content["template"]["metadata"].pop("annotations", None)
+            content["template"]["spec"]["containers"][0]["envFrom"][0]["configMapRef"]["name"] = "ipamd"
+        objects[f"{one['kind']}/{name}"] = content
+    return objects
+
+
+def _without_namespace(text: str) -> str:
+    return "\n---\n".join(part for part in text.split("\n---\n") if "\nkind: Namespace\n" not in part)
+
+
+def _definition(group: str, kind: str) -> Object:
+    plural = f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "scope": "Namespaced",
+            "names": {"kind": kind, "plural": plural},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        },
+    }

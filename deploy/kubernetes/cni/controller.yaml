@@ -1,0 +1,101 @@
+# Releases the addresses and blocks of deleted Nodes. See docs/kubernetes.md.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: ipam-cni-controller
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ipam-cni-controller
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ipam-cni-controller
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ipam-cni-controller}
+subjects:
+  - {kind: ServiceAccount, name: ipam-cni-controller, namespace: kube-system}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: ipam-cni-controller
+rules:
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [ipam-cni-nodes], verbs: [get, update]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: ipam-cni-controller
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ipam-cni-controller}
+subjects:
+  - {kind: ServiceAccount, name: ipam-cni-controller, namespace: kube-system}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ipam-cni-controller
+  labels:
+    app.kubernetes.io/name: ipam-cni-controller
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: ipam-cni-controller
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: ipam-cni-controller
+    spec:
+      serviceAccountName: ipam-cni-controller
+      enableServiceLinks: false
+      # It must run when the pool has no block left.
+      hostNetwork: true
+      priorityClassName: system-cluster-critical
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: controller
+          image: ipamd:latest
+          imagePullPolicy: IfNotPresent
+          command: [/usr/bin/ipam-kube]
+          args:
+            - controller
+            - --grace-seconds=600
+            - --token=/token/token
+            - --ca=/authority/ca.crt
+          envFrom:
+            - configMapRef:
+                name: ipam-cni
+          resources:
+            requests:
+              cpu: 10m
+              memory: 16Mi
+            limits:
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: token, mountPath: /token, readOnly: true}
+            - {name: authority, mountPath: /authority, readOnly: true}
+      volumes:
+        - name: authority
+          configMap:
+            name: ipam-cni-authority
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken:
+                  audience: ipamd
+                  expirationSeconds: 3600
+                  path: token

@@ -192,7 +192,7 @@ fn header(doc: &str) -> Value {
 }
 
 fn list_of(schema: &str) -> Value {
-    json!({
+    let mut list = json!({
         "type": "object",
         "additionalProperties": true,
         "required": ["items", "revision"],
@@ -201,7 +201,11 @@ fn list_of(schema: &str) -> Value {
             "nextPageToken": { "type": "string", "description": "Where the next page begins; absent at the end." },
             "revision": { "type": "integer", "format": "int64", "description": "The revision that the page shows." },
         },
-    })
+    });
+    if matches!(schema, "Holding" | "Change") {
+        list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "How far back the history reaches." });
+    }
+    list
 }
 
 fn reference(schema: &str) -> Value {
@@ -260,6 +264,8 @@ fn schemas() -> BTreeMap<String, Value> {
     add::<views::Lookup>(&mut schemas, "Lookup");
     add::<views::SearchHit>(&mut schemas, "SearchHit");
     add::<views::Holding>(&mut schemas, "Holding");
+    add::<views::EventPage>(&mut schemas, "EventPage");
+    add::<views::TimeCorrected>(&mut schemas, "TimeCorrected");
     add::<views::WatchEvent>(&mut schemas, "WatchEvent");
     add::<requests::TokenCreate>(&mut schemas, "TokenCreate");
     add::<requests::BindingCreate>(&mut schemas, "BindingCreate");

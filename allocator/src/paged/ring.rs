@@ -47,6 +47,12 @@ impl<T: Clone, const N: usize> Ring<T, N> {
         number
     }
 
+    /// Overwrites a record that is there, and returns it.
+    pub(crate) fn replace(&mut self, number: u64, record: T, epoch: u64) -> T {
+        let there = self.paged.set(number, record, epoch);
+        there.expect("only a record that is there is replaced")
+    }
+
     /// Takes the newest record back.
     pub(crate) fn pop_newest(&mut self, epoch: u64) -> Option<T> {
         let number = self

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::clock::Instant;
 use crate::words::{EventId, EventKind};
 
 /// Number of an interned text; `None` is the empty text.
@@ -40,6 +41,14 @@ impl Event {
         EventId {
             revision: self.revision,
             ordinal: self.ordinal,
+        }
+    }
+
+    /// When it happened, on both clocks.
+    pub(crate) fn instant(&self) -> Instant {
+        Instant {
+            wall_ms: self.at_ms,
+            now_ms: self.now_ms,
         }
     }
 

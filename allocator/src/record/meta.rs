@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Clock;
+use crate::clock::{Clock, Correction};
 use crate::rules;
 use crate::words::{Activated, EventId, Restore, Settings};
 
@@ -42,6 +42,9 @@ pub(crate) struct Meta {
     /// The cluster was restored, and no operator has ended the recovery yet.
     #[serde(with = "crate::since::v4")]
     pub(crate) recovering: bool,
+    /// The latest corrections of wall time, oldest first.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) corrections: Vec<Correction>,
 }
 
 /// How far back events reach: whichever is passed first.
@@ -77,6 +80,7 @@ impl Meta {
             access_since: None,
             restores: Vec::new(),
             recovering: false,
+            corrections: Vec::new(),
         }
     }
 }

@@ -181,7 +181,7 @@ impl State {
         for _ in 0..2 {
             let first = self.index.passes.ends.first().copied();
             if let Some((end, id)) = first
-                && end.saturating_add(ENDED_KEPT_MS) < wall_ms
+                && end.saturating_add(ENDED_KEPT_MS) < self.meta.clock.cautious_wall_ms()
             {
                 self.revision_open();
                 self.pass_remove(id);
@@ -298,9 +298,13 @@ impl State {
                 continue;
             };
             let pass = self.pass_record(id);
-            if pass.used_at_ms < Some(*at_ms) {
+            // A use may be noted after the clock that dated it was corrected.
+            let is_corrected = !self.meta.corrections.is_empty();
+            let latest_ms = is_corrected.then(|| self.meta.clock.wall_ms());
+            let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
+            if pass.used_at_ms < Some(at_ms) {
                 let pass = Pass {
-                    used_at_ms: Some(*at_ms),
+                    used_at_ms: Some(at_ms),
                     ..pass.clone()
                 };
                 self.revision_open();

@@ -45,6 +45,7 @@ mod settings;
 mod store;
 mod tenant;
 mod views;
+mod wall_time;
 
 use alloc::vec::Vec;
 
@@ -131,7 +132,7 @@ impl State {
 
     /// Begins an entry: moves the clock.
     pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
-        self.meta.clock.advance(at, stamp);
+        self.clock_stamp(at, stamp);
     }
 
     /// Applies the next command of the entry.
@@ -200,6 +201,7 @@ impl State {
             Command::PoolRecover(spec) => self.pool_recover(who, spec),
             Command::PoolOpen { tenant, pool } => self.pool_open(who, tenant, pool),
             Command::RecoveryReport(report) => self.recovery_report(report),
+            Command::TimeCorrect => Ok(self.time_correct()),
             Command::RecoveryEnd => Ok(self.recovery_end(who)),
         };
         self.answer(result)

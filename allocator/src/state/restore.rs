@@ -90,6 +90,7 @@ impl State {
         let random = range.and_then(|range| options.random.checked_rem(range));
         let skip = SKIP_MIN.saturating_add(random.unwrap_or(0));
         let restore = Restore {
+            backup_cluster_id: meta.cluster_id,
             backup_revision: meta.revision,
             backup_generation: meta.generation,
             backup_at_ms: meta.clock.wall_ms(),

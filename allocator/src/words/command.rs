@@ -216,6 +216,8 @@ pub enum Command {
     RecoveryReport(Box<RecoveryReport>),
     /// Opens all closed pools and ends the recovery.
     RecoveryEnd,
+    /// Sets wall time back to the stamp of this entry, if it is ahead, and redates the history.
+    TimeCorrect,
 }
 
 impl Command {

@@ -36,6 +36,7 @@ impl Command {
             | Self::TenantEdit(_)
             | Self::ClockAdvance { .. }
             | Self::SettingsEdit(_)
+            | Self::TimeCorrect
             | Self::RecoveryEnd
             | Self::PassCreate(_)
             | Self::PassDelete { .. } => Deed::Administer,
@@ -61,6 +62,7 @@ impl Command {
             | Self::TenantEdit(_)
             | Self::ClockAdvance { .. }
             | Self::SettingsEdit(_)
+            | Self::TimeCorrect
             | Self::RecoveryEnd
             | Self::PassCreate(_)
             | Self::PassDelete { .. } => None,

@@ -52,6 +52,8 @@ pub struct HoldingView {
     pub owner: Option<Owner>,
     /// Labels of the holder, as last edited.
     pub labels: Labels,
+    /// Description of the holder, as last edited.
+    pub description: Box<str>,
     /// Fences this holding.
     pub generation: u64,
     /// Where it is in its life, or how it ended.
@@ -103,6 +105,32 @@ pub struct ChangeView {
     pub claim: Option<(Name, Prefix)>,
     /// That holding.
     pub generation: Option<u64>,
+}
+
+/// An event with everything that an archive keeps of it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FeedEvent {
+    /// What happened, and who asked for it.
+    pub change: ChangeView,
+    /// The log's clock at the event.
+    pub clock_ms: u64,
+    /// The allocation that it concerns. Its phase and end are as of the event.
+    pub allocation: Option<HoldingView>,
+    /// The allocation's block is free from this event on.
+    pub frees: bool,
+    /// The allocation's pool was closed for a recovery.
+    pub in_recovery: bool,
+}
+
+/// How far back the history reaches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reach {
+    /// Every event after this wall time is kept.
+    pub since_ms: u64,
+    /// The newest event that was dropped, if any was.
+    pub dropped: Option<EventId>,
+    /// By how much the history is shorter than its configured age, because events were dropped for their number or size.
+    pub shortfall_ms: u64,
 }
 
 /// Which changes to list; what is `None` lets everything pass.

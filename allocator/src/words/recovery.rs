@@ -17,6 +17,8 @@ pub const CONFLICT_MESSAGE_BYTES_MAX: usize = 256;
 /// A restore from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restore {
+    /// The id of the cluster that the backup was taken from.
+    pub backup_cluster_id: Option<u128>,
     /// The last revision in the backup.
     pub backup_revision: u64,
     /// The last generation in the backup.

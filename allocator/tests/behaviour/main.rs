@@ -77,4 +77,5 @@ mod time;
 #[cfg(test)]
 mod together;
 #[cfg(test)]
+mod wall_time;
 mod watch;

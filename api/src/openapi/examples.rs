@@ -140,6 +140,8 @@ mod tests {
         check::<views::ClockAdvanced>("ClockAdvanced");
         check::<views::Cluster>("Cluster");
         check::<views::Digest>("Digest");
+        check::<views::EventPage>("EventPage");
+        check::<views::TimeCorrected>("TimeCorrected");
         check::<views::Free>("Free");
         check::<views::Health>("Health");
         check::<views::Holding>("Holding");

@@ -51,6 +51,7 @@ groups! {
     FREE = FREE_LENGTH FREE_LIMIT COUNT;
     LAYOUT = CELL_LENGTH FROM_ADDRESS RUNS;
     WORDS = QUERY;
+    EVENTS = AFTER_EVENT PAGE_LIMIT;
     FROM = FROM_REVISION LAST_EVENT IF_MIN_REVISION;
     CHANGE_FILTERS = OF_TENANT WHO SINCE;
     TENANT_FILTERS = LABEL_SELECTOR;
@@ -92,6 +93,8 @@ parameters! {
         "The routing domain; `default` by default.";
     MOMENT Query "at" Text,
         "Who held it at a revision (a number) or time (RFC 3339); now by default.";
+    AFTER_EVENT Query "after" Text,
+        "Start after this event, `revision.ordinal`, or after a whole revision; at the oldest event by default.";
     DIGEST_REVISION Query "revision" REVISIONS,
         "The state after the first log entry with this revision, which the answer waits for; the latest by default.";
     FREE_LENGTH Query "prefixLength" LENGTHS,

@@ -4,7 +4,7 @@
 //! of its own. `[Schema]` is a page of a list, `{Schema}` a stream of events, a text another media type.
 
 use super::parameters::{
-    ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, FREE, FROM,
+    ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, EVENTS, FREE, FROM,
     GENERATION, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
     POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
 };
@@ -228,6 +228,9 @@ operations! {
     history_list_all Get "/v1/history" needs Look takes [HISTORY_FILTERS PAGING READING]
         "Lists the holdings of all tenants in the same way. Each names its tenant."
         200 [Holding] "A page of the list.";
+    event_list Get "/v1/events" needs Look takes [EVENTS READING]
+        "Lists the events of all tenants for an archive: each with its allocation and actor, and with everything that interrupts them."
+        200 EventPage "A page of events, the oldest first.";
     event_watch Get "/v1/tenants/{tenant}/watch" needs Look takes [FROM WATCH_FILTERS]
         "Watches what happens to a tenant's pools and claims."
         200 {WatchEvent} "Server-sent events without end, in order and each once. A bookmark comes now and then if nothing else does."
@@ -303,6 +306,10 @@ operations! {
     cluster_upgrade Post "/v1/cluster/upgrade" needs Administer takes [DRY_RUN]
         "Switches on the newest state version, once every member's program knows it. There is no way back."
         200 Cluster "The cluster after the upgrade."
+        fails VersionRefused;
+    time_correct Post "/v1/cluster/time/correct" needs Administer takes [DRY_RUN]
+        "Sets the cluster's wall time back to that of the hosts' clocks, and redates the history. Make sure first that the clocks are right."
+        200 TimeCorrected "The cluster's time is that of the hosts."
         fails VersionRefused;
     settings_show Get "/v1/cluster/settings" needs Look takes [READING]
         "Shows the settings of the cluster."

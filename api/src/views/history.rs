@@ -7,10 +7,22 @@ use allocator::view::{Phase, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::change::actor;
+use super::change::{actor, stated};
 use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
 use crate::scalar::{Cidr, Time};
+
+/// One page of a list about the past.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HistoryPage<L> {
+    /// The page.
+    #[serde(flatten)]
+    pub list: L,
+    /// How far back the history reaches. Nodes of 0.2.0 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_since: Option<Time>,
+}
 
 /// One holding of a block, by a claim or a child pool: from when to when, and why it ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -49,6 +61,9 @@ pub struct Holding {
     /// Its labels, as last edited.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
+    /// Its description, as last edited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
     /// Fences this holding.
     pub generation: u64,
     /// Where it is in its life; `Released` once it has ended.
@@ -123,6 +138,7 @@ impl Holding {
             } else {
                 Labels::default()
             },
+            description: stated(&view.description).filter(|_| seen),
             generation: view.generation,
             phase: view.phase,
             from: Time(view.from_ms),

@@ -9,7 +9,7 @@ use super::change::actor;
 use super::{Allocation, Capacity, Claim};
 use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
-use crate::scalar::{Cidr, Decimal, Ratio};
+use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
 /// Who has an address or block, at present.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -40,6 +40,12 @@ pub struct Lookup {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(no_recursion)]
     pub elsewhere: Vec<Lookup>,
+    /// With `at`: how far back the history reaches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_since: Option<Time>,
+    /// With `at`: why the answer may be wrong, if the dates of events around that time are uncertain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The revision that is shown.
     pub revision: u64,
 }
@@ -73,6 +79,8 @@ impl Lookup {
                 held.is_some_and(|held| viewer.sees(held.holder_tenant().unwrap_or(&held.tenant)))
             }),
             elsewhere: Vec::new(),
+            history_since: None,
+            warning: None,
             revision,
         }
     }

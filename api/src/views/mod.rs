@@ -12,6 +12,7 @@ mod cascade;
 mod change;
 pub(crate) mod claim;
 mod cluster;
+mod events;
 mod history;
 mod lookup;
 mod map;
@@ -22,6 +23,7 @@ mod recovery;
 mod search;
 mod settings;
 pub(crate) mod tenant;
+mod time;
 mod watch;
 
 use std::borrow::Cow;
@@ -38,7 +40,8 @@ pub use cascade::{PoolCascaded, PoolDeletion};
 pub use change::Change;
 pub use claim::{Claim, ClaimStatus};
 pub use cluster::{ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild};
-pub use history::{Holding, HoldingReason};
+pub use events::{Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, TimeCorrection};
+pub use history::{HistoryPage, Holding, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};
 pub use owners::OwnerReleased;
@@ -48,6 +51,7 @@ pub use recovery::{HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};
 pub use settings::Settings;
 pub use tenant::{Quota, Tenant, TenantStatus, Usage};
+pub use time::TimeCorrected;
 pub use watch::{EVENT_STREAM, WatchEvent, WatchObject, WatchType};
 
 /// One page of a list.

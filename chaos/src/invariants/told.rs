@@ -14,13 +14,12 @@ pub struct Told {
     pub clock: Between,
 }
 
-/// The part of a change that every node must tell alike, whenever it is asked.
+/// The part of a change that every node must tell alike, whenever it is asked. Its wall time is not part of it: a correction
+/// of the clock redates events, and the digests show that every node redates them alike.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// What happened.
     pub kind: EventKind,
-    /// Wall time at which it happened, in milliseconds since the Unix epoch.
-    pub at_ms: u64,
     /// The pool.
     pub pool: String,
     /// Claim, block and generation, where it concerns a claim.
@@ -48,7 +47,6 @@ impl Told {
             id: (event.id.revision, event.id.ordinal),
             change: Change {
                 kind: event.kind,
-                at_ms: event.at_ms,
                 pool: event.pool.map(|pool| pool.to_string()).unwrap_or_default(),
                 held,
                 source: event.source.into(),
@@ -66,7 +64,6 @@ pub(crate) fn told(revision: u64, kind: EventKind, held: (&str, &str, u64), at_m
         id: (revision, 0),
         change: Change {
             kind,
-            at_ms: 0,
             pool: "p".to_owned(),
             held: Some((name.to_owned(), block, generation)),
             source: format!("s{revision}"),

@@ -121,6 +121,11 @@ impl LogClock {
         self.wall.lock().now(self.env.monotonic()).is_some()
     }
 
+    /// The wall time of a majority, if one was heard lately.
+    pub(crate) fn majority_wall_ms(&self) -> Option<u64> {
+        self.wall.lock().now(self.env.monotonic())
+    }
+
     /// How far this node's wall clock is from the majority's, in seconds, ahead being positive.
     pub(crate) fn apart_seconds(&self) -> Option<f64> {
         let median = self.wall.lock().now(self.env.monotonic())?;

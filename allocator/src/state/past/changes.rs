@@ -43,7 +43,7 @@ impl State {
         pager.page(more)
     }
 
-    fn change_view(&self, event: &Event) -> ChangeView {
+    pub(super) fn change_view(&self, event: &Event) -> ChangeView {
         let name = |id| Name::new(self.tables.text(id)).ok();
         let claim = self.holding_record(event).map(|holding| match holding {
             Holding::Held(hold, claim) => (claim.name.clone(), hold.block),

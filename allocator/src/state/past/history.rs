@@ -1,5 +1,6 @@
 //! The past, from the records of ended holdings and the events that tell when each began.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
@@ -262,13 +263,14 @@ impl State {
     }
 
     /// A holding that goes on, or whose block is kept; `None` for a reservation.
-    fn held_holding(&self, hold: &Hold) -> Option<HoldingView> {
+    pub(super) fn held_holding(&self, hold: &Hold) -> Option<HoldingView> {
         let pool = self.tables.pool(hold.pool);
-        let (holder, owner, labels) = match &hold.holder {
+        let (holder, owner, labels, description) = match &hold.holder {
             Holder::Claim(claim) => (
                 (self.tenant_name(claim.tenant).clone(), claim.name.clone()),
                 claim.owner().cloned(),
                 labels_of(claim.extras.as_deref()),
+                description_of(claim.extras.as_deref()),
             ),
             Holder::Child { pool } => {
                 let spec = &self.tables.pool(*pool).spec;
@@ -276,6 +278,7 @@ impl State {
                     self.pool_names(*pool),
                     spec.owner.clone(),
                     spec.labels.clone(),
+                    spec.description.clone(),
                 )
             }
             Holder::Reservation { .. } => return None,
@@ -289,6 +292,7 @@ impl State {
             holder,
             owner,
             labels,
+            description,
             generation: hold.generation,
             phase: hold.phase,
             from_ms: hold.allocated_at_ms,
@@ -324,6 +328,7 @@ impl State {
             holder: (self.text_name(ended.tenant), ended.name().clone()),
             owner: ended.extras().and_then(|extras| extras.owner.clone()),
             labels: labels_of(ended.extras()),
+            description: description_of(ended.extras()),
             generation: ended.generation,
             phase: Phase::Released,
             from_ms: ended.allocated_at_ms,
@@ -468,6 +473,10 @@ impl State {
             .filter(|ended| ended.space == space)
             .collect()
     }
+}
+
+fn description_of(extras: Option<&Extras>) -> Box<str> {
+    extras.map_or_else(Box::default, |extras| extras.description.clone())
 }
 
 fn labels_of(extras: Option<&Extras>) -> Labels {

@@ -66,6 +66,25 @@ impl State {
         Ok(PastView { revision, lookup })
     }
 
+    /// The routing domains in which an allocation around a block has ended in a pool of the tenant: at most `limit` of them,
+    /// among the first 2,000.
+    pub fn spaces_of_ended(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+        let (index, tenant) = (
+            &self.index.ended,
+            self.texts.find(&self.tables, tenant.as_str()),
+        );
+        let has_ended = |space: &_| {
+            let mut blocks =
+                (0..=query.length()).filter_map(|length| Prefix::around(query.first(), length));
+            blocks.any(|block| index.of_block((tenant, *space), block, 0).next().is_some())
+        };
+        let spaces = index.spaces(tenant).take(LIST_ROWS_MAX).filter(has_ended);
+        spaces
+            .take(limit)
+            .map(|space| self.text_name(space))
+            .collect()
+    }
+
     /// The holdings that contained a block, the outermost first.
     fn chain_at(&self, tenant: &Name, space: &Name, query: Prefix, at: At) -> Vec<Then<'_>> {
         let mut chain: Vec<Then<'_>> = Vec::new();

@@ -7,6 +7,7 @@ pub(super) mod index;
 pub(super) mod journal;
 pub(super) mod keys;
 pub(super) mod passes;
+mod redate;
 pub(super) mod suspects;
 pub(super) mod tables;
 pub(super) mod texts;
@@ -313,13 +314,17 @@ impl State {
         }
     }
 
+    /// What the history counts against the bound on bytes.
+    pub(crate) fn events_bytes(&self) -> u64 {
+        let events = self.tables.events.len().saturating_mul(EVENT_WEIGHT);
+        events.saturating_add(self.index.ended.bytes)
+    }
+
     /// Drops the oldest event if it has passed a bound.
     fn event_drop_due(&mut self) -> Option<Event> {
         let ring = &self.tables.events;
         let (number, count, bounds) = (ring.first(), ring.len(), &self.meta.bounds);
-        let bytes = count
-            .saturating_mul(EVENT_WEIGHT)
-            .saturating_add(self.index.ended.bytes);
+        let bytes = self.events_bytes();
         let now_ms = self.meta.clock.now_ms();
         let age_ms = now_ms.saturating_sub(ring.get(number)?.now_ms);
         if count <= bounds.count && bytes <= bounds.bytes && age_ms <= bounds.age_ms {

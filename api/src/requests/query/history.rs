@@ -2,8 +2,10 @@
 
 use allocator::history::{HistoryFilter, HistoryKey, Moment};
 use allocator::name::Name;
+use allocator::view::EventId;
 
 use super::parameters::Parameters;
+use super::watch::place;
 use super::{List, PageKey, Reading, space};
 use crate::parse;
 use crate::problem::Problem;
@@ -49,6 +51,30 @@ impl PageKey for HistoryKey {
             _ => return None,
         };
         words.next().is_none().then_some(key)
+    }
+}
+
+/// Parameters of `event_list`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EventList {
+    /// From which state.
+    pub reading: Reading,
+    /// `after`; before the first event by default.
+    pub after: EventId,
+    /// `limit`.
+    pub limit: u64,
+}
+
+impl EventList {
+    /// Parses the query string.
+    pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
+        let parameters = Parameters::of("event_list", query)?;
+        let after = parameters.text("after").map(|text| place(text, "after"));
+        Ok(Self {
+            reading: parameters.reading(),
+            after: after.transpose()?.unwrap_or(EventId::end_of(0)),
+            limit: parameters.limit(),
+        })
     }
 }
 

@@ -45,18 +45,18 @@ impl Watch {
     /// `invalid_parameter`: `Last-Event-ID` is no id of an event.
     pub fn after(&self, last_event_id: Option<&str>) -> Result<Option<EventId>, Problem> {
         match last_event_id {
-            Some(text) => place(text).map(Some),
+            Some(text) => place(text, "Last-Event-ID").map(Some),
             None => Ok(self.from_revision.map(EventId::end_of)),
         }
     }
 }
 
 /// A place among the events: `revision.ordinal`, or `revision` for all of it.
-fn place(text: &str) -> Result<EventId, Problem> {
+pub(super) fn place(text: &str, parameter: &str) -> Result<EventId, Problem> {
     let number = |part: &str, max: u64| {
         parse::whole_number(part, 0, max).map_err(|_| {
             let allowed = "the id of an event: revision.ordinal, or a revision";
-            Wrong::new(text, allowed).of_parameter("Last-Event-ID")
+            Wrong::new(text, allowed).of_parameter(parameter)
         })
     };
     match text.split_once('.') {

@@ -1,13 +1,17 @@
-//! The past: holdings, from when to when.
+//! The history of allocations, and the audit log.
 
 use allocator::State;
 use allocator::answer::Rejection;
 use allocator::name::Name;
 use api::problem::Viewer;
-use api::requests::query::HistoryList;
-use api::views::Holding;
+use api::requests::query::{ChangeList, HistoryList};
+use api::scalar::Time;
+use api::views::{Change, HistoryPage, Holding, ListOf, Shown};
+use axum::response::Response;
+use hyper::StatusCode;
+use serde::Serialize;
 
-use crate::http::answer::{self, Answered};
+use crate::http::answer::{self, Answered, Stamp};
 use crate::http::call::Call;
 use crate::http::read::{STEP_HOLDS, Wanted, read_page};
 use crate::http::server::Server;
@@ -40,5 +44,40 @@ async fn list(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered {
     let (page, stamp) = read_page(server, call, list.reading, viewer, wanted, look).await?;
     let shown = |view: &_| Holding::of(view, viewer);
     let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list(&page.items, shown, next, stamp))
+    Ok(page_of_the_past(server, &page.items, shown, next, stamp))
+}
+
+pub(super) async fn change_list(server: &Server, call: Call) -> Answered {
+    let list = ChangeList::parse(call.query())?;
+    let wanted = Wanted {
+        after: list.after,
+        limit: list.limit,
+        step: STEP_HOLDS,
+    };
+    let look =
+        |state: &State, after: Option<&_>, limit| Ok(state.changes(&list.filter, after, limit));
+    let (page, stamp) = read_page(server, &call, list.reading, Viewer::Admin, wanted, look).await?;
+    let next = page.next.map(|key| list.next_page_token(&key));
+    let shown = |view: &_| Change::from(view);
+    Ok(page_of_the_past(server, &page.items, shown, next, stamp))
+}
+
+/// A page with the date to which the history reaches. That is read after the items, so it promises no more than they keep.
+fn page_of_the_past<V, T: Serialize>(
+    server: &Server,
+    items: &[V],
+    shown: impl Fn(&V) -> T,
+    next_page_token: Option<String>,
+    stamp: Stamp,
+) -> Response {
+    let reach = server.replica().applied().read(State::history_reach);
+    let document = HistoryPage {
+        list: ListOf {
+            items: Shown(items, shown),
+            next_page_token,
+            revision: stamp.revision,
+        },
+        history_since: Some(Time(reach.since_ms)),
+    };
+    answer::json_of_many(StatusCode::OK, &document, items.len(), stamp)
 }

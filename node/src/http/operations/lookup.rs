@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use allocator::State;
 use allocator::answer::Rejection;
 use allocator::filter::PoolFilter;
-use allocator::history::{Moment, PastError};
+use allocator::history::{Moment, PastError, PastView};
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use allocator::view::LookupView;
@@ -19,6 +19,7 @@ use crate::http::answer::{self, Answered, Failure};
 use crate::http::call::Call;
 use crate::http::read::{read, read_reached};
 use crate::http::server::Server;
+use crate::replica::time_ahead_warning;
 
 pub(super) async fn lookup_show(server: &Server, call: Call) -> Answered {
     let (tenant, cidr) = (call.path_name("tenant")?, path::block(call.path("cidr"))?);
@@ -51,12 +52,7 @@ fn elsewhere(
     asked: &Name,
     cidr: Prefix,
 ) -> Result<Vec<(Name, LookupView)>, Rejection> {
-    let filter = PoolFilter {
-        contains: Some(cidr.first()),
-        ..PoolFilter::default()
-    };
-    let pools = state.pools(tenant, &filter, None, ELSEWHERE_MAX.0)?.items;
-    let spaces: BTreeSet<Name> = pools.into_iter().map(|pool| pool.space).collect();
+    let spaces = spaces_now(state, tenant, cidr)?;
     let others = spaces.into_iter().filter(|space| space != asked);
     let mut found = Vec::new();
     for space in others.take(ELSEWHERE_MAX.1) {
@@ -66,6 +62,16 @@ fn elsewhere(
         }
     }
     Ok(found)
+}
+
+/// The spaces in which a pool of the tenant contains the address.
+fn spaces_now(state: &State, tenant: &Name, cidr: Prefix) -> Result<BTreeSet<Name>, Rejection> {
+    let filter = PoolFilter {
+        contains: Some(cidr.first()),
+        ..PoolFilter::default()
+    };
+    let pools = state.pools(tenant, &filter, None, ELSEWHERE_MAX.0)?.items;
+    Ok(pools.into_iter().map(|pool| pool.space).collect())
 }
 
 /// A revision that this node has not applied yet is waited for.
@@ -82,27 +88,29 @@ async fn past(
         Moment::Revision(revision) => Some(revision),
         Moment::Time(_) => None,
     };
-    let (past, stamp) = read_reached(server, call, lookup.reading, reached, viewer, |state| {
-        let look = |at| state.lookup_at(tenant, &lookup.space, cidr, at);
+    let ahead_ms = server.replica().time_ahead_ms();
+    let (seen, stamp) = read_reached(server, call, lookup.reading, reached, viewer, |state| {
         let from = call.admitted.sees_from(state);
-        Ok(look(at).and_then(|mut past| {
-            if past.revision < from {
-                // Before its tenant was made, a role sees what the tenant began with: nothing.
-                past.lookup = look(Moment::Revision(from))?.lookup;
-            }
-            Ok(past)
-        }))
+        let found = past_views(state, tenant, &lookup.space, cidr, (at, from));
+        let warning = match at {
+            Moment::Time(at_ms) => date_warning(state, at_ms, ahead_ms),
+            Moment::Revision(_) => None,
+        };
+        Ok((found, Time(state.history_reach().since_ms), warning))
     })
     .await?;
-    let past = past.map_err(|error| {
+    let (found, since, warning) = seen;
+    let (past, others) = found.map_err(|error| {
         let problem = match error {
-            PastError::Compacted(compacted) => Problem::past_compacted(
-                match at {
+            PastError::Compacted(compacted) => {
+                let moment = match at {
                     Moment::Revision(revision) => format!("revision {revision}"),
                     Moment::Time(ms) => Time(ms).to_string(),
-                },
-                compacted.oldest,
-            ),
+                };
+                let mut problem = Problem::past_compacted(moment, compacted.oldest);
+                problem.detail = format!("{} The history reaches back to {since}.", problem.detail);
+                problem.with("historySince", since.to_string())
+            }
             PastError::NotReached(present) => Problem::invalid_parameter(
                 "at",
                 "is above the present revision",
@@ -114,9 +122,56 @@ async fn past(
         };
         Failure::at(problem, stamp)
     })?;
-    Ok(answer::json(
-        StatusCode::OK,
-        &Lookup::of(&past.lookup, &lookup.space, viewer, past.revision),
-        stamp,
+    let shown = |view, space| Lookup::of(view, space, viewer, past.revision);
+    let document = Lookup {
+        elsewhere: others
+            .iter()
+            .map(|(space, view)| shown(view, space))
+            .collect(),
+        history_since: Some(since),
+        warning,
+        ..shown(&past.lookup, &lookup.space)
+    };
+    Ok(answer::json(StatusCode::OK, &document, stamp))
+}
+
+/// Who had the block at a moment in the space that was asked for, and in the tenant's other spaces. The caller sees
+/// revisions from `from` on.
+fn past_views(
+    state: &State,
+    tenant: &Name,
+    asked: &Name,
+    cidr: Prefix,
+    (at, from): (Moment, u64),
+) -> Result<(PastView, Vec<(Name, LookupView)>), PastError> {
+    let mut past = state.lookup_at(tenant, asked, cidr, at)?;
+    let mut at = at;
+    if past.revision < from {
+        // Before its tenant was made, a role sees what the tenant began with: nothing.
+        at = Moment::Revision(from);
+        past.lookup = state.lookup_at(tenant, asked, cidr, at)?.lookup;
+    }
+    // The pools may be gone, and the tenant as well.
+    let mut spaces = spaces_now(state, tenant, cidr).unwrap_or_default();
+    spaces.extend(state.spaces_of_ended(tenant, cidr, ELSEWHERE_MAX.0));
+    let others = spaces.into_iter().filter(|space| space != asked);
+    let found = others.filter_map(|space| {
+        let view = state.lookup_at(tenant, &space, cidr, at).ok()?.lookup;
+        (!view.pools.is_empty()).then_some((space, view))
+    });
+    Ok((past, found.take(ELSEWHERE_MAX.1).collect()))
+}
+
+/// Why the events around a time may carry the wrong date.
+fn date_warning(state: &State, at_ms: u64, ahead_ms: Option<u64>) -> Option<String> {
+    if let Some(warning) = ahead_ms.and_then(|ahead| time_ahead_warning(ahead, state.version())) {
+        return Some(format!("The answer may be wrong: {warning}"));
+    }
+    let uncertainty = match state.uncertain_correction(at_ms)?.uncertainty_ms() {
+        Some(ms) => format!("{} s", ms.div_ceil(1_000)),
+        None => "the length of an outage".to_owned(),
+    };
+    Some(format!(
+        "The clocks were wrong around this time. Events were redated afterwards, and may be off by up to {uncertainty}."
     ))
 }

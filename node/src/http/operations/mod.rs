@@ -9,6 +9,7 @@ mod batch;
 mod claims;
 mod cluster;
 mod documents;
+mod event_list;
 mod events;
 mod health;
 mod history;
@@ -19,6 +20,7 @@ mod recovery;
 mod search;
 mod settings;
 mod tenants;
+mod time;
 
 use std::future::ready;
 
@@ -73,6 +75,7 @@ handlers! {
     "lookup_show" Read lookup::lookup_show;
     "history_list" Read history::history_list;
     "history_list_all" Read history::history_list_all;
+    "event_list" Read event_list::event_list;
     "event_watch" Read events::event_watch;
     "event_watch_all" Read events::event_watch_all;
     "owner_release" Mutation owners::owner_release;
@@ -84,13 +87,14 @@ handlers! {
     "binding_create" Mutation access::binding_create;
     "binding_list" Read access::binding_list;
     "binding_delete" Mutation access::binding_delete;
-    "change_list" Read access::change_list;
+    "change_list" Read history::change_list;
     "cluster_show" Read cluster::cluster_show;
     "recovery_show" Read recovery::recovery_show;
     "recovery_end" Mutation recovery::recovery_end;
     "tenant_recovery_show" Read recovery::tenant_recovery_show;
     "recovery_report" Mutation recovery::recovery_report;
     "pool_open" Mutation recovery::pool_open;
+    "time_correct" Mutation time::time_correct;
     "settings_show" Read settings::settings_show;
     "settings_edit" Mutation settings::settings_edit;
     "digest_show" Read cluster::digest_show;

@@ -1,12 +1,13 @@
 //! Where ended holdings are found: by generation, by block, and the newest of each claim's name.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use core::ops::Bound;
 
 use twox_hash::XxHash3_128;
 
 use crate::record::{Ended, EndedHolder, TextId};
 use crate::state::store::tables::Tables;
-use crate::words::{Name, Prefix};
+use crate::words::{Address, Name, Prefix};
 
 /// See the module. An ended holding goes by its number in the ring, so that those of one key are in the
 /// order in which they ended.
@@ -93,6 +94,17 @@ impl EndedIndex {
         self.blocks
             .range((scope, block, first)..=(scope, block, u64::MAX))
             .map(|(.., number)| *number)
+    }
+
+    /// The routing domains in which something of a tenant's pools has ended.
+    pub(crate) fn spaces(&self, tenant: TextId) -> impl Iterator<Item = TextId> {
+        let last = Prefix::single(Address::from([u8::MAX; 16]));
+        let after = move |space: TextId| {
+            let from = Bound::Excluded(((tenant, space), last, u64::MAX));
+            let (scope, ..) = self.blocks.range((from, Bound::Unbounded)).next()?;
+            (scope.0 == tenant).then_some(scope.1)
+        };
+        core::iter::successors(after(None), move |space| after(*space))
     }
 
     /// The ended holdings of a block that a tenant had of other tenants' pools, from a number on.

@@ -6,15 +6,28 @@
 //! proposal that came to nothing loses nothing: the next stamp makes up for it.
 //!
 //! Invariants:
-//! 1. Neither time ever goes back.
+//! 1. `now_ms` never goes back. Wall time goes back only by a [`Correction`], which also redates the records.
 //! 2. An entry that was stamped for another leadership than the one that appended it adds nothing.
 //! 3. No wall clock moves `now_ms`.
 //! 4. What a test moved it by is part of the state for ever.
+
+mod correction;
 
 use serde::{Deserialize, Serialize};
 
 use crate::planted::{Bug, planted};
 use crate::words::{Position, Stamp};
+
+pub use correction::{Correction, Instant};
+
+/// Wall time that is ahead of a stamp by no more than this is jitter: it waits until the stamps catch up.
+const JITTER_MS: u64 = 2_000;
+/// Wall time that is ahead by no more than this runs at half speed until the stamps catch up.
+const SLEW_MAX_MS: u64 = 900_000;
+/// A forward step of more than this is remembered, because the clocks may turn out to be wrong.
+const JUMP_MIN_MS: u64 = 3_600_000;
+/// How long a forward step is remembered, by the log's clock.
+const JUMP_KEPT_MS: u64 = 7 * 86_400_000;
 
 /// The clock; it is part of the state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +40,12 @@ pub struct Clock {
     mono_ms: u64,
     /// By how much tests have moved `now_ms`.
     advanced_ms: u64,
+    /// How far `wall_ms` is ahead of the last stamp; 0 if that is jitter or unknown.
+    #[serde(with = "crate::since::v4")]
+    ahead_ms: u64,
+    /// The moment before the earliest recent forward step of wall time.
+    #[serde(with = "crate::since::v4")]
+    before_jump: Option<Instant>,
 }
 
 impl Clock {
@@ -43,6 +62,35 @@ impl Clock {
     /// By how much tests have moved the log's clock since the cluster was formed.
     pub fn advanced_ms(&self) -> u64 {
         self.advanced_ms
+    }
+
+    /// How far wall time is ahead of the clocks of the majority, as of the last entry. Always 0 before state version 4.
+    pub fn ahead_ms(&self) -> u64 {
+        self.ahead_ms
+    }
+
+    /// Wall time without recent forward steps. Irreversible decisions use it, so that a wrong date destroys nothing.
+    pub(crate) fn cautious_wall_ms(&self) -> u64 {
+        let wall_ms = self.wall_ms.saturating_sub(self.ahead_ms);
+        let steady = self
+            .before_jump
+            .map(|before| before.carried_to(self.now_ms));
+        steady.map_or(wall_ms, |steady| steady.min(wall_ms))
+    }
+
+    pub(crate) fn before_jump(&self) -> Option<Instant> {
+        self.before_jump
+    }
+
+    /// The time of the log's clock at which the present leadership began.
+    pub(crate) fn leadership_since_ms(&self) -> u64 {
+        self.now_ms.saturating_sub(self.mono_ms)
+    }
+
+    /// Sets wall time back to that of the last stamp.
+    pub(crate) fn correct(&mut self) {
+        self.wall_ms = self.wall_ms.saturating_sub(self.ahead_ms);
+        (self.ahead_ms, self.before_jump) = (0, None);
     }
 
     /// The wall time at which the log's clock will be there, if both go on alike: not before.
@@ -65,6 +113,35 @@ impl Clock {
     pub(crate) fn advance_by(&mut self, ms: u64) {
         self.now_ms = self.now_ms.saturating_add(ms);
         self.advanced_ms = self.advanced_ms.saturating_add(ms);
+    }
+
+    /// As [`Self::advance`], but wall time keeps running while the stamps are behind it, so that events stay apart.
+    pub(crate) fn advance_correctably(&mut self, at: Position, stamp: &Stamp) {
+        let before = Instant {
+            wall_ms: self.wall_ms,
+            now_ms: self.now_ms,
+        };
+        self.advance(at, stamp);
+        let passed_ms = self.now_ms.saturating_sub(before.now_ms);
+        self.before_jump = self
+            .before_jump
+            .filter(|jump| self.now_ms.saturating_sub(jump.now_ms) <= JUMP_KEPT_MS);
+        let step_ms = self.wall_ms.saturating_sub(before.carried_to(self.now_ms));
+        if before.wall_ms != 0 && step_ms > JUMP_MIN_MS {
+            self.before_jump.get_or_insert(before);
+        }
+        // A stamp of an earlier leadership is old, and says nothing about the present.
+        let is_current = (stamp.clock_term, stamp.clock_node) == (at.term, at.node);
+        self.ahead_ms = 0;
+        if let Some(stamp_ms) = stamp.wall_ms.filter(|_| is_current) {
+            let ahead_ms = self.wall_ms.saturating_sub(stamp_ms);
+            if ahead_ms > JITTER_MS {
+                let is_slewed = ahead_ms <= SLEW_MAX_MS;
+                let run_ms = passed_ms >> u32::from(is_slewed);
+                self.wall_ms = self.wall_ms.saturating_add(run_ms);
+                self.ahead_ms = ahead_ms.saturating_add(run_ms);
+            }
+        }
     }
 
     /// Moves the clock by the stamp of an entry.

@@ -1,0 +1,86 @@
+//! A correction: wall time was ahead and is set back, and the events that carry the wrong date get the right one.
+//!
+//! The log's clock says how long ago an event happened, except that it does not count time without a leader. So an event of
+//! the present leadership is dated exactly by counting back from now. An earlier one is dated by counting forward from the
+//! last moment whose date was right, which is exact up to the first outage after that moment.
+
+use serde::{Deserialize, Serialize};
+
+/// How much later than the log's clock allows an event may be dated without being wrong,
+const TOLERANCE_MS: u64 = 2_000;
+/// plus its age divided by this: monotonic clocks drift by up to 200 ppm.
+const DRIFT_DIVISOR: u64 = 5_000;
+
+/// One moment on both clocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Instant {
+    /// Wall time.
+    pub wall_ms: u64,
+    /// The log's clock.
+    pub now_ms: u64,
+}
+
+/// See the module. It is kept so that an archive can redate the events that it copied before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Correction {
+    /// When it was made, with the right wall time.
+    pub at: Instant,
+    /// By how much wall time was set back.
+    pub step_ms: u64,
+    /// The last moment whose date was right, if one is known.
+    pub anchor: Option<Instant>,
+    /// The first revision that it redates; 0 if all events that were kept had the wrong date.
+    pub first_revision: u64,
+    /// The first revision that is dated by counting back from now.
+    pub exact_revision: u64,
+    /// The last revision that it redates.
+    pub last_revision: u64,
+}
+
+impl Instant {
+    /// The wall time at another time of the log's clock, if there was a leader all the time in between.
+    pub(crate) fn carried_to(self, now_ms: u64) -> u64 {
+        let ahead = self.wall_ms.saturating_add(now_ms);
+        ahead.saturating_sub(self.now_ms)
+    }
+}
+
+impl Correction {
+    /// The right wall time of an event that happened before the correction and was dated `event`.
+    pub fn redate(&self, revision: u64, event: Instant) -> u64 {
+        if !(self.first_revision..=self.last_revision).contains(&revision) {
+            return event.wall_ms;
+        }
+        let latest = self.at.carried_to(event.now_ms).min(self.at.wall_ms);
+        match self.anchor {
+            None => latest.min(event.wall_ms),
+            Some(anchor) if revision >= self.exact_revision => latest.max(anchor.wall_ms),
+            Some(anchor) => anchor
+                .carried_to(event.now_ms)
+                .min(latest)
+                .max(anchor.wall_ms),
+        }
+    }
+
+    /// The time without a leader between the anchor and the correction. Redated events may be early by that much.
+    pub fn uncertainty_ms(&self) -> Option<u64> {
+        let anchor = self.anchor?;
+        let latest = self.at.carried_to(anchor.now_ms);
+        Some(latest.saturating_sub(anchor.wall_ms))
+    }
+
+    /// By how much a moment is dated later than it can have been.
+    pub(crate) fn excess_ms(&self, moment: Instant) -> u64 {
+        let latest = self.at.carried_to(moment.now_ms);
+        moment.wall_ms.saturating_sub(latest)
+    }
+
+    /// Whether a moment carries the wrong date. Tests may have moved the log's clock by `advanced_ms`.
+    pub(crate) fn is_wrong(&self, moment: Instant, advanced_ms: u64) -> bool {
+        let age_ms = self.at.now_ms.saturating_sub(moment.now_ms);
+        let drift_ms = age_ms.checked_div(DRIFT_DIVISOR).unwrap_or(0);
+        let tolerance_ms = TOLERANCE_MS.saturating_add(drift_ms.min(self.step_ms >> 1_u32));
+        moment.wall_ms > self.at.wall_ms
+            || self.excess_ms(moment) > tolerance_ms.saturating_add(advanced_ms)
+    }
+}

@@ -1,0 +1,127 @@
+//! Sets wall time back after the clocks of a majority were ahead.
+//!
+//! Clocks that step back may have been corrected, or may be wrong now, and redating the history by wrong clocks would
+//! destroy it. So the state corrects itself only if the step undoes an earlier forward step. Otherwise an operator decides.
+//!
+//! Invariants:
+//! 1. Events are in the order of their wall times, before and after a correction.
+//! 2. A correction changes no time of the log's clock: no lease or grace period ends earlier or later.
+
+use crate::clock::{Correction, Instant};
+use crate::record::Event;
+use crate::rules::Rule;
+use crate::words::{Outcome, Position, Stamp};
+
+use super::State;
+
+/// A smaller step back is left to slewing.
+const AUTOMATIC_MIN_MS: u64 = 60_000;
+/// A step back undoes a forward step if they differ by at most the forward step divided by this.
+const MISMATCH_DIVISOR: u64 = 20;
+/// A date that is off by no more than this is as good as any.
+const CERTAIN_MS: u64 = 1_000;
+/// Most corrections that the state lists.
+const CORRECTIONS_MAX: usize = 16;
+
+impl State {
+    /// The latest corrections of wall time, oldest first.
+    pub fn time_corrections(&self) -> &[Correction] {
+        &self.meta.corrections
+    }
+
+    /// The correction that has left the dates of the events around a time uncertain.
+    pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
+        let mut corrections = self.meta.corrections.iter();
+        corrections.find(|correction| {
+            let from_ms = correction.anchor.map_or(0, |anchor| anchor.wall_ms);
+            correction.first_revision < correction.exact_revision
+                && (from_ms..=correction.at.wall_ms).contains(&at_ms)
+                && correction.uncertainty_ms().is_none_or(|ms| ms > CERTAIN_MS)
+        })
+    }
+
+    /// Moves both clocks by the stamp of an entry.
+    pub(super) fn clock_stamp(&mut self, at: Position, stamp: &Stamp) {
+        if !self.follows(Rule::WallTimeIsCorrected) {
+            self.meta.clock.advance(at, stamp);
+            return;
+        }
+        self.meta.clock.advance_correctably(at, stamp);
+        if self.meta.clock.ahead_ms() > AUTOMATIC_MIN_MS {
+            let (correction, first) = self.correction_plan();
+            if self.undoes_a_jump(&correction, first) {
+                self.correction_commit(correction, first);
+            }
+        }
+    }
+
+    /// The operator states that the clocks are right now.
+    pub(super) fn time_correct(&mut self) -> Outcome {
+        if self.meta.clock.ahead_ms() > 0 {
+            let (correction, first) = self.correction_plan();
+            self.revision_open();
+            // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
+            if !self.attempting {
+                self.correction_commit(correction, first);
+            }
+        }
+        Outcome::Done
+    }
+
+    /// The correction to the time of the last stamp, and the number of the first event that it redates.
+    fn correction_plan(&self) -> (Correction, u64) {
+        let (clock, ring) = (&self.meta.clock, &self.tables.events);
+        let mut correction = Correction {
+            at: Instant {
+                wall_ms: clock.wall_ms().saturating_sub(clock.ahead_ms()),
+                now_ms: clock.now_ms(),
+            },
+            step_ms: clock.ahead_ms(),
+            anchor: None,
+            first_revision: 0,
+            exact_revision: 0,
+            last_revision: self.meta.revision,
+        };
+        let is_right = |moment: Instant| !correction.is_wrong(moment, clock.advanced_ms());
+        let first = ring.first_after(|event| is_right(event.instant()));
+        let last_right = first.checked_sub(1).and_then(|number| ring.get(number));
+        let before_jump = clock.before_jump().filter(|moment| is_right(*moment));
+        let anchors = last_right.map(Event::instant);
+        let anchors = anchors.into_iter().chain(before_jump);
+        correction.anchor = anchors.max_by_key(|moment| (moment.wall_ms, moment.now_ms));
+
+        let next_revision = self.meta.revision.saturating_add(1);
+        let revision_of = |number| {
+            ring.get(number)
+                .map_or(next_revision, |event| event.revision)
+        };
+        if correction.anchor.is_some() {
+            correction.first_revision = revision_of(first);
+        }
+        let leadership = ring.first_after(|event| event.now_ms <= clock.leadership_since_ms());
+        // The long outage between a backup and its restore lies before every event of the restored cluster.
+        let restored = self.meta.restores.last().map(|restore| restore.revision);
+        let restored = restored.filter(|revision| *revision > correction.first_revision);
+        correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
+        (correction, first)
+    }
+
+    fn undoes_a_jump(&self, correction: &Correction, first: u64) -> bool {
+        let event = self.tables.events.get(first);
+        // Before state version 4 wall time stood still while it was ahead, so the first wrong event shows the whole jump.
+        let excess_ms = event.map_or(0, |event| correction.excess_ms(event.instant()));
+        let jump_ms = correction.step_ms.max(excess_ms);
+        let mismatch_max = jump_ms.checked_div(MISMATCH_DIVISOR).unwrap_or(0);
+        let mismatch = correction.uncertainty_ms();
+        mismatch.is_some_and(|mismatch| mismatch <= mismatch_max)
+    }
+
+    fn correction_commit(&mut self, correction: Correction, first: u64) {
+        self.meta.clock.correct();
+        self.redate(&correction, first);
+        if self.meta.corrections.len() >= CORRECTIONS_MAX {
+            self.meta.corrections.remove(0);
+        }
+        self.meta.corrections.push(correction);
+    }
+}

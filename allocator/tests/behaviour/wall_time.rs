@@ -1,0 +1,245 @@
+//! Clocks that are wrong and are corrected: wall time returns, and the history gets the right dates.
+
+use allocator::access::{Bearer, Grant, PassSpec, Role, TokenHash};
+use allocator::command::{Entry, Position, Stamp};
+use allocator::history::Moment;
+use allocator::state::RestoreOptions;
+
+use crate::prelude::*;
+
+const TODAY: u64 = 1_790_000_000_000;
+const DAY: u64 = 86_400_000;
+const YEAR: i64 = 365 * 86_400_000;
+
+/// A cluster with a pool of one address, whose hosts' clocks are off by `error_ms`.
+struct World {
+    state: State,
+    true_ms: u64,
+    error_ms: i64,
+    term: u64,
+    mono_ms: u64,
+    /// Who took the address, and when.
+    holders: Vec<(String, u64)>,
+}
+
+impl World {
+    fn new(version: u32) -> Self {
+        let mut world = Self {
+            state: State::new(),
+            true_ms: TODAY,
+            error_ms: 0,
+            term: 1,
+            mono_ms: 0,
+            holders: Vec::new(),
+        };
+        for version in 2..=version {
+            world.ok(Command::ActivateVersion { version });
+        }
+        world.ok(tenant(TENANT));
+        world.ok(root("p", "10.0.0.0/32"));
+        world.hand_over();
+        world
+    }
+
+    fn ok(&mut self, given: impl Into<Given>) {
+        let stamp = Stamp {
+            clock_term: self.term,
+            clock_node: 1,
+            mono_ms: self.mono_ms,
+            wall_ms: Some(self.true_ms.saturating_add_signed(self.error_ms)),
+        };
+        let at = Position {
+            term: self.term,
+            node: 1,
+            index: 1,
+        };
+        let commands = vec![envelope(given)];
+        let answers = self.state.apply(at, &Entry { stamp, commands });
+        assert!(answers[0].result.is_ok(), "{answers:?}");
+        self.state.audit().unwrap();
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.true_ms += ms;
+        self.mono_ms += ms;
+        self.ok(Command::Tick);
+    }
+
+    fn outage(&mut self, ms: u64) {
+        self.true_ms += ms;
+        (self.term, self.mono_ms) = (self.term + 1, 0);
+    }
+
+    /// Ten seconds later the address goes to the next claim.
+    fn hand_over(&mut self) {
+        self.pass(10_000);
+        if let Some((last, _)) = self.holders.last().cloned() {
+            self.ok(release(&last, None));
+        }
+        let next = format!("c{}", self.holders.len());
+        self.ok(claim(&next, "p", "32"));
+        self.holders.push((next, self.true_ms));
+    }
+
+    /// The clocks are off for two handovers, and right again for two more.
+    fn incident(&mut self, error_ms: i64) {
+        for error_ms in [error_ms, error_ms, 0, 0] {
+            self.error_ms = error_ms;
+            self.hand_over();
+        }
+    }
+
+    #[track_caller]
+    fn assert_all_is_right(&self) {
+        assert_eq!(self.state.clock().wall_ms(), self.true_ms);
+        for (holder, since_ms) in &self.holders {
+            let (tenant, space) = (name(TENANT), name("default"));
+            let at = Moment::Time(*since_ms);
+            let past = self
+                .state
+                .lookup_at(&tenant, &space, block("10.0.0.0/32"), at);
+            let claim = past.unwrap().lookup.claim.unwrap();
+            assert_eq!(
+                (claim.spec.name.as_str(), claim.allocated_at_ms),
+                (&**holder, *since_ms)
+            );
+        }
+    }
+}
+
+#[test]
+fn time_returns_by_itself_when_the_clocks_undo_their_jump() {
+    for error_ms in [YEAR, 7_200_000, 300_000] {
+        let mut world = World::new(4);
+        world.incident(error_ms);
+        world.assert_all_is_right();
+        world.incident(error_ms);
+        world.assert_all_is_right();
+        assert_eq!(world.state.time_corrections().len(), 2);
+    }
+}
+
+#[test]
+fn time_that_ran_ahead_under_version_3_returns_after_the_upgrade() {
+    let mut world = World::new(3);
+    world.incident(YEAR);
+    assert!(world.state.clock().wall_ms() > world.true_ms + 300 * DAY);
+    world.outage(60_000);
+    world.ok(Command::ActivateVersion { version: 4 });
+    world.hand_over();
+    world.assert_all_is_right();
+    let uncertain = world.state.uncertain_correction(world.holders[2].1);
+    assert_eq!(uncertain.unwrap().uncertainty_ms(), Some(60_000));
+}
+
+#[test]
+fn time_that_ran_ahead_before_a_backup_returns_after_the_restore() {
+    let mut world = World::new(3);
+    world.incident(YEAR);
+    world.outage(3 * DAY);
+    world.state.restore(RestoreOptions {
+        keep_tokens: false,
+        random: 7,
+        wall_ms: world.true_ms,
+    });
+    world.ok(Command::Form { cluster_id: 2 });
+    world.assert_all_is_right();
+    assert_eq!(world.state.restores()[0].backup_at_ms, world.holders[4].1);
+}
+
+#[test]
+fn clocks_that_are_behind_leave_the_history_alone() {
+    let mut world = World::new(4);
+    world.incident(-YEAR);
+    world.assert_all_is_right();
+    assert!(world.state.time_corrections().is_empty());
+}
+
+#[test]
+fn an_operator_corrects_the_time_if_the_state_cannot_tell_which_is_right() {
+    let mut world = World::new(4);
+    world.outage(100 * DAY);
+    world.incident(YEAR);
+    assert_eq!(world.state.clock().ahead_ms(), YEAR.unsigned_abs());
+    let digest = world.state.digest();
+    world.state.dry_run(&envelope(Command::TimeCorrect));
+    assert_eq!(world.state.digest(), digest);
+    world.ok(Command::TimeCorrect);
+    world.assert_all_is_right();
+    let digest = world.state.digest();
+    world.ok(Command::TimeCorrect);
+    assert_eq!(world.state.digest(), digest, "a repeat changes nothing");
+}
+
+#[test]
+fn a_small_step_back_is_slewed_and_events_stay_apart() {
+    let mut world = World::new(4);
+    world.error_ms = -30_000;
+    let before = world.state.clock().wall_ms();
+    world.pass(10_000);
+    assert_eq!(world.state.clock().wall_ms(), before + 5_000);
+    for _ in 0..10 {
+        world.pass(10_000);
+    }
+    assert_eq!(world.state.clock().wall_ms(), world.true_ms - 30_000);
+}
+
+#[test]
+fn a_wrong_date_ends_no_lease_and_purges_no_token() {
+    let token = |number: u8, ends_at_ms| {
+        Command::PassCreate(Box::new(PassSpec {
+            name: name(&format!("t{number}")),
+            bearer: Bearer::Token(TokenHash([number; 32])),
+            grants: vec![Grant::Role {
+                role: Role::Admin,
+                tenant: None,
+            }],
+            ends_at_ms,
+        }))
+    };
+    let has = |world: &World| {
+        world
+            .state
+            .pass_of(&Bearer::Token(TokenHash([1; 32])))
+            .is_some()
+    };
+    let mut world = World::new(4);
+    world.ok(token(1, Some(TODAY + DAY)));
+    world.ok(root("q", "10.1.0.0/24"));
+    let mut leased = claim("leased", "q", "32");
+    leased.life.ttl_seconds = Some(3_600);
+    world.ok(leased);
+    let expires_at_ms = world.true_ms + 3_600_000;
+    world.error_ms = YEAR;
+    world.ok(token(2, None));
+    world.ok(Command::Expire { holds_max: 10 });
+    world.error_ms = 0;
+    world.pass(15_000);
+    let leased = world.state.claim(&name(TENANT), &name("leased")).unwrap();
+    assert_eq!(leased.expires_at_ms, Some(expires_at_ms));
+    assert!(has(&world));
+    world.pass(9 * DAY);
+    world.ok(token(3, None));
+    assert!(!has(&world), "a token that has really expired is purged");
+}
+
+#[test]
+fn the_reach_shows_when_size_cuts_the_history_below_its_age() {
+    let mut world = World::new(4);
+    assert_eq!(world.state.history_reach().since_ms, TODAY);
+    let limit = |count| {
+        Command::SettingsEdit(allocator::settings::SettingsEdit {
+            events_max_count: allocator::settings::SettingChange::To(count),
+            ..Default::default()
+        })
+    };
+    world.ok(limit(1_000));
+    for _ in 0..510 {
+        world.hand_over();
+    }
+    let reach = world.state.history_reach();
+    assert_eq!(reach.since_ms, world.true_ms - 5_000_000);
+    assert_eq!(reach.shortfall_ms, 7 * DAY - 5_000_000);
+    world.ok(limit(2_000));
+    assert_eq!(world.state.history_reach().shortfall_ms, 0);
+}

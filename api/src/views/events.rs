@@ -1,0 +1,286 @@
+//! Events for an archive. Each is complete without the cluster, and a page names everything that interrupts them.
+
+use allocator::clock::{Correction, Instant};
+use allocator::history::{FeedEvent, HoldingView};
+use allocator::name::{Name, Owner};
+use allocator::recovery::Restore;
+use allocator::view::{Phase, Purpose};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::change::stated;
+use super::{Change, WatchType};
+use crate::fields::Labels;
+use crate::scalar::{Cidr, Hex128, Time};
+
+/// A page of the events of all tenants.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EventPage {
+    /// The events that are kept after `after`, the oldest first.
+    pub items: Vec<LoggedEvent>,
+    /// More events follow.
+    pub more: bool,
+    /// The cluster.
+    pub cluster_id: Hex128,
+    /// The time of the hosts' clocks when the page was read.
+    pub now: Time,
+    /// The newest event that was dropped. If it comes after `after`, events are missing before this page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dropped: Option<Dropped>,
+    /// The last 64 restores, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<EventRestore>,
+    /// The last 16 corrections of the cluster's time, oldest first. The items have their corrected dates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub time_corrections: Vec<TimeCorrection>,
+    /// Why recent events may carry the wrong date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// The revision that the page shows.
+    pub revision: u64,
+}
+
+/// An event with its allocation and actor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LoggedEvent {
+    /// When it happened.
+    pub at: Time,
+    /// Its revision.
+    pub revision: u64,
+    /// Its place among the events of that revision, from 0.
+    pub ordinal: u32,
+    /// The log's clock at the event, in milliseconds.
+    pub clock_ms: u64,
+    /// What happened.
+    #[serde(rename = "type")]
+    pub kind: WatchType,
+    /// The allocation of the claim or child pool that it concerns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allocation: Option<LoggedAllocation>,
+    /// The allocation's block is free from this event on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub frees: bool,
+    /// The allocation's pool was closed after a restore: the event records what had happened before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub recovery: bool,
+    /// Who asked for it; absent if the log's clock did it, or access control was off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
+    /// The address that the request came from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// The tenant, in an event without an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub tenant: Option<Name>,
+    /// The pool, in an event without an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub pool: Option<Name>,
+    /// The token or binding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub name: Option<Name>,
+}
+
+/// A block with its holder.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LoggedAllocation {
+    /// The block.
+    pub cidr: Cidr,
+    /// The routing domain.
+    #[schema(value_type = String)]
+    pub space: Name,
+    /// The tenant of the pool.
+    #[schema(value_type = String)]
+    pub pool_tenant: Name,
+    /// The pool that the block is from.
+    #[schema(value_type = String)]
+    pub pool: Name,
+    /// The tenant of the holder.
+    #[schema(value_type = String)]
+    pub tenant: Name,
+    /// Whether the holder is a claim or a child pool.
+    #[schema(schema_with = super::allocation::purpose_schema)]
+    pub purpose: Purpose,
+    /// The name of the claim or child pool.
+    #[schema(value_type = String)]
+    pub holder: Name,
+    /// Its owner, which does not change during an allocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Owner>,
+    /// Identifies the allocation.
+    pub generation: u64,
+    /// Its phase after the event.
+    #[schema(schema_with = super::allocation::phase_schema)]
+    pub phase: Phase,
+    /// When it began.
+    pub since: Time,
+    /// When it was released or expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub released_at: Option<Time>,
+    /// When it was restored from a backup, if it began before the last restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_at: Option<Time>,
+    /// The holder's labels, as last edited when the event was read.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+    /// The holder's description, as last edited when the event was read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+/// The newest event that was dropped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Dropped {
+    /// Its revision.
+    pub revision: u64,
+    /// Its place in that revision.
+    pub ordinal: u32,
+    /// When it happened.
+    pub at: Time,
+}
+
+/// A restore: the events of the lost cluster after `backupRevision` are not in this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EventRestore {
+    /// The cluster that the backup was taken from.
+    pub backup_cluster_id: Hex128,
+    /// The last revision in the backup.
+    pub backup_revision: u64,
+    /// The last generation in the backup.
+    pub backup_generation: u64,
+    /// When the backup was taken.
+    pub backup_at: Time,
+    /// The first revision after the restore.
+    pub revision: u64,
+    /// When the backup was restored.
+    pub restored_at: Time,
+}
+
+/// A correction of the cluster's time, with all that is needed to redate events that were read before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TimeCorrection {
+    /// When it was made.
+    pub at: Time,
+    /// The log's clock then.
+    pub clock_ms: u64,
+    /// By how much the time was set back.
+    pub step_ms: u64,
+    /// The last moment whose date was right, if one is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor_at: Option<Time>,
+    /// The log's clock at that moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anchor_clock_ms: Option<u64>,
+    /// The first revision that was redated.
+    pub first_revision: u64,
+    /// Events from this revision on are dated back from `at` by the log's clock, earlier ones forward from `anchorAt`.
+    pub exact_revision: u64,
+    /// The last revision that was redated.
+    pub last_revision: u64,
+}
+
+impl LoggedEvent {
+    /// `restores`: those of the cluster.
+    pub fn of(event: &FeedEvent, restores: &[Restore]) -> Self {
+        let change = Change::from(&event.change);
+        let mut earlier = restores.iter().rev();
+        let restore = earlier.find(|restore| restore.revision <= change.revision);
+        let allocation = event.allocation.as_ref();
+        let allocation = allocation.map(|view| LoggedAllocation::of(view, restore));
+        // The events of the restore itself were made offline, with the time of the backup.
+        let offline = restore.filter(|restore| change.at.0 <= restore.backup_at_ms);
+        Self {
+            at: change
+                .at
+                .max(Time(offline.map_or(0, |restore| restore.at_ms))),
+            revision: change.revision,
+            ordinal: event.change.id.ordinal,
+            clock_ms: event.clock_ms,
+            kind: change.kind,
+            frees: event.frees,
+            recovery: event.in_recovery,
+            actor: change.actor,
+            source: change.source,
+            tenant: change.tenant.filter(|_| allocation.is_none()),
+            pool: change.pool.filter(|_| allocation.is_none()),
+            name: change.name,
+            allocation,
+        }
+    }
+}
+
+impl LoggedAllocation {
+    fn of(view: &HoldingView, restore: Option<&Restore>) -> Self {
+        let restore = restore.filter(|restore| view.generation <= restore.backup_generation);
+        Self {
+            cidr: Cidr(view.cidr),
+            space: view.space.clone(),
+            pool_tenant: view.tenant.clone(),
+            pool: view.pool.clone(),
+            tenant: view.holder.0.clone(),
+            purpose: view.purpose,
+            holder: view.holder.1.clone(),
+            owner: view.owner.clone(),
+            generation: view.generation,
+            phase: view.phase,
+            since: Time(view.from_ms),
+            released_at: view.end.as_ref().map(|end| Time(end.at_ms)),
+            restored_at: restore.map(|restore| Time(restore.at_ms)),
+            labels: Labels::from(&view.labels),
+            description: stated(&view.description),
+        }
+    }
+}
+
+impl From<&Restore> for EventRestore {
+    fn from(restore: &Restore) -> Self {
+        Self {
+            backup_cluster_id: Hex128(restore.backup_cluster_id.unwrap_or(0)),
+            backup_revision: restore.backup_revision,
+            backup_generation: restore.backup_generation,
+            backup_at: Time(restore.backup_at_ms),
+            revision: restore.revision,
+            restored_at: Time(restore.at_ms),
+        }
+    }
+}
+
+impl From<&Correction> for TimeCorrection {
+    fn from(correction: &Correction) -> Self {
+        Self {
+            at: Time(correction.at.wall_ms),
+            clock_ms: correction.at.now_ms,
+            step_ms: correction.step_ms,
+            anchor_at: correction.anchor.map(|anchor| Time(anchor.wall_ms)),
+            anchor_clock_ms: correction.anchor.map(|anchor| anchor.now_ms),
+            first_revision: correction.first_revision,
+            exact_revision: correction.exact_revision,
+            last_revision: correction.last_revision,
+        }
+    }
+}
+
+impl From<&TimeCorrection> for Correction {
+    fn from(view: &TimeCorrection) -> Self {
+        let instant = |(Time(wall_ms), now_ms)| Instant { wall_ms, now_ms };
+        Self {
+            at: instant((view.at, view.clock_ms)),
+            step_ms: view.step_ms,
+            anchor: view.anchor_at.zip(view.anchor_clock_ms).map(instant),
+            first_revision: view.first_revision,
+            exact_revision: view.exact_revision,
+            last_revision: view.last_revision,
+        }
+    }
+}

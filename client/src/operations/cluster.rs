@@ -70,6 +70,12 @@ impl Client {
         .await
     }
 
+    /// Sets the cluster's wall time back to that of the hosts' clocks, and redates the history.
+    pub async fn time_correct(&self) -> Result<Answer<api::views::TimeCorrected>, Error> {
+        let path = "/v1/cluster/time/correct".to_owned();
+        self.mutate(Request::post(path, Safety::Repeatable)).await
+    }
+
     /// Shows the settings that all nodes share.
     pub async fn settings_show(&self) -> Result<Answer<Settings>, Error> {
         self.read(Request::get("/v1/cluster/settings".to_owned()))

@@ -2,7 +2,7 @@
 
 use allocator::name::Name;
 
-use api::views::{Holding, List};
+use api::views::{Change, EventPage, HistoryPage, Holding, List};
 
 use super::Filter;
 use crate::request::Request;
@@ -15,11 +15,31 @@ impl Client {
         tenant: Option<&Name>,
         filter: &Filter,
     ) -> Result<Answer<List<Holding>>, Error> {
-        let path = match tenant {
-            Some(tenant) => format!("/v1/tenants/{tenant}/history"),
-            None => "/v1/history".to_owned(),
-        };
-        self.read(filter.apply(Request::get(path))).await
+        self.read(filter.apply(history(tenant))).await
+    }
+
+    /// As [`Self::history_list`], with the date to which the history reaches back.
+    pub async fn history_page(
+        &self,
+        tenant: Option<&Name>,
+        filter: &Filter,
+    ) -> Result<Answer<HistoryPage<List<Holding>>>, Error> {
+        self.read(filter.apply(history(tenant))).await
+    }
+
+    /// As [`Self::change_list`], with the date to which the history reaches back.
+    pub async fn change_page(
+        &self,
+        filter: &Filter,
+    ) -> Result<Answer<HistoryPage<List<Change>>>, Error> {
+        self.read(filter.apply(Request::get("/v1/audit".to_owned())))
+            .await
+    }
+
+    /// Lists the events of all tenants for an archive.
+    pub async fn event_list(&self, filter: &Filter) -> Result<Answer<EventPage>, Error> {
+        self.read(filter.apply(Request::get("/v1/events".to_owned())))
+            .await
     }
 
     /// Follows what happens to a tenant, or to all: what comes after a revision, else what comes from
@@ -37,4 +57,11 @@ impl Client {
         let request = filter.apply(Request::get(path));
         Watch::new(self.clone(), request.query("fromRevision", from_revision))
     }
+}
+
+fn history(tenant: Option<&Name>) -> Request {
+    Request::get(match tenant {
+        Some(tenant) => format!("/v1/tenants/{tenant}/history"),
+        None => "/v1/history".to_owned(),
+    })
 }

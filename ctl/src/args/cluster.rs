@@ -52,6 +52,11 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         dry_run: DryRun,
     },
+    /// Set the cluster's time back to that of the hosts' clocks, and redate the history
+    CorrectTime {
+        #[command(flatten)]
+        destroy: Destroy,
+    },
     /// Rebuild the damaged state of a member from the leader's
     Rebuild {
         /// Its id

@@ -9,6 +9,7 @@
 pub(crate) mod allocations;
 pub(crate) mod exhaustion;
 mod exposition;
+pub(crate) mod history;
 pub(crate) mod http;
 pub(crate) mod issuers;
 pub(crate) mod life;
@@ -89,6 +90,7 @@ fn install() -> Result<PrometheusHandle, MetricsError> {
 pub(crate) fn describe() {
     allocations::describe();
     life::describe();
+    history::describe();
     http::describe();
     issuers::describe();
     stages::describe();

@@ -87,6 +87,7 @@ impl Inner {
             // Disks of one size are full together: were their nodes not ready, nobody would serve while all still can.
             health.warnings.extend(hold.control.warnings());
         }
+        health.warnings.extend(self.time_warning());
         if let Some(reason) = self.leaves.waits_for() {
             let warning = format!("this node was told to stop and waits for its turn: {reason}");
             health.warnings.push(warning);

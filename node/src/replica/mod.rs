@@ -32,6 +32,7 @@ mod state_check;
 mod status;
 mod upgrade;
 mod upkeep;
+mod wall_time;
 
 #[cfg(test)]
 mod tests;
@@ -50,6 +51,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 pub(crate) use crate::peers::wire::Rebuilding;
+pub(crate) use wall_time::time_ahead_warning;
 
 pub use crate::consensus::Timers;
 pub use crate::peers::wire::MemberChange;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use allocator::command::Command;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -75,6 +76,8 @@ pub(super) async fn run(replica: Weak<Inner>) {
         let applied_index = inner.applied.at().index.unwrap_or(0);
         let apart_seconds = inner.clock.apart_seconds();
         gauges.set(&inner.consensus.standing(), applied_index, apart_seconds);
+        let reach = inner.applied.read(allocator::State::history_reach);
+        crate::metrics::history::set(&reach, inner.time_ahead_ms());
         pause = if inner.clock.apart_seconds().is_some() {
             ROUND_EVERY
         } else {
@@ -140,8 +143,12 @@ impl Inner {
             .voter_ids()
             .into_iter()
             .collect();
+        // Once a wrong time can be corrected, the first majority after a start counts at once. Waiting for a second reading
+        // would date the first events after a long outage before that outage.
+        let is_correctable = self.applied.version() >= Command::TimeCorrect.since();
         let state_wall_ms = self.applied.read(|state| state.clock().wall_ms());
-        self.clock.settle(&voters, state_wall_ms);
+        self.clock
+            .settle(&voters, if is_correctable { 0 } else { state_wall_ms });
         let Some(seconds) = self.clock.apart_seconds() else {
             return;
         };

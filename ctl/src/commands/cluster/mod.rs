@@ -1,6 +1,7 @@
 //! `ipamctl cluster …`
 
 mod backup;
+mod correct_time;
 mod digest;
 mod members;
 mod readiness;
@@ -42,6 +43,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             show(context, &cluster)
         }
         ClusterCommand::Upgrade { dry_run } => upgrade(context, dry_run).await,
+        ClusterCommand::CorrectTime { destroy } => correct_time::run(context, destroy).await,
         ClusterCommand::Rebuild { id, dry_run } => rebuild(context, id, dry_run).await,
         ClusterCommand::Settings(command) => super::settings::run(context, command).await,
         ClusterCommand::Digest { revision } => digest(context, revision).await,

@@ -1,21 +1,20 @@
 //! Tokens, bindings, who somebody is, and who did what.
 
-use allocator::State;
 use allocator::access::PassKind;
 use allocator::answer::Outcome;
 use allocator::command::Command;
 use api::problem::Viewer;
 use api::reply::Body;
-use api::requests::query::{self, ChangeList, Mutation, PassList};
+use api::requests::query::{self, Mutation, PassList};
 use api::requests::{BindingCreate, TokenCreate};
 use api::scalar::Time;
-use api::views::{Binding, Change, Role, Token, WhoAmI};
+use api::views::{Binding, Role, Token, WhoAmI};
 use hyper::StatusCode;
 
 use crate::http::access::last_admin_warning;
 use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
-use crate::http::read::{STEP_HOLDS, Wanted, page_size, read, read_page};
+use crate::http::read::{page_size, read};
 use crate::http::server::Server;
 use crate::http::write::{Written, write};
 
@@ -126,23 +125,4 @@ fn reply_with(written: &Written, warning: Option<String>) -> Answered {
         _ => {}
     }
     Ok(written.encode(&reply))
-}
-
-pub(super) async fn change_list(server: &Server, call: Call) -> Answered {
-    let list = ChangeList::parse(call.query())?;
-    let wanted = Wanted {
-        after: list.after,
-        limit: list.limit,
-        step: STEP_HOLDS,
-    };
-    let look =
-        |state: &State, after: Option<&_>, limit| Ok(state.changes(&list.filter, after, limit));
-    let (page, stamp) = read_page(server, &call, list.reading, Viewer::Admin, wanted, look).await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list(
-        &page.items,
-        |view| Change::from(view),
-        next,
-        stamp,
-    ))
 }

@@ -18,10 +18,13 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Frees what pods left behind when this machine lost power, and delivers what could not be given back while no node
-    /// answered. It runs until it is stopped.
+    /// answered. After a restore it recovers the addresses of running pods. It runs until it is stopped.
     Agent(Agent),
     /// Copies this program, a network configuration, the token and the authority to where the runtime finds them.
     Install(Install),
+    /// Applies `network_name` and `node_slice_size` to a network that has pools already. Running pods keep their addresses.
+    /// Run it once for each network, after all hosts have this version.
+    Migrate(Migrate),
 }
 
 /// Where things are, for both.
@@ -84,6 +87,21 @@ pub(crate) struct Install {
     /// This machine's name in the cluster, if it is neither its host name nor in the token.
     #[arg(long, value_name = "NAME", env = "IPAM_CNI_NODE_NAME")]
     pub(crate) node_name: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Migrate {
+    /// The network's configuration or configuration list.
+    pub(crate) file: PathBuf,
+    /// A file with a token that has the role operator; the configuration's tokenFile if absent.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) token: Option<PathBuf>,
+    /// The CA certificates of the nodes; the configuration's caFile if absent.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ca: Option<PathBuf>,
+    /// Where ipamd listens; the configuration's endpoints if absent.
+    #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
+    pub(crate) endpoints: Vec<String>,
 }
 
 /// `90s`, `2m` or a number of seconds.

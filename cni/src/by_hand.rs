@@ -5,12 +5,13 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::arguments::{Arguments, Command};
-use crate::{agent, install, note, version};
+use crate::{agent, install, migrate, note, version};
 
 pub(crate) fn run() -> ExitCode {
     let done = match Arguments::parse().command {
         Some(Command::Agent(agent)) => agent::run(&agent),
         Some(Command::Install(install)) => install::run(&install),
+        Some(Command::Migrate(arguments)) => migrate::run(&arguments),
         None => {
             note(&format!(
                 "a CNI plugin, version {}, for a container runtime to call; `ipam-cni --help` tells the rest",

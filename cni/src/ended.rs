@@ -38,10 +38,9 @@ async fn tell(site: &Site, waiting: &[Record]) -> Result<(), Failure> {
         let mut refusals = told.by_ref().take(record.claims.len()).flatten();
         let refusal = refusals.next();
         refusals.for_each(drop);
-        let refusal = if record.claims.is_empty() {
-            site.release_record(record).await?
-        } else {
-            refusal
+        let refusal = match refusal {
+            None => site.release_remaining(record).await?,
+            refusal @ Some(_) => refusal,
         };
         match refusal {
             Some(failure) if failure.code == Code::TryAgain => {}

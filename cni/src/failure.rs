@@ -10,6 +10,9 @@ use serde::Serialize;
 pub(crate) const POOL_FULL: &str =
     "Pods that end give their addresses back; `ipamctl pool resize` gives the pool more.";
 
+/// What helps if a pool is closed.
+pub(crate) const POOL_CLOSED: &str = "Running pods keep their addresses. `ipamctl cluster recover --status` shows which hosts have recovered theirs.";
+
 /// The kind of a failure. Numbers below 100 are the specification's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
@@ -92,6 +95,7 @@ impl Failure {
                  Has this machine the same name in ipam.nodeName?"
                     .to_owned(),
             ),
+            Some(ProblemCode::PoolClosed) => (Code::TryAgain, POOL_CLOSED.to_owned()),
             Some(ProblemCode::AddressTaken) => (Code::TryAgain, facts),
             _ if problem.retryable => (Code::TryAgain, facts),
             _ => (Code::Refused, facts),

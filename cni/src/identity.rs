@@ -38,11 +38,7 @@ impl Holder<'_> {
         } = self.attachment;
         let index = index.to_string();
         let identity = [self.network, self.node, container, interface, &index].join("\0");
-        let mut name = "cni.".to_owned();
-        for byte in &Sha256::digest(identity.as_bytes())[..20] {
-            write!(name, "{byte:02x}").expect("a string takes what is written");
-        }
-        name
+        format!("cni.{}", digest(&identity))
     }
 
     /// The key of the owner. A pod that keeps its address is the same one in any container, on any node.
@@ -90,6 +86,15 @@ impl Holder<'_> {
                 .collect(),
         )
     }
+}
+
+/// The first 40 hex digits of the text's SHA-256.
+pub(crate) fn digest(text: &str) -> String {
+    let mut digits = String::new();
+    for byte in &Sha256::digest(text.as_bytes())[..20] {
+        write!(digits, "{byte:02x}").expect("a string takes what is written");
+    }
+    digits
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! `ipam-cni`, the CNI plugin that gives pods their addresses (`ipam.type` in a network configuration).
 //!
 //! A runtime starts it for each call, with variables and a configuration on stdin, and reads its answer from stdout. Without
-//! `CNI_COMMAND` it is a program for people and for a `DaemonSet`: `agent` and `install`.
+//! `CNI_COMMAND` it is a program for people and for a `DaemonSet`: `agent`, `install` and `migrate`.
 //!
 //! 1. It has one thread and does nothing that the call does not need: a pod waits for it.
 //! 2. What it keeps on the machine helps, and decides nothing: ipamd knows who holds what.
 //! 3. It frees by generation only, so that a late or repeated release never frees something newer.
 
 mod agent;
+mod allocate;
 mod answer;
 mod arguments;
 mod by_hand;
@@ -18,8 +19,10 @@ mod ended;
 mod failure;
 mod identity;
 mod install;
+mod migrate;
 mod plan;
 mod protocol;
+mod range_pools;
 mod site;
 mod state;
 mod token;

@@ -1,109 +1,221 @@
-//! Which claims an ADD makes: one for each address, all in one batch that is done as a whole or not at all.
+//! The claims of an ADD: one for each address, and the pools that each may try.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
 
-use allocator::name::Name;
-use allocator::prefix::{Address, Family, Prefix};
+use allocator::prefix::{Address, Prefix};
 use api::fields::{self, Labels, PoolRef};
 use api::pool_selector::{MatchExpression, MatchOperator, PoolSelector};
 use api::requests::{Batch, BatchOperation, ClaimCreate};
+use api::views::Pool;
 
 use crate::config::addresses::{Addresses, NodeBlock, Sources};
-use crate::config::range::{self, NETWORK_LABEL, Range, SUBNET_LABEL, shown};
+use crate::config::range::{self, Range, shown};
+use crate::config::subnet::Subnet;
 use crate::failure::Failure;
-use crate::identity::Holder;
+use crate::range_pools::{self, NETWORK_LABEL, RangePools, SUBNET_LABEL, own_space, pool_name};
 use crate::site::Site;
 
-/// The claims of an attachment.
-#[derive(Debug, Clone)]
-pub(crate) struct Plan {
-    pub(crate) claims: Vec<ClaimCreate>,
+/// Where a claim takes its address from.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Target {
+    Pool(PoolRef),
+    /// This host's blocks of a pool.
+    Block(PoolRef, NodeBlock),
+    Selector(PoolSelector),
 }
 
-impl Plan {
-    /// Plans them; asks ipamd only if addresses are asked for and it is not clear from which pool each is.
-    pub(crate) async fn new(
-        site: &Site,
-        holder: &Holder<'_>,
-        args: &BTreeMap<&str, &str>,
-        addresses: &Addresses,
-    ) -> Result<Self, Failure> {
-        let owner = holder.owner(args, site.reach.sticky)?;
-        let labels = holder.labels(args);
-        let mut claims = from_sources(site, &addresses.sources)?;
-        let exact = if addresses.requested.is_empty() {
-            vec![None; claims.len()]
-        } else {
-            requested(site, addresses).await?
-        };
-        for (index, (claim, exact)) in claims.iter_mut().zip(exact).enumerate() {
-            claim.name = Some(holder.claim_name(index));
-            claim.owner = Some(owner.clone());
-            claim.labels = Labels::clone(&labels);
-            if let Some(address) = exact {
-                claim.cidr = Some(Prefix::single(address).to_string());
-                claim.within.clear();
+impl Target {
+    /// A claim from it on this host, without a name or an owner.
+    pub(crate) fn claim(&self, node: &str) -> ClaimCreate {
+        let mut claim = ClaimCreate::default();
+        match self {
+            Self::Pool(pool) => claim.pool = Some(pool.clone()),
+            Self::Selector(selector) => claim.pool_selector = Some(selector.clone()),
+            Self::Block(parent, block) => {
+                claim.node_block = Some(fields::NodeBlock {
+                    parent: parent.clone(),
+                    prefix_length: block.prefix_length,
+                    blocks_max: block.blocks_max,
+                    keep_empty_seconds: block.keep_empty_seconds,
+                    owner: node.to_owned(),
+                });
             }
         }
-        Ok(Self { claims })
+        claim
+    }
+}
+
+/// One address of the attachment.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Slot {
+    /// The first is tried next.
+    pub(crate) targets: VecDeque<Target>,
+    /// Where the address must lie. The API has no such bounds for a claim from a host's blocks.
+    pub(crate) within: Vec<String>,
+    /// The address that was requested.
+    pub(crate) exact: Option<Address>,
+}
+
+/// The claims of an attachment.
+#[derive(Debug)]
+pub(crate) struct Plan<'a> {
+    site: &'a Site,
+    addresses: &'a Addresses,
+    pub(crate) slots: Vec<Slot>,
+    /// Requested addresses that a slot's pool has turned out not to contain.
+    misfits: BTreeSet<(usize, Address)>,
+    /// The pools of the ranges, once they are resolved.
+    roots: Vec<PoolRef>,
+}
+
+impl<'a> Plan<'a> {
+    /// Assumes that each range has its pool in the network's own space. Sends no request.
+    pub(crate) fn new(site: &'a Site, addresses: &'a Addresses) -> Result<Self, Failure> {
+        let slot = |target| Slot {
+            targets: VecDeque::from([target]),
+            ..Slot::default()
+        };
+        let slots = match &addresses.sources {
+            Sources::Pools(pools) => pools.iter().cloned().map(Target::Pool).map(slot).collect(),
+            Sources::Blocks(blocks) => blocks
+                .iter()
+                .map(|(pool, block)| slot(Target::Block(pool.clone(), *block)))
+                .collect(),
+            Sources::Selectors(selectors) => {
+                let selectors = selectors.iter().cloned();
+                selectors.map(Target::Selector).map(slot).collect()
+            }
+            Sources::Ranges(sets) => {
+                let slots = sets.iter().map(|set| {
+                    let subnets = addresses.layout.subnets(set);
+                    Ok(Slot {
+                        within: range::within(set)?,
+                        ..slot(usual_target(&site.network, &subnets))
+                    })
+                });
+                slots.collect::<Result<_, Failure>>()?
+            }
+        };
+        let mut plan = Self {
+            site,
+            addresses,
+            slots,
+            misfits: BTreeSet::new(),
+            roots: Vec::new(),
+        };
+        plan.assign_requested()?;
+        Ok(plan)
     }
 
-    pub(crate) fn batch(&self) -> Batch {
-        let operations = self.claims.iter().map(|claim| BatchOperation {
-            create_claim: Some(claim.clone()),
-            ..BatchOperation::default()
+    /// Looks up the pools of the ranges, and creates those that are missing.
+    pub(crate) async fn resolve(&mut self) -> Result<(), Failure> {
+        let pools = RangePools::of(self.site);
+        for (slot, set) in self.slots.iter_mut().zip(self.addresses.sets()) {
+            slot.targets.clear();
+            for subnet in self.addresses.layout.subnets(set) {
+                for pool in pools.resolve(&subnet).await? {
+                    warn_if_outdated(self.site, &subnet, &pool);
+                    let name = PoolRef::from(pool.name.as_str());
+                    self.roots.push(name.clone());
+                    let is_sliced = range_pools::has_slices(&pool) && slot.exact.is_none();
+                    slot.targets
+                        .push_back(match subnet.slice.filter(|_| is_sliced) {
+                            Some(length) => Target::Block(name, NodeBlock::slice(length)),
+                            None => Target::Pool(name),
+                        });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a pool that served a range is a host's slice.
+    pub(crate) fn is_slice(&self, pool: &PoolRef) -> bool {
+        !self.roots.contains(pool)
+    }
+
+    /// Tries these pools first.
+    pub(crate) fn prefer(&mut self, pools: &[PoolRef]) {
+        let is_other = |one: &Target| !matches!(one, Target::Pool(pool) if pools.contains(pool));
+        for slot in &mut self.slots {
+            slot.targets.make_contiguous().sort_by_key(is_other);
+        }
+    }
+
+    /// The slot's pool does not contain the address that was requested there: another slot gets it.
+    pub(crate) fn reassign(&mut self, index: usize, address: Address) -> Result<(), Failure> {
+        self.misfits.insert((index, address));
+        self.assign_requested()
+    }
+
+    /// All claims as one atomic batch. `holder` has the name, owner and labels of each.
+    pub(crate) fn batch(&self, holder: &[ClaimCreate]) -> Batch {
+        let operations = self.slots.iter().zip(holder).map(|(slot, holder)| {
+            let target = slot.targets.front().expect("a slot has a target");
+            let mut claim = ClaimCreate {
+                name: holder.name.clone(),
+                owner: holder.owner.clone(),
+                labels: holder.labels.clone(),
+                cidr: slot.exact.map(|exact| Prefix::single(exact).to_string()),
+                ..target.claim(&self.site.node)
+            };
+            if claim.cidr.is_none() && claim.node_block.is_none() {
+                claim.within.clone_from(&slot.within);
+            }
+            BatchOperation {
+                create_claim: Some(claim),
+                ..BatchOperation::default()
+            }
         });
         Batch {
             atomic: true,
             operations: operations.collect(),
         }
     }
-}
 
-/// A claim for each source, without what all have in common.
-fn from_sources(site: &Site, sources: &Sources) -> Result<Vec<ClaimCreate>, Failure> {
-    let from_pool = |pool: PoolRef| ClaimCreate {
-        pool: Some(pool),
-        ..ClaimCreate::default()
-    };
-    let from_block = |(parent, block): &(PoolRef, NodeBlock)| ClaimCreate {
-        node_block: Some(fields::NodeBlock {
-            parent: parent.clone(),
-            prefix_length: block.prefix_length,
-            blocks_max: block.blocks_max,
-            keep_empty_seconds: block.keep_empty_seconds,
-            owner: site.node.clone(),
-        }),
-        ..ClaimCreate::default()
-    };
-    let from_selector = |selector: PoolSelector| ClaimCreate {
-        pool_selector: Some(selector),
-        ..ClaimCreate::default()
-    };
-    Ok(match sources {
-        Sources::Pools(pools) => pools.iter().map(|pool| from_pool(pool.clone())).collect(),
-        Sources::Blocks(blocks) => blocks.iter().map(from_block).collect(),
-        Sources::Selectors(selectors) => selectors.iter().cloned().map(from_selector).collect(),
-        Sources::Ranges(sets) => {
-            let network = &site.network;
-            let claims = sets.iter().map(|set| {
-                let within = range::within(set)?;
-                let pools = range::pools(network, set);
-                let claim = match pools.as_slice() {
-                    [pool] => from_pool(pool.name.as_str().into()),
-                    _ => from_selector(subnets(network, set)),
-                };
-                Ok(ClaimCreate { within, ..claim })
+    /// Gives each requested address to the first slot that it may fit. Pools are not read, since the family of a shared
+    /// pool is hidden from its users.
+    fn assign_requested(&mut self) -> Result<(), Failure> {
+        let sets = self.addresses.sets();
+        let mut left = self.addresses.requested.clone();
+        for (index, slot) in self.slots.iter_mut().enumerate() {
+            let set = sets.get(index);
+            let position = left.iter().position(|address| match set {
+                Some(set) => set.iter().any(|range| range.contains(*address)),
+                None => !self.misfits.contains(&(index, *address)),
             });
-            claims.collect::<Result<_, Failure>>()?
+            slot.exact = position.map(|position| left.remove(position));
+            let is_gateway = |range: &&Range| slot.exact.is_some() && range.gateway == slot.exact;
+            if let Some(range) = set.into_iter().flatten().find(is_gateway)
+                && let Some(address) = slot.exact
+            {
+                return Err(Failure::config(format!(
+                    "requested ip {address} is the gateway of subnet {}",
+                    range.subnet
+                )));
+            }
         }
-    })
+        if left.is_empty() {
+            return Ok(());
+        }
+        let left: Vec<String> = left.iter().map(ToString::to_string).collect();
+        let message = format!("failed to allocate all requested IPs: {}", left.join(", "));
+        let sets: Vec<String> = sets.iter().map(|set| shown(set)).collect();
+        Err(Failure::config(message).with(if sets.is_empty() {
+            "Each pool gives one address".to_owned()
+        } else {
+            format!("The ranges are {}", sets.join(" and "))
+        }))
+    }
 }
 
-/// The pools of a set with several subnets.
-fn subnets(network: &str, set: &[Range]) -> PoolSelector {
-    let values = set.iter().map(|range| range.subnet.to_string());
-    PoolSelector {
+fn usual_target(network: &str, subnets: &[Subnet]) -> Target {
+    if let [subnet] = subnets {
+        let name = pool_name(&own_space(network), subnet.cidr.0);
+        return Target::Pool(name.as_str().into());
+    }
+    let values = subnets.iter().map(|subnet| subnet.cidr.0.to_string());
+    Target::Selector(PoolSelector {
         match_labels: Labels::from([(NETWORK_LABEL, network)]),
         match_expressions: vec![MatchExpression {
             key: SUBNET_LABEL.to_owned(),
@@ -111,83 +223,28 @@ fn subnets(network: &str, set: &[Range]) -> PoolSelector {
             values: values.collect(),
         }],
         ..PoolSelector::default()
-    }
-}
-
-/// For each source the address that somebody asked for there. All must have a place.
-async fn requested(site: &Site, addresses: &Addresses) -> Result<Vec<Option<Address>>, Failure> {
-    let mut left = addresses.requested.clone();
-    let mut first = |fits: &dyn Fn(Address) -> bool| {
-        let place = left.iter().position(|address| fits(*address))?;
-        Some(left.remove(place))
-    };
-    let mut exact = Vec::new();
-    match &addresses.sources {
-        Sources::Ranges(sets) => {
-            for set in sets {
-                let address = first(&|address| set.iter().any(|range| range.contains(address)));
-                if let Some(address) = address
-                    && let Some(range) = set.iter().find(|range| range.gateway == Some(address))
-                {
-                    let message = format!(
-                        "requested ip {address} is the gateway of subnet {}",
-                        range.subnet
-                    );
-                    return Err(Failure::config(message));
-                }
-                exact.push(address);
-            }
-        }
-        sources => {
-            for family in families(site, sources).await? {
-                exact.push(first(&|address| {
-                    family.is_none_or(|family| Family::of(address) == family)
-                }));
-            }
-        }
-    }
-    if left.is_empty() {
-        return Ok(exact);
-    }
-    let left: Vec<String> = left.iter().map(ToString::to_string).collect();
-    let failure = Failure::config(format!(
-        "failed to allocate all requested IPs: {}",
-        left.join(", ")
-    ));
-    Err(match &addresses.sources {
-        Sources::Ranges(sets) => {
-            let sets: Vec<String> = sets.iter().map(|set| shown(set)).collect();
-            failure.with(format!("The ranges are {}", sets.join(" and ")))
-        }
-        _ => failure.with("Each pool gives one address"),
     })
 }
 
-/// The family of each source; one that is alone takes what comes, and ipamd says if it does not fit.
-async fn families(site: &Site, sources: &Sources) -> Result<Vec<Option<Family>>, Failure> {
-    let pools: Vec<&PoolRef> = match sources {
-        Sources::Pools(pools) => pools.iter().collect(),
-        Sources::Blocks(blocks) => blocks.iter().map(|(pool, _)| pool).collect(),
-        Sources::Selectors(selectors) => {
-            return Ok(selectors.iter().map(|selector| selector.family).collect());
-        }
-        Sources::Ranges(_) => Vec::new(),
-    };
-    if let [_] = pools.as_slice() {
-        return Ok(vec![None]);
+/// Warns of keys that have no effect on an existing pool until an operator acts.
+fn warn_if_outdated(site: &Site, subnet: &Subnet, pool: &Pool) {
+    const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
+    let (network, name, space) = (&site.network, &pool.name, pool.status.space.as_str());
+    if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
+        crate::note(&format!(
+            "warning: network {network} keeps its own space {space} instead of the shared space {shared} (network_name, \
+             enable_overlapping_ranges), so other networks can get the same addresses. {MIGRATE}"
+        ));
     }
-    let mut families = Vec::new();
-    for pool in pools {
-        let name = |text: &str| {
-            let name = Name::new(text);
-            name.map_err(|error| Failure::config(format!("ipam.pools: {text:?} is {error}")))
-        };
-        let tenant = match &pool.tenant {
-            Some(tenant) => name(tenant)?,
-            None => site.tenant.clone(),
-        };
-        let shown = site.client.pool_show(&tenant, &name(&pool.name)?).await?;
-        families.push(Some(shown.body.status.family));
+    if subnet.slice.is_some() && !range_pools::has_slices(pool) {
+        crate::note(&format!(
+            "warning: node_slice_size does not apply to the existing pool {name} yet. {MIGRATE}"
+        ));
     }
-    Ok(families)
+    if site.reach.sticky && pool.grace_seconds.is_none() && pool.reclaim_policy.is_none() {
+        crate::note(&format!(
+            "warning: sticky needs a grace period, and the pool has none. Run `ipamctl pool edit {name} --grace {}`",
+            range_pools::STICKY_GRACE_SECONDS
+        ));
+    }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use allocator::name::Name;
 use api::requests::{Batch, BatchOperation, ClaimRelease};
-use api::views::{self, Claim};
-use client::{Client, Consistency, Filter, Options, Trust};
+use api::views::{self, Claim, List, TenantRecovery};
+use client::{Answer, Client, Consistency, Filter, Options, Trust};
 
 use crate::call::Attachment;
 use crate::config::Reach;
@@ -58,22 +58,7 @@ impl Site {
         if let Some(place) = endpoints.iter().position(|one| Some(one) == last.as_ref()) {
             endpoints.rotate_left(place);
         }
-        let count = u32::try_from(endpoints.len()).unwrap_or(1).max(1);
-        let attempt_max = ATTEMPT_MAX.min(deadline / count);
-        let options = Options {
-            token,
-            deadline,
-            attempt_timeout: attempt_max,
-            connect_timeout: CONNECT_MAX.min(attempt_max),
-            ..Options::new(endpoints.iter().cloned())
-        };
-        let trust = match &reach.ca_file {
-            Some(path) => Trust::only(fs::read(path).map_err(|error| Failure::file(path, &error))?),
-            None => Trust::of_the_machine(),
-        };
-        let client = Client::trusting(&options, &trust).map_err(|error| {
-            Failure::config(format!("ipam.endpoints, tokenFile or caFile: {error}"))
-        })?;
+        let client = connect(&endpoints, token, reach.ca_file.as_deref(), deadline)?;
         Ok(Self {
             network: network.to_owned(),
             machine: machine_id(state_dir)?,
@@ -121,19 +106,23 @@ impl Site {
         Ok(told)
     }
 
+    /// The tenant's recovery state. None if the cluster was never restored, or is a 0.2.0 without this route.
+    pub(crate) async fn recovery(&self) -> Result<Option<TenantRecovery>, client::Error> {
+        let client = self.client.with_consistency(Consistency::Linearizable);
+        match client.tenant_recovery_show(&self.tenant).await {
+            Ok(shown) => Ok(Some(shown.body).filter(|body| body.restore_revision.is_some())),
+            Err(client::Error::Refused(problem)) if problem.status == 404 => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// All claims that a filter leaves, page after page.
     pub(crate) async fn claims(&self, filter: Filter) -> Result<Vec<Claim>, client::Error> {
         let client = self.client.with_consistency(Consistency::Linearizable);
-        let mut filter = filter.limit(1_000);
-        let mut claims = Vec::new();
-        loop {
-            let page = client.claim_list(&self.tenant, &filter).await?.body;
-            claims.extend(page.items);
-            match page.next_page_token {
-                Some(token) => filter = filter.page_token(token),
-                None => return Ok(claims),
-            }
-        }
+        all_pages(filter, async |filter| {
+            client.claim_list(&self.tenant, filter).await
+        })
+        .await
     }
 
     /// What is held under this machine's name in this network, be it by another machine of that name.
@@ -176,24 +165,84 @@ impl Site {
         Ok(claims)
     }
 
-    /// Gives back all that an attachment holds.
+    /// Releases all that an attachment holds.
     pub(crate) async fn release_record(
         &self,
         record: &Record,
     ) -> Result<Option<Failure>, client::Error> {
-        let found: Vec<Held>;
-        let claims = if record.claims.is_empty() {
-            found = self.claims_of(record).await?.iter().map(held).collect();
-            &found
-        } else {
-            &record.claims
-        };
-        if claims.is_empty() {
-            return Ok(None);
+        let claims: Vec<&Held> = record.claims.iter().collect();
+        match self.release(&claims).await?.into_iter().flatten().next() {
+            Some(failure) => Ok(Some(failure)),
+            None => self.release_remaining(record).await,
         }
-        let claims: Vec<&Held> = claims.iter().collect();
-        Ok(self.release(&claims).await?.into_iter().flatten().next())
     }
+
+    /// Releases the attachment's claims whose generations the record lacks. A restore and a migration change generations,
+    /// and a release with the old one succeeds without effect.
+    pub(crate) async fn release_remaining(
+        &self,
+        record: &Record,
+    ) -> Result<Option<Failure>, client::Error> {
+        let mut claims = match self.claims_of(record).await {
+            Err(error) if is_tenant_missing(&error) => Vec::new(),
+            claims => claims?,
+        };
+        // Without a record the state directory may be new, and the machine's id with it.
+        if !record.claims.is_empty() {
+            claims.retain(|claim| {
+                let machine = claim.labels.0.get(MACHINE);
+                machine.is_none_or(|machine| *machine == self.machine)
+            });
+        }
+        let claims: Vec<Held> = claims.iter().map(held).collect();
+        let refusals = self.release(&claims.iter().collect::<Vec<_>>()).await?;
+        Ok(refusals.into_iter().flatten().next())
+    }
+}
+
+/// All items of a list.
+pub(crate) async fn all_pages<T>(
+    filter: Filter,
+    page: impl AsyncFn(&Filter) -> Result<Answer<List<T>>, client::Error>,
+) -> Result<Vec<T>, client::Error> {
+    let mut filter = filter.limit(1_000);
+    let mut items = Vec::new();
+    loop {
+        let page = page(&filter).await?.body;
+        items.extend(page.items);
+        match page.next_page_token {
+            Some(token) => filter = filter.page_token(token),
+            None => return Ok(items),
+        }
+    }
+}
+
+pub(crate) fn is_tenant_missing(error: &client::Error) -> bool {
+    error.code() == Some(api::problem::Code::TenantNotFound.entry().name)
+}
+
+/// A client whose calls end after `deadline`.
+pub(crate) fn connect(
+    endpoints: &[String],
+    token: Option<String>,
+    ca_file: Option<&Path>,
+    deadline: Duration,
+) -> Result<Client, Failure> {
+    let count = u32::try_from(endpoints.len()).unwrap_or(1).max(1);
+    let attempt_max = ATTEMPT_MAX.min(deadline / count);
+    let options = Options {
+        token,
+        deadline,
+        attempt_timeout: attempt_max,
+        connect_timeout: CONNECT_MAX.min(attempt_max),
+        ..Options::new(endpoints.iter().cloned())
+    };
+    let trust = match ca_file {
+        Some(path) => Trust::only(fs::read(path).map_err(|error| Failure::file(path, &error))?),
+        None => Trust::of_the_machine(),
+    };
+    Client::trusting(&options, &trust)
+        .map_err(|error| Failure::config(format!("ipam.endpoints, tokenFile or caFile: {error}")))
 }
 
 /// A claim as files remember it.
@@ -204,6 +253,7 @@ pub(crate) fn held(claim: &Claim) -> Held {
         name: claim.name.to_string(),
         generation: status.generation,
         address: status.address.clone().unwrap_or_else(block),
+        origin: None,
     }
 }
 

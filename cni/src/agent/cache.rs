@@ -1,11 +1,18 @@
 //! What the runtime remembers of its pods' networks: the files of libcni, one for each attachment.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use allocator::prefix::Address;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 use crate::call::Attachment;
+use crate::config::Config;
+use crate::config::addresses::Origin;
 
 /// An attachment that the runtime has added and not deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,6 +21,45 @@ pub(super) struct Cached {
     pub(super) attachment: Attachment,
     /// The path of its network namespace.
     pub(super) namespace: String,
+    pub(super) file: PathBuf,
+    /// The whole file.
+    document: Value,
+}
+
+impl Cached {
+    /// The pairs of `CNI_ARGS`.
+    pub(super) fn args(&self) -> BTreeMap<&str, &str> {
+        let pairs = self.document["cniArgs"].as_array().into_iter().flatten();
+        pairs
+            .filter_map(|pair| pair[0].as_str().zip(pair[1].as_str()))
+            .collect()
+    }
+
+    /// The addresses of the result, in the order of their claims. An import numbers them by family and value.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        let result = &self.document["result"];
+        let ips = result["ips"].as_array().into_iter().flatten();
+        let ips = ips
+            .map(|ip| &ip["address"])
+            .chain([&result["ip4"]["ip"], &result["ip6"]["ip"]]);
+        let mut addresses: Vec<String> = ips.filter_map(|ip| ip.as_str().map(Into::into)).collect();
+        if self.config().is_none() {
+            addresses.sort_by_key(|text| text.split('/').next()?.parse::<Address>().ok());
+        }
+        addresses
+    }
+
+    /// The origin of an address, by the configuration with which the attachment was added.
+    pub(super) fn origin(&self, index: usize, address: Address) -> Option<Origin> {
+        let addresses = self.config()?.addresses(&BTreeMap::new()).ok()?;
+        addresses.origin(index, address)
+    }
+
+    fn config(&self) -> Option<Config> {
+        let list = STANDARD.decode(self.document["config"].as_str()?).ok()?;
+        let runtime = json!({ "ipRanges": self.document["capabilityArgs"]["ipRanges"] });
+        Config::from_list(&list, runtime).ok()
+    }
 }
 
 #[derive(Deserialize)]
@@ -45,11 +91,11 @@ struct Interface {
 pub(super) fn read(folder: &Path) -> Vec<Cached> {
     let listed = fs::read_dir(folder).into_iter().flatten().flatten();
     listed
-        .filter_map(|entry| parse(&fs::read(entry.path()).ok()?))
+        .filter_map(|entry| parse(entry.path(), &fs::read(entry.path()).ok()?))
         .collect()
 }
 
-fn parse(text: &[u8]) -> Option<Cached> {
+fn parse(file: PathBuf, text: &[u8]) -> Option<Cached> {
     let document: Document = serde_json::from_slice(text).ok()?;
     let mut namespaces = document.result.interfaces.into_iter();
     let namespace = if document.netns.is_empty() {
@@ -66,6 +112,8 @@ fn parse(text: &[u8]) -> Option<Cached> {
             interface: document.if_name,
         },
         namespace,
+        file,
+        document: serde_json::from_slice(text).ok()?,
     })
 }
 
@@ -79,7 +127,7 @@ mod tests {
             let text = format!(
                 r#"{{"kind":"cniCacheV1","containerId":"c","ifName":"eth0","networkName":"n","config":"e30=",{rest}}}"#
             );
-            parse(text.as_bytes()).map(|cached| cached.namespace)
+            parse(PathBuf::new(), text.as_bytes()).map(|cached| cached.namespace)
         };
         let result =
             r#""result":{"interfaces":[{"name":"cni0"},{"name":"eth0","sandbox":"/run/netns/b"}]}"#;
@@ -89,6 +137,6 @@ mod tests {
             Some("/run/netns/a")
         );
         assert_eq!(told(r#""result":{}"#), None);
-        assert_eq!(parse(b"{"), None);
+        assert_eq!(parse(PathBuf::new(), b"{"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! `ipam-cni agent`: gives back what pods left behind.
+//! `ipam-cni agent`: gives back what pods left behind, and recovers their addresses after a restore ([`recovery`]).
 //!
 //! A machine that loses power calls no DEL, and neither does a runtime that has forgotten a pod. The agent compares what this
 //! machine holds with what lives on it.
@@ -10,6 +10,8 @@
 
 mod cache;
 mod namespaces;
+mod origin;
+mod recovery;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -45,8 +47,9 @@ pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
         let mut end = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         let mut sightings = Sightings::new();
+        let mut reports = recovery::Reports::default();
         loop {
-            round(arguments, &mut sightings).await;
+            round(arguments, &mut sightings, &mut reports).await;
             let stopped = async {
                 tokio::select! {
                     _ = end.recv() => {}
@@ -61,7 +64,7 @@ pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
 }
 
 /// Looks once at all networks. What fails is said, and tried again the next time.
-async fn round(arguments: &Agent, sightings: &mut Sightings) {
+async fn round(arguments: &Agent, sightings: &mut Sightings, reports: &mut recovery::Reports) {
     if let Err(failure) = install::credentials(&arguments.places) {
         note(&failure.to_string());
     }
@@ -80,6 +83,7 @@ async fn round(arguments: &Agent, sightings: &mut Sightings) {
         namespaces: Namespaces::seen(known.iter().map(Path::new)),
         cached,
     };
+    recovery::recover(state_dir, &networks, &machine, reports).await;
     for (network, state) in networks {
         let Some(reach) = state.reach() else { continue };
         let swept = async {
@@ -148,9 +152,10 @@ async fn sweep(
     let mut left: Vec<(Attachment, Held)> = Vec::new();
     let mut seen = Sightings::new();
     let mut known: Vec<Record> = site.state.all_held();
-    for claim in site.under_its_name().await? {
-        let Some(attachment) = site.is_own(&claim) else {
-            adopt(site, machine, &claim);
+    let listed = site.under_its_name().await?;
+    for claim in &listed {
+        let Some(attachment) = site.is_own(claim) else {
+            adopt(site, machine, claim);
             continue;
         };
         known.retain(|record| record.attachment() != attachment);
@@ -159,7 +164,7 @@ async fn sweep(
         if fate == Fate::Lives {
             continue;
         }
-        let held = held(&claim);
+        let held = held(claim);
         let key = (site.network.clone(), held.name.clone(), held.generation);
         let before = sightings.get(&key).copied();
         seen.insert(key, before.unwrap_or(now));
@@ -193,7 +198,7 @@ async fn sweep(
             )),
         }
     }
-    Ok(())
+    origin::complete_records(site, &listed).await
 }
 
 /// A claim that was imported says of no machine. If its container lives here, it is this machine's from now on.
@@ -212,18 +217,12 @@ fn adopt(site: &Site, machine: &Machine, claim: &api::views::Claim) {
     let Some(cached) = machine.cached.iter().find(lives) else {
         return;
     };
+    let owner = claim.owner.as_ref().map(ToString::to_string);
+    // The sweep adds its claims afterwards: there may be several.
     let record = Record {
-        container: attachment.container,
-        interface: attachment.interface,
         namespace: cached.namespace.clone(),
         boot: machine.boot.clone(),
-        owner: claim
-            .owner
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
-        // DEL asks for them by their owner: there may be several.
-        claims: Vec::new(),
+        ..Record::new(&attachment, owner.unwrap_or_default())
     };
     if let Err(error) = site.state.hold(&record) {
         note(&format!("an imported address was not noted: {error}"));

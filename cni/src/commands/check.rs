@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use api::views::Claim;
+
 use crate::call::Call;
 use crate::config::Config;
 use crate::failure::{Code, Failure};
@@ -24,14 +26,26 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
     };
     let known = site.state.held(&call.attachment);
     let record = Record {
-        container: call.attachment.container.clone(),
-        interface: call.attachment.interface.clone(),
-        namespace: String::new(),
-        boot: String::new(),
-        owner: holder.owner(&args, site.reach.sticky)?,
         claims: known.map(|record| record.claims).unwrap_or_default(),
+        ..Record::new(&call.attachment, holder.owner(&args, site.reach.sticky)?)
     };
-    let there = site.claims_of(&record).await?;
+    let Err(failure) = compare(&site, &record, &previous).await else {
+        return Ok(());
+    };
+    if failure.code != Code::TryAgain
+        && let Ok(Some(status)) = site.recovery().await
+        && status.active
+        && site.state.recovered() != status.restore_revision
+    {
+        let message =
+            "ipamd was restored, and the agent has not recovered this host's addresses yet";
+        return Err(Failure::new(Code::TryAgain, message).with(failure.message));
+    }
+    Err(failure)
+}
+
+async fn compare(site: &Site, record: &Record, previous: &[String]) -> Result<(), Failure> {
+    let there = site.claims_of(record).await?;
     let differs = |message: String| Err(Failure::new(Code::Differs, message));
     let container = &record.container;
     if there.is_empty() {
@@ -39,7 +53,10 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
     }
     for claim in &there {
         let held = held(claim);
-        if !previous.contains(&held.address) {
+        // The result has the prefix length of the range, which may not be the pool's.
+        let is_same =
+            |address: &String| address.split('/').next() == held.address.split('/').next();
+        if !previous.iter().any(is_same) {
             return differs(format!(
                 "container {container} holds {}, which is not in prevResult",
                 held.address
@@ -47,11 +64,10 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
         }
     }
     for before in &record.claims {
-        let now = there
-            .iter()
-            .find(|claim| claim.name.as_str() == before.name);
-        let generation = now.map(|claim| claim.status.generation);
-        if generation != Some(before.generation) {
+        // The generation is not compared: a recovery and a migration change it.
+        let is_same =
+            |claim: &Claim| claim.name.as_str() == before.name && held(claim).ip() == before.ip();
+        if !there.iter().any(is_same) {
             return differs(format!(
                 "container {container} does not hold {} any more as it got it",
                 before.address

@@ -16,6 +16,7 @@ const DEADLINE: Duration = Duration::from_secs(1);
 pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> {
     let state_dir = config.state_dir()?;
     let state = NetworkState::new(&state_dir, &config.network);
+    let _lock = state.lock_for_call(DEADLINE).await;
     let known = state.held(&call.attachment);
     let site = config
         .reach()
@@ -64,12 +65,6 @@ fn unknown(call: &Call, site: &Site) -> Result<Record, Failure> {
         machine: &site.machine,
         attachment: &call.attachment,
     };
-    Ok(Record {
-        container: call.attachment.container.clone(),
-        interface: call.attachment.interface.clone(),
-        namespace: String::new(),
-        boot: String::new(),
-        owner: holder.owner(&call.args().unwrap_or_default(), site.reach.sticky)?,
-        claims: Vec::new(),
-    })
+    let owner = holder.owner(&call.args().unwrap_or_default(), site.reach.sticky)?;
+    Ok(Record::new(&call.attachment, owner))
 }

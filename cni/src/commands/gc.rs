@@ -21,9 +21,17 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
         })
         .collect();
     let site = Site::new(&state_dir, &config.network, reach, DEADLINE)?;
+    let _lock = site.state.lock_for_call(DEADLINE).await;
     ended::deliver(&site, None).await?;
     let own = site.own().await?;
     site.endpoint_remember();
+    // After a restore ipamd may not know them, and the agent must not recover them.
+    for record in site.state.all_held() {
+        let attachment = record.attachment();
+        if !valid.contains(&attachment) && own.iter().all(|(known, _)| *known != attachment) {
+            site.state.forget(&attachment);
+        }
+    }
     let left = own
         .iter()
         .filter(|(attachment, _)| !valid.contains(attachment));

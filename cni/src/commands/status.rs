@@ -7,28 +7,30 @@ use api::problem::Code as ProblemCode;
 use client::Consistency;
 use tokio::time::Instant;
 
-use crate::config::addresses::Sources;
-use crate::config::{Config, StatusFails, range};
+use crate::config::addresses::{Addresses, Sources};
+use crate::config::subnet::Subnet;
+use crate::config::{Config, StatusFails};
 use crate::failure::{Code, Failure, POOL_FULL};
+use crate::range_pools::{has_slices, moved_to, own_space, part_names, pool_name};
 use crate::site::Site;
 
 /// The runtime asks again and again, and waits for the answer.
 const DEADLINE: Duration = Duration::from_millis(300);
+/// Most pools that are read for one subnet.
+const POOLS_READ_MAX: usize = 8;
 
 pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     let (state_dir, reach) = (config.state_dir()?, config.reach()?);
     let fails = config.status_fails()?;
     let network = config.network.clone();
-    let sources = config
-        .addresses(&std::collections::BTreeMap::new())?
-        .sources;
+    let addresses = config.static_addresses()?;
     let site = Site::new(&state_dir, &network, reach, DEADLINE)?;
     if fails.is_empty() {
         return Ok(());
     }
     // A node without a quorum answers reads, and serves no ADD.
     let client = site.client.with_consistency(Consistency::Linearizable);
-    let mut pools: Vec<(Name, Name)> = pools(&site, &sources);
+    let mut pools = pools(&site, &addresses);
     if !fails.contains(&StatusFails::Exhausted) {
         pools.truncate(1);
     }
@@ -38,22 +40,41 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
         return unreachable(&fails, asked.err());
     }
     let end = Instant::now() + DEADLINE;
-    for (tenant, pool) in pools {
-        let client = client.with_deadline(end.saturating_duration_since(Instant::now()));
-        let shown = match client.pool_show(&tenant, &pool).await {
-            Ok(shown) => {
-                site.endpoint_remember();
-                shown.body
-            }
-            Err(error) => {
-                unreachable(&fails, Some(error))?;
+    for (tenant, first, subnet) in pools {
+        // A subnet's addresses can be in several pools. It is full if all of them are.
+        let mut names = vec![first];
+        let mut full = None;
+        for _ in 0..POOLS_READ_MAX {
+            let Some(name) = names.pop().and_then(|name| Name::new(&name).ok()) else {
+                break;
+            };
+            let client = client.with_deadline(end.saturating_duration_since(Instant::now()));
+            let pool = match client.pool_show(&tenant, &name).await {
+                Ok(shown) => shown.body,
+                Err(error) => {
+                    unreachable(&fails, Some(error))?;
+                    full = None;
+                    break;
+                }
+            };
+            site.endpoint_remember();
+            if let (Some(moved), Some(subnet)) = (moved_to(&pool), &subnet) {
+                let space = subnet.shared_space.as_deref().unwrap_or(moved);
+                names.push(pool_name(space, subnet.cidr.0));
                 continue;
             }
-        };
-        let free = shown.status.blocks.map(|blocks| blocks.available);
-        let is_full = free.is_some_and(|free| free.to_string() == "0");
-        if is_full && fails.contains(&StatusFails::Exhausted) {
-            let total = shown.status.capacity.total;
+            let free = pool.status.blocks.map(|blocks| blocks.available);
+            if has_slices(&pool) || free.is_none_or(|free| free.to_string() != "0") {
+                full = None;
+                break;
+            }
+            names.extend(part_names(&pool).filter(|_| subnet.is_some()).cloned());
+            full.get_or_insert((name, pool.status.capacity.total));
+        }
+        if let Some((pool, total)) = full
+            && names.is_empty()
+            && fails.contains(&StatusFails::Exhausted)
+        {
             let message = format!("the pool {pool} is full: {total} addresses, none free");
             return Err(Failure::new(Code::NotAvailable, message).with(POOL_FULL));
         }
@@ -61,23 +82,32 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The pools from which an ADD must get something. A set of several ranges is served by any of its pools.
-fn pools(site: &Site, sources: &Sources) -> Vec<(Name, Name)> {
-    let named = |tenant: Option<&str>, pool: &str| {
-        let tenant = tenant.map_or(Ok(site.tenant.clone()), Name::new);
-        tenant.ok().zip(Name::new(pool).ok())
-    };
-    match sources {
+/// The pools from which an ADD must get something, with their tenants. A set of several subnets is served by any of its pools.
+fn pools(site: &Site, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet>)> {
+    match &addresses.sources {
         Sources::Pools(pools) => {
-            let pools = pools.iter();
-            pools
-                .filter_map(|pool| named(pool.tenant.as_deref(), &pool.name))
-                .collect()
+            let pools = pools.iter().filter_map(|pool| {
+                let tenant = pool
+                    .tenant
+                    .as_deref()
+                    .map_or(Ok(site.tenant.clone()), Name::new);
+                Some((tenant.ok()?, pool.name.clone(), None))
+            });
+            pools.collect()
         }
         Sources::Ranges(sets) => {
-            let pools = sets.iter().map(|set| range::pools(&site.network, set));
-            let alone = pools.filter(|pools| pools.len() == 1).flatten();
-            alone.filter_map(|pool| named(None, &pool.name)).collect()
+            let subnets = sets.iter().map(|set| addresses.layout.subnets(set));
+            let alone = subnets.filter(|subnets| subnets.len() == 1).flatten();
+            let space = own_space(&site.network);
+            alone
+                .map(|subnet| {
+                    (
+                        site.tenant.clone(),
+                        pool_name(&space, subnet.cidr.0),
+                        Some(subnet),
+                    )
+                })
+                .collect()
         }
         Sources::Blocks(_) | Sources::Selectors(_) => Vec::new(),
     }

@@ -7,13 +7,15 @@ use allocator::prefix::{Address, Family};
 use api::fields::PoolRef;
 use api::handout::{Dns, Route};
 use api::pool_selector::PoolSelector;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::fields::Fields;
+use super::limits::Limits;
 use super::range::{Range, shown};
-use super::{Config, host_local, requested, resolver, whereabouts};
+use super::subnet::{Layout, Subnet};
+use super::{Config, flat_file, host_local, requested, resolver, whereabouts};
 use crate::failure::Failure;
 use crate::version::Version;
 
@@ -46,7 +48,7 @@ pub(crate) enum Sources {
 }
 
 /// How a node's blocks are cut.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct NodeBlock {
     pub(crate) prefix_length: u8,
@@ -54,6 +56,36 @@ pub(crate) struct NodeBlock {
     pub(crate) blocks_max: u16,
     #[serde(default = "keep_empty_seconds")]
     pub(crate) keep_empty_seconds: u32,
+}
+
+impl NodeBlock {
+    /// With the default limits.
+    pub(crate) fn new(prefix_length: u8) -> Self {
+        Self {
+            prefix_length,
+            blocks_max: blocks_max(),
+            keep_empty_seconds: keep_empty_seconds(),
+        }
+    }
+
+    /// A slice of `node_slice_size`. As in whereabouts, a host has one and keeps it.
+    pub(crate) fn slice(prefix_length: u8) -> Self {
+        Self {
+            prefix_length,
+            blocks_max: 1,
+            keep_empty_seconds: u32::MAX,
+        }
+    }
+}
+
+/// Where an address came from. After a restore the agent claims it there again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Origin {
+    Pool(PoolRef),
+    /// This host's blocks of a pool.
+    Block(PoolRef, NodeBlock),
+    Range(Subnet),
 }
 
 fn blocks_max() -> u16 {
@@ -74,30 +106,97 @@ pub(crate) struct Addresses {
     pub(crate) routes: Option<Vec<Route>>,
     /// The same.
     pub(crate) dns: Option<Dns>,
+    pub(crate) layout: Layout,
+    /// They apply to named pools; ranges include them already.
+    pub(crate) limits: Limits,
+}
+
+impl Addresses {
+    /// The range sets; none if the configuration names or selects its pools.
+    pub(crate) fn sets(&self) -> &[Vec<Range>] {
+        match &self.sources {
+            Sources::Ranges(sets) => sets,
+            Sources::Pools(_) | Sources::Blocks(_) | Sources::Selectors(_) => &[],
+        }
+    }
+
+    /// How many addresses an attachment gets.
+    pub(crate) fn count(&self) -> usize {
+        match &self.sources {
+            Sources::Pools(pools) => pools.len(),
+            Sources::Blocks(blocks) => blocks.len(),
+            Sources::Selectors(selectors) => selectors.len(),
+            Sources::Ranges(sets) => sets.len(),
+        }
+    }
+
+    /// The origin of an attachment's address with that index. A selector does not determine it.
+    pub(crate) fn origin(&self, index: usize, address: Address) -> Option<Origin> {
+        Some(match &self.sources {
+            Sources::Pools(pools) => Origin::Pool(pools.get(index)?.clone()),
+            Sources::Blocks(blocks) => {
+                let (pool, block) = blocks.get(index)?;
+                Origin::Block(pool.clone(), *block)
+            }
+            Sources::Selectors(_) => return None,
+            Sources::Ranges(sets) => {
+                let mut subnets = self.layout.subnets(sets.get(index)?).into_iter();
+                Origin::Range(subnets.find(|subnet| subnet.cidr.0.contains_address(address))?)
+            }
+        })
+    }
 }
 
 impl Config {
     /// Reads all that is left of the configuration.
-    pub(crate) fn addresses(mut self, args: &BTreeMap<&str, &str>) -> Result<Addresses, Failure> {
+    pub(crate) fn addresses(self, args: &BTreeMap<&str, &str>) -> Result<Addresses, Failure> {
+        let addresses = self.read(args)?;
+        if addresses.count() == 0 {
+            return Err(no_ranges());
+        }
+        Ok(addresses)
+    }
+
+    /// The same outside of an ADD. Runtimes send no `runtimeConfig` then, so a network with the capability `ipRanges` may
+    /// have no range.
+    pub(crate) fn static_addresses(mut self) -> Result<Addresses, Failure> {
+        let capabilities: Value = self.whole.take("capabilities")?.unwrap_or_default();
+        let addresses = self.read(&BTreeMap::new())?;
+        if addresses.count() == 0 && capabilities["ipRanges"] != true {
+            return Err(no_ranges());
+        }
+        Ok(addresses)
+    }
+
+    fn read(mut self, args: &BTreeMap<&str, &str>) -> Result<Addresses, Failure> {
+        flat_file::merge(&mut self.ipam)?;
         let mut runtime = self.whole.object("runtimeConfig")?;
         let requested = requested::requested(&mut runtime, &mut self.whole, args)?;
-        let routes: Option<Vec<Route>> = self.ipam.take("routes")?;
-        for route in routes.iter().flatten() {
+        let mut routes: Option<Vec<Route>> = self.ipam.take("routes")?;
+        for route in routes.iter_mut().flatten() {
+            route.gw.take_if(|gw| gw.is_empty());
             route_check(route)?;
         }
         let resolver: Option<PathBuf> = self.ipam.take("resolvConf")?;
         let mut dns: Option<Dns> = self.ipam.take("dns")?;
-        if let Some(path) = resolver.filter(|path| !path.as_os_str().is_empty()) {
-            dns = Some(resolver::read(&path)?);
+        if let Some(path) = resolver {
+            let stated = dns.take();
+            resolver::merge(dns.insert(resolver::read(&path)?), stated.as_ref());
         }
-        let sources = self.sources(&mut runtime)?;
+        let layout = Layout::read(&mut self.ipam)?;
+        let (sets, limits) = self.ranges(&mut runtime)?;
+        let sources = self.sources(sets)?;
         self.known_alone()?;
-        Ok(Addresses {
+        let addresses = Addresses {
             sources,
             requested,
             routes,
             dns,
-        })
+            layout,
+            limits,
+        };
+        warn_of_unused_slices(&addresses);
+        Ok(addresses)
     }
 
     /// Refuses what no call knows, once all that says what an attachment gets is read.
@@ -106,11 +205,10 @@ impl Config {
         self.ipam.clone().end(&ignored)
     }
 
-    fn sources(&mut self, runtime: &mut Fields) -> Result<Sources, Failure> {
+    fn sources(&mut self, sets: Vec<Vec<Range>>) -> Result<Sources, Failure> {
         let pools: Vec<PoolRef> = several(&mut self.ipam, "pools")?;
         let selectors: Vec<PoolSelector> = several(&mut self.ipam, "poolSelector")?;
         let blocks: Vec<NodeBlock> = several(&mut self.ipam, "nodeBlock")?;
-        let sets = self.ranges(runtime)?;
         let stated = [
             ("pools", !pools.is_empty()),
             ("poolSelector", !selectors.is_empty()),
@@ -119,13 +217,7 @@ impl Config {
         let stated = stated.iter().filter(|(_, stated)| *stated);
         let stated: Vec<&str> = stated.map(|(key, _)| *key).collect();
         match stated.as_slice() {
-            [] => {
-                // Perhaps one of them is misspelled.
-                self.known_alone()?;
-                return Err(Failure::config("no IP ranges specified")
-                    .with("State ipam.pools, ipam.poolSelector, ipam.ranges or ipam.range"));
-            }
-            [_] => {}
+            [] | [_] => {}
             several => {
                 let message = format!(
                     "ipam states {}: one of them is enough",
@@ -157,47 +249,54 @@ impl Config {
         Ok(Sources::Blocks(pools.into_iter().zip(blocks).collect()))
     }
 
-    /// The sets of ranges: the runtime's first, then the one at the top, then the others.
-    fn ranges(&mut self, runtime: &mut Fields) -> Result<Vec<Vec<Range>>, Failure> {
-        let at_top = host_local::Written {
+    /// The range sets: the runtime's first, then the one at the top, then the others.
+    fn ranges(&mut self, runtime: &mut Fields) -> Result<(Vec<Vec<Range>>, Limits), Failure> {
+        let top = host_local::Written {
             subnet: self.ipam.take("subnet")?,
             range_start: self.ipam.take("rangeStart")?,
             range_end: self.ipam.take("rangeEnd")?,
             gateway: self.ipam.take("gateway")?,
         };
-        let gateway = at_top.gateway.clone();
+        let whereabouts_top = whereabouts::Written::take(&mut self.ipam)?;
+        let limits = limits(&top, &whereabouts_top).map_err(Failure::config)?;
+        let gateway = top.gateway.clone();
         let mut written: Vec<Vec<host_local::Written>> =
             runtime.take("ipRanges")?.unwrap_or_default();
-        if at_top.subnet.is_some() {
-            written.push(vec![at_top]);
+        if top.subnet.is_some() {
+            written.push(vec![top]);
         }
         written.extend(self.ipam.take::<Vec<_>>("ranges")?.unwrap_or_default());
         let mut sets = Vec::new();
         for (place, set) in written.iter().enumerate() {
-            let ranges: Result<Vec<Range>, String> =
-                set.iter().map(host_local::Written::range).collect();
+            let ranges = set.iter().map(|written| written.range_with(limits.gateway));
+            let ranges: Result<Vec<Range>, String> = ranges.collect();
             let ranges = ranges.and_then(|ranges| set_check(&ranges).map(|()| ranges));
             let named = |problem| Failure::config(format!("invalid range set {place}: {problem}"));
             sets.push(ranges.map_err(named)?);
         }
-        sets.extend(self.whereabouts(gateway.as_deref())?);
+        sets.extend(self.whereabouts(whereabouts_top, gateway.as_deref())?);
         self.sets_check(&sets)?;
-        Ok(sets)
+        if !sets.is_empty() {
+            limits.warn_unused(&sets.iter().flatten().collect::<Vec<_>>());
+        }
+        for range in sets.iter_mut().flatten() {
+            limits.apply(range);
+        }
+        Ok((sets, limits))
     }
 
-    fn whereabouts(&mut self, gateway: Option<&str>) -> Result<Vec<Vec<Range>>, Failure> {
-        let at_top = whereabouts::Written {
-            range: self.ipam.take("range")?.unwrap_or_default(),
-            range_start: self.ipam.take("range_start")?,
-            range_end: self.ipam.take("range_end")?,
-            exclude: self.ipam.take("exclude")?.unwrap_or_default(),
-        };
-        let mut written: Vec<whereabouts::Written> =
-            self.ipam.take("ipRanges")?.unwrap_or_default();
-        if !at_top.range.is_empty() {
-            written.insert(0, at_top);
+    fn whereabouts(
+        &mut self,
+        top: whereabouts::Written,
+        gateway: Option<&str>,
+    ) -> Result<Vec<Vec<Range>>, Failure> {
+        let entries: Vec<Map<String, Value>> = self.ipam.take("ipRanges")?.unwrap_or_default();
+        let mut written = Vec::from_iter((!top.range.is_empty()).then_some(top));
+        for entry in entries {
+            let entry = Fields::new("ipam.ipRanges", entry);
+            written.push(whereabouts::Written::entry(entry)?);
         }
-        let gateway = gateway.filter(|gateway| !written.is_empty() && !gateway.is_empty());
+        let gateway = gateway.filter(|_| !written.is_empty());
         let gateway = gateway.map(|text| host_local::address("gateway", text));
         let gateway = gateway.transpose().map_err(Failure::config)?;
         let ranges = written.iter().map(|written| {
@@ -234,6 +333,52 @@ impl Config {
             return Err(Failure::config(message));
         }
         Ok(())
+    }
+}
+
+fn no_ranges() -> Failure {
+    Failure::config("no IP ranges specified")
+        .with("State ipam.pools, ipam.poolSelector, ipam.ranges or ipam.range")
+}
+
+/// The keys at the top of `ipam` that have no `subnet` or `range` beside them.
+fn limits(top: &host_local::Written, other: &whereabouts::Written) -> Result<Limits, String> {
+    let read = |key: &str, text: Option<&str>| {
+        let address = text.map(|text| host_local::address(key, text));
+        address.transpose()
+    };
+    let mut limits = Limits::default();
+    if top.subnet.is_none() {
+        limits
+            .starts
+            .extend(read("rangeStart", top.range_start.as_deref())?);
+        limits
+            .ends
+            .extend(read("rangeEnd", top.range_end.as_deref())?);
+        limits.gateway = read("gateway", top.gateway.as_deref())?;
+    }
+    if other.range.is_empty() {
+        limits
+            .starts
+            .extend(read("range_start", other.range_start.as_deref())?);
+        limits
+            .ends
+            .extend(read("range_end", other.range_end.as_deref())?);
+        limits.exclude = other.exclusions()?;
+    }
+    Ok(limits)
+}
+
+fn warn_of_unused_slices(addresses: &Addresses) {
+    let layout = &addresses.layout;
+    let mut ranges = addresses.sets().iter().flatten();
+    if layout.slice.is_some()
+        && addresses.count() > 0
+        && !ranges.any(|range| layout.slice_of(range.subnet).is_some())
+    {
+        crate::note(
+            "warning: node_slice_size divides no range of this network; for ipam.pools use nodeBlock",
+        );
     }
 }
 

@@ -18,13 +18,33 @@ impl Fields {
         Self { place, left }
     }
 
-    /// The value of a key; one that is `null` is absent.
+    /// The value of a key; `null` and `""` count as absent, since templates write them.
     pub(crate) fn take<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>, Failure> {
-        let value = self.left.remove(key).filter(|value| !value.is_null());
+        let value = self.left.remove(key).filter(|value| !is_absent(value));
         let read = value.map(serde_json::from_value).transpose();
         read.map_err(|error| {
             Failure::config(format!("the configuration's {}: {error}", self.path(key)))
         })
+    }
+
+    /// The key has a value.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        let is_empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
+        let value = self.left.get(key);
+        value.is_some_and(|value| !is_absent(value) && !is_empty(value))
+    }
+
+    /// Sets a key that has no value. An object gets the fields that it lacks.
+    pub(crate) fn default_to(&mut self, key: String, value: Value) {
+        if !self.has(&key) {
+            self.left.insert(key, value);
+        } else if let (Some(Value::Object(own)), Value::Object(defaults)) =
+            (self.left.get_mut(&key), value)
+        {
+            for (key, value) in defaults {
+                own.entry(key).or_insert(value);
+            }
+        }
     }
 
     /// The key is there, and says nothing.
@@ -60,4 +80,8 @@ impl Fields {
             format!("{}.{key}", self.place)
         }
     }
+}
+
+fn is_absent(value: &Value) -> bool {
+    value.is_null() || value.as_str() == Some("")
 }

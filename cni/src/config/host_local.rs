@@ -36,7 +36,9 @@ pub(super) fn subnet(text: &str) -> Result<Prefix, String> {
         _ => format!("subnet {text:?} is {error}"),
     })?;
     if subnet.length() > subnet.family().bits() - 2 {
-        return Err(format!("network {subnet} too small to allocate from"));
+        return Err(format!(
+            "network {subnet} too small to allocate from; create a pool for it and name that in ipam.pools"
+        ));
     }
     Ok(subnet)
 }
@@ -60,8 +62,20 @@ pub(super) fn usable(subnet: Prefix) -> (Address, Address) {
 }
 
 impl Written {
+    /// The range. If it names no gateway and its subnet contains `top_gateway`, that is its gateway.
+    pub(crate) fn range_with(&self, top_gateway: Option<Address>) -> Result<Range, String> {
+        let mut range = self.range()?;
+        if self.gateway.as_deref().is_none_or(str::is_empty)
+            && top_gateway.is_some_and(|gateway| range.subnet.contains_address(gateway))
+        {
+            range.gateway = top_gateway;
+            range.prefers_pool_gateway = true;
+        }
+        Ok(range)
+    }
+
     /// With what it leaves open: the whole subnet, and its first address as the gateway.
-    pub(crate) fn range(&self) -> Result<Range, String> {
+    fn range(&self) -> Result<Range, String> {
         let text = self.subnet.as_deref().ok_or("a range has no subnet")?;
         let subnet = subnet(text)?;
         let (first, last) = usable(subnet);
@@ -98,6 +112,7 @@ impl Written {
             first,
             last,
             gateway: Some(gateway),
+            prefers_pool_gateway: false,
             exclude: Vec::new(),
         })
     }
@@ -178,14 +193,14 @@ mod tests {
                 "",
                 "",
                 "",
-                "network 192.0.2.0/31 too small to allocate from",
+                "network 192.0.2.0/31 too small to allocate from; create a pool for it and name that in ipam.pools",
             ),
             (
                 "2001:db8::/127",
                 "",
                 "",
                 "",
-                "network 2001:db8::/127 too small to allocate from",
+                "network 2001:db8::/127 too small to allocate from; create a pool for it and name that in ipam.pools",
             ),
             ("", "", "", "", "a range has no subnet"),
             (

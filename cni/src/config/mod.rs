@@ -5,10 +5,13 @@
 
 pub(crate) mod addresses;
 mod fields;
+mod flat_file;
 mod host_local;
+pub(crate) mod limits;
 pub(crate) mod range;
 mod requested;
-mod resolver;
+pub(crate) mod resolver;
+pub(crate) mod subnet;
 mod whereabouts;
 
 use std::path::PathBuf;
@@ -99,6 +102,30 @@ impl Config {
         })
     }
 
+    /// The configuration of the plugin that uses ipam-cni, from a configuration or a configuration list. `runtime_config`
+    /// has the runtime's capability arguments.
+    pub(crate) fn from_list(bytes: &[u8], runtime_config: Value) -> Result<Self, Failure> {
+        let list: Value = serde_json::from_slice(without_bom(bytes)).map_err(|error| {
+            let message = format!("the network configuration is not JSON: {error}");
+            Failure::new(Code::Decoding, message)
+        })?;
+        let plugins = list["plugins"].as_array().into_iter().flatten();
+        let mut plugins = std::iter::once(&list).chain(plugins);
+        let plugin = plugins.find(|plugin| plugin["ipam"]["type"] == "ipam-cni");
+        let mut plugin = plugin
+            .ok_or_else(|| Failure::config("the configuration has no ipam.type \"ipam-cni\""))?
+            .clone();
+        for key in ["name", "cniVersion"] {
+            plugin[key] = list[key].clone();
+        }
+        if plugin["capabilities"]["ipRanges"] == true && runtime_config.is_object() {
+            plugin["runtimeConfig"] = runtime_config;
+        }
+        // Callers need the pools only, and may not see the host's files.
+        plugin["ipam"]["resolvConf"] = Value::Null;
+        Self::parse(plugin.to_string().as_bytes())
+    }
+
     /// Where the plugin keeps its files.
     pub(crate) fn state_dir(&mut self) -> Result<PathBuf, Failure> {
         let stated: Option<PathBuf> = self.ipam.take("stateDir")?;
@@ -175,4 +202,8 @@ impl Config {
         })?;
         Ok(previous.ips.into_iter().map(|ip| ip.address).collect())
     }
+}
+
+fn without_bom(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }

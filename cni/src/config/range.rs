@@ -3,9 +3,7 @@
 //! One address comes from each set. A range becomes a pool of its whole subnet, made on first use; its first and last
 //! address and its exclusions go with each claim, so that a changed configuration changes no pool.
 
-use allocator::prefix::{Address, Prefix, address_number, address_of_number};
-use api::fields::{Labels, PoolCidr};
-use api::requests::PoolCreate;
+use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
 
 use crate::failure::Failure;
 
@@ -19,6 +17,8 @@ pub(crate) struct Range {
     pub(crate) first: Address,
     pub(crate) last: Address,
     pub(crate) gateway: Option<Address>,
+    /// The gateway is from the top of `ipam`, which 0.2.0 ignored here: an existing pool keeps its own.
+    pub(crate) prefers_pool_gateway: bool,
     /// Never handed out, beside the gateway: first and last of each, in any order.
     pub(crate) exclude: Vec<(Address, Address)>,
 }
@@ -29,6 +29,13 @@ impl Range {
         self.subnet.contains_address(address) && self.first <= address && address <= self.last
     }
 
+    /// The address may be allocated.
+    pub(crate) fn allows(&self, address: Address) -> bool {
+        let number = address_number(address);
+        let mut parts = self.parts().into_iter();
+        self.contains(address) && parts.any(|(first, last)| (first..=last).contains(&number))
+    }
+
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         self.subnet.family() == other.subnet.family()
             && self.first <= other.last
@@ -36,13 +43,14 @@ impl Range {
     }
 
     /// Its addresses without the gateway and what is excluded.
-    fn parts(&self) -> Vec<(u128, u128)> {
+    pub(super) fn parts(&self) -> Vec<(u128, u128)> {
         let numbers =
             |(first, last): &(Address, Address)| (address_number(*first), address_number(*last));
         let gateway = self.gateway.filter(|gateway| self.contains(*gateway));
         let gateway = gateway.map(|gateway| (gateway, gateway));
-        let mut holes: Vec<(u128, u128)> =
-            self.exclude.iter().chain(&gateway).map(numbers).collect();
+        let holes = self.exclude.iter().chain(&gateway);
+        let holes = holes.filter(|(first, _)| Family::of(*first) == self.subnet.family());
+        let mut holes: Vec<(u128, u128)> = holes.map(numbers).collect();
         holes.sort_unstable();
         let (mut next, last) = numbers(&(self.first, self.last));
         let mut parts = Vec::new();
@@ -104,52 +112,6 @@ pub(crate) fn shown(set: &[Range]) -> String {
     ranges.join(",")
 }
 
-/// The label by which a claim finds the pools of a set with several subnets.
-pub(crate) const SUBNET_LABEL: &str = "cni.subnet";
-/// The label of a pool that says for which network it was made.
-pub(crate) const NETWORK_LABEL: &str = "cni.network";
-
-/// The routing domain of a network's pools: two networks may use the same addresses.
-pub(crate) fn space(network: &str) -> String {
-    format!("cni-{network}")
-}
-
-/// The name of a subnet's pool.
-pub(crate) fn pool_name(network: &str, subnet: Prefix) -> String {
-    format!("{}.{}-{}", space(network), subnet.first(), subnet.length())
-}
-
-/// The pools of a set, one for each subnet, in its order.
-pub(crate) fn pools(network: &str, set: &[Range]) -> Vec<PoolCreate> {
-    let mut pools: Vec<PoolCreate> = Vec::new();
-    for range in set {
-        let name = pool_name(network, range.subnet);
-        if pools.iter().any(|pool| pool.name == name) {
-            continue;
-        }
-        let place = u16::try_from(pools.len()).unwrap_or(u16::MAX);
-        pools.push(PoolCreate {
-            name,
-            space: Some(space(network)),
-            cidrs: vec![PoolCidr::from(range.subnet.to_string().as_str())],
-            strategy: Some(allocator::command::Strategy::NextFit),
-            usable_only: true,
-            gateway: range
-                .gateway
-                .filter(|gateway| range.subnet.contains_address(*gateway))
-                .map(|gateway| gateway.to_string()),
-            priority: Some(100_u16.saturating_add(place).min(1_000)),
-            labels: Labels::from([
-                (NETWORK_LABEL, network.to_owned()),
-                (SUBNET_LABEL, range.subnet.to_string()),
-            ]),
-            description: "made by ipam-cni for the ranges of a network configuration".to_owned(),
-            ..PoolCreate::default()
-        });
-    }
-    pools
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -166,6 +128,7 @@ mod tests {
             first: address(bounds.0),
             last: address(bounds.1),
             gateway: gateway.map(address),
+            prefers_pool_gateway: false,
             exclude: holes
                 .iter()
                 .map(|(first, last)| (address(first), address(last)))
@@ -201,28 +164,5 @@ mod tests {
         }
         let none = [("10.0.0.0", "10.0.0.255")];
         assert!(within(&[range(subnet, all, None, &none)]).is_err());
-    }
-
-    #[test]
-    fn a_subnet_has_one_pool_in_its_networks_space() {
-        let set = [
-            range(
-                "10.0.0.0/24",
-                ("10.0.0.10", "10.0.0.19"),
-                Some("10.0.0.1"),
-                &[],
-            ),
-            range(
-                "10.0.0.0/24",
-                ("10.0.0.30", "10.0.0.39"),
-                Some("10.0.0.1"),
-                &[],
-            ),
-            range("10.0.1.0/24", ("10.0.1.10", "10.0.1.19"), None, &[]),
-        ];
-        let pools = pools("podnet", &set);
-        let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
-        assert_eq!(names, ["cni-podnet.10.0.0.0-24", "cni-podnet.10.0.1.0-24"]);
-        assert_eq!(pools[0].space.as_deref(), Some("cni-podnet"));
     }
 }

@@ -28,6 +28,7 @@ pub(super) fn requested(
     let stated: Args = whole.take("args")?.unwrap_or_default();
     let mut texts = stated.cni.ips;
     texts.extend(runtime.take::<Vec<String>>("ips")?.unwrap_or_default());
+    texts.retain(|text| !text.is_empty());
     if texts.is_empty() {
         let by_args = args.get("IP").copied().unwrap_or_default();
         let by_args = by_args.split(',').filter(|text| !text.is_empty());

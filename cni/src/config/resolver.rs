@@ -12,6 +12,27 @@ pub(super) fn read(path: &Path) -> Result<Dns, Failure> {
     Ok(parse(&text))
 }
 
+/// Appends the entries of `more` that `dns` lacks.
+pub(crate) fn merge(dns: &mut Dns, more: Option<&Dns>) {
+    let Some(more) = more else { return };
+    let lists = [
+        (&mut dns.nameservers, &more.nameservers),
+        (&mut dns.search, &more.search),
+        (&mut dns.options, &more.options),
+    ];
+    for (list, more) in lists {
+        for text in more.iter().flatten() {
+            let list = list.get_or_insert_default();
+            if !list.contains(text) {
+                list.push(text.clone());
+            }
+        }
+    }
+    if dns.domain.is_none() {
+        dns.domain.clone_from(&more.domain);
+    }
+}
+
 fn parse(text: &str) -> Dns {
     let mut dns = Dns::default();
     for line in text.lines().map(str::trim) {

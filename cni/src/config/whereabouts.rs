@@ -1,16 +1,15 @@
 //! whereabouts' keys: `range`, `range_start`, `range_end`, `exclude`, the same in each of `ipRanges`, and one `gateway`.
 
 use allocator::prefix::{Address, Family, Prefix};
-use serde::Deserialize;
 
+use super::fields::Fields;
 use super::host_local::{address, usable};
 use super::range::Range;
+use crate::failure::Failure;
 
-/// Keys of its configuration that say where its own store is, or how it works.
+/// Keys that tune whereabouts' own datastore, logs, leader election and reconciler.
 pub(crate) const IGNORED: &[&str] = &[
-    "configuration_path",
     "datastore",
-    "enable_overlapping_ranges",
     "etcd_ca_cert_file",
     "etcd_cert_file",
     "etcd_host",
@@ -23,24 +22,57 @@ pub(crate) const IGNORED: &[&str] = &[
     "leader_retry_period",
     "log_file",
     "log_level",
-    "network_name",
-    "node_slice_size",
     "reconciler_cron_expression",
     "sleep_for_race",
 ];
 
 /// A range as it is written.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Written {
-    #[serde(default)]
     pub(crate) range: String,
     pub(crate) range_start: Option<String>,
     pub(crate) range_end: Option<String>,
-    #[serde(default)]
     pub(crate) exclude: Vec<String>,
+    /// Replaces the gateway at the top of `ipam`.
+    pub(crate) gateway: Option<String>,
 }
 
 impl Written {
+    /// Takes the keys of a range, at the top of `ipam` or in an entry of `ipRanges`.
+    pub(super) fn take(fields: &mut Fields) -> Result<Self, Failure> {
+        let mut exclude: Vec<String> = fields.take("exclude")?.unwrap_or_default();
+        exclude.retain(|text| !text.is_empty());
+        Ok(Self {
+            range: fields.take("range")?.unwrap_or_default(),
+            range_start: fields.take("range_start")?,
+            range_end: fields.take("range_end")?,
+            exclude,
+            gateway: None,
+        })
+    }
+
+    /// An entry of `ipRanges`. It may spell its bounds as host-local does.
+    pub(super) fn entry(mut fields: Fields) -> Result<Self, Failure> {
+        let written = Self::take(&mut fields)?;
+        let written = Self {
+            range_start: written.range_start.or(fields.take("rangeStart")?),
+            range_end: written.range_end.or(fields.take("rangeEnd")?),
+            gateway: fields.take("gateway")?,
+            ..written
+        };
+        fields.end(IGNORED)?;
+        Ok(written)
+    }
+
+    /// First and last address of each exclusion.
+    pub(super) fn exclusions(&self) -> Result<Vec<(Address, Address)>, String> {
+        let exclusions = self.exclude.iter().map(|text| {
+            let (block, _) = around(text).map_err(|problem| format!("exclude: {problem}"))?;
+            Ok((block.first(), block.last()))
+        });
+        exclusions.collect()
+    }
+
     /// With what it leaves open: the whole subnet. `range` may be `FIRST-LAST/LENGTH`.
     pub(crate) fn range(&self, gateway: Option<Address>) -> Result<Range, String> {
         let (start, block) = match self.range.split_once('-') {
@@ -67,24 +99,23 @@ impl Written {
             subnet.first(),
         )?;
         let last = match start {
-            Some(_) => stated,
+            Some(_) => stated.min(usable_last),
             None => bound("range_end", self.range_end.as_deref(), subnet.last())?,
         };
         if first > last {
             return Err(format!("range_start {first} is after range_end {last}"));
         }
-        let exclude = self.exclude.iter().map(|text| {
-            let block = around(text)
-                .map_err(|problem| format!("exclude: {problem}"))?
-                .0;
-            Ok((block.first(), block.last()))
-        });
+        let own = self.gateway.as_deref().map(|text| address("gateway", text));
+        let own = own.transpose()?;
         Ok(Range {
             subnet,
             first,
             last,
-            gateway: gateway.filter(|gateway| Family::of(*gateway) == subnet.family()),
-            exclude: exclude.collect::<Result<_, String>>()?,
+            gateway: own
+                .or(gateway)
+                .filter(|gateway| Family::of(*gateway) == subnet.family()),
+            prefers_pool_gateway: false,
+            exclude: self.exclusions()?,
         })
     }
 }
@@ -152,7 +183,7 @@ mod tests {
                 range: range.to_owned(),
                 range_start: start.map(str::to_owned),
                 range_end: end.map(str::to_owned),
-                exclude: Vec::new(),
+                ..Written::default()
             };
             let told = match written.range(None) {
                 Ok(range) => range.to_string(),

@@ -7,9 +7,10 @@
 //! networks/NETWORK/endpoint        the endpoint that answered last, if it was not the first
 //! networks/NETWORK/held/…          a file for each attachment: what it holds
 //! networks/NETWORK/released/…      the same for those that are gone while no node could be told
+//! networks/NETWORK/recovered       the last restore after which the agent has recovered all addresses
 //! ```
 //!
-//! 1. Nothing here is needed to be right: ipamd knows who holds what. A file that is lost or torn costs a request more.
+//! 1. ipamd knows who holds what, so a lost or torn file costs one more request. Only after a restore are the records needed.
 //! 2. Files appear and change as a whole.
 
 mod machine;
@@ -18,15 +19,20 @@ mod record;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rustix::fs::{FlockOperation, flock};
+use tokio::time::{Instant, sleep};
 
 use crate::call::Attachment;
 use crate::config::Reach;
 use crate::failure::Failure;
 
 pub(crate) use machine::{boot_id, machine_id, node_file};
-pub(crate) use record::{Held, Record};
+pub(crate) use record::{Held, Record, folder_id};
+
+/// How often a waiting process tries the lock of the records.
+pub(crate) const LOCK_POLL: Duration = Duration::from_millis(5);
 
 /// What is kept of one network.
 #[derive(Debug, Clone)]
@@ -94,6 +100,11 @@ impl NetworkState {
         records(&self.folder.join("released"))
     }
 
+    /// The attachment has ended, and no node knows yet.
+    pub(crate) fn is_released(&self, attachment: &Attachment) -> bool {
+        self.released_file(attachment).exists()
+    }
+
     /// It was given back.
     pub(crate) fn released_done(&self, attachment: &Attachment) {
         // Told once more, it is known to have ended.
@@ -116,6 +127,34 @@ impl NetworkState {
         }
     }
 
+    /// Keeps the agent from recovering or rewriting a record during a call. After `patience` the call goes on without the
+    /// lock: a stuck agent must not stop pods.
+    pub(crate) async fn lock_for_call(&self, patience: Duration) -> Option<File> {
+        self.lock_records(FlockOperation::NonBlockingLockShared, patience)
+            .await
+    }
+
+    /// Waits until no call is running in this network, and keeps new ones waiting.
+    pub(crate) async fn lock_for_agent(&self, patience: Duration) -> Option<File> {
+        self.lock_records(FlockOperation::NonBlockingLockExclusive, patience)
+            .await
+    }
+
+    async fn lock_records(&self, how: FlockOperation, patience: Duration) -> Option<File> {
+        fs::create_dir_all(&self.folder).ok()?;
+        let file = File::create(self.folder.join("records.lock")).ok()?;
+        let end = Instant::now() + patience;
+        loop {
+            match flock(&file, how) {
+                Ok(()) => return Some(file),
+                Err(rustix::io::Errno::WOULDBLOCK) if Instant::now() < end => {
+                    sleep(LOCK_POLL).await
+                }
+                Err(_) => return None,
+            }
+        }
+    }
+
     /// Where ipamd was at the last ADD.
     pub(crate) fn reach(&self) -> Option<Reach> {
         let text = fs::read(self.folder.join("reach.json")).ok()?;
@@ -130,6 +169,17 @@ impl NetworkState {
             return Ok(());
         }
         write(&path, &text)
+    }
+
+    /// The revision of the last restore after which all addresses were recovered.
+    pub(crate) fn recovered(&self) -> Option<u64> {
+        let text = fs::read_to_string(self.folder.join("recovered")).ok()?;
+        text.parse().ok()
+    }
+
+    pub(crate) fn recovered_remember(&self, revision: u64) -> Result<(), Failure> {
+        let path = self.folder.join("recovered");
+        write(&path, revision.to_string().as_bytes()).map_err(|error| Failure::file(&path, &error))
     }
 
     /// The endpoint that answered last.

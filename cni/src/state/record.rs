@@ -1,11 +1,15 @@
 //! What an attachment holds, as a file.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use allocator::prefix::Address;
 use serde::{Deserialize, Serialize};
 
 use crate::call::Attachment;
+use crate::config::addresses::Origin;
 
 /// An attachment, and the network namespace in which it holds its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,11 +19,17 @@ pub(crate) struct Record {
     /// The path of its network namespace.
     #[serde(default)]
     pub(crate) namespace: String,
+    /// Device and inode of the directory that had the namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) namespace_folder: Option<(u64, u64)>,
     /// Which start of the machine it was: no namespace outlives that.
     #[serde(default)]
     pub(crate) boot: String,
     /// The owner of its claims.
     pub(crate) owner: String,
+    /// The labels of its claims. 0.2.0 did not record them.
+    #[serde(default)]
+    pub(crate) labels: BTreeMap<String, String>,
     /// Its claims; none where they are not known here.
     #[serde(default)]
     pub(crate) claims: Vec<Held>,
@@ -30,12 +40,59 @@ pub(crate) struct Record {
 pub(crate) struct Held {
     pub(crate) name: String,
     pub(crate) generation: u64,
-    /// For people.
+    /// With the prefix length of its pool's subnet.
     #[serde(default)]
     pub(crate) address: String,
+    /// 0.2.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<Origin>,
+}
+
+impl Held {
+    /// The address without its prefix length.
+    pub(crate) fn ip(&self) -> Option<Address> {
+        self.address.split('/').next()?.parse().ok()
+    }
+}
+
+/// Device and inode of the directory of a namespace that exists now. The directories in `/proc` end with their processes.
+pub(crate) fn folder_id(namespace: &str) -> Option<(u64, u64)> {
+    let path = Path::new(namespace);
+    if path.starts_with("/proc") || !path.exists() {
+        return None;
+    }
+    parent_id(path)
+}
+
+fn parent_id(path: &Path) -> Option<(u64, u64)> {
+    let folder = fs::metadata(path.parent()?).ok()?;
+    Some((folder.dev(), folder.ino()))
 }
 
 impl Record {
+    /// An attachment of which only the owner is known.
+    pub(crate) fn new(attachment: &Attachment, owner: String) -> Self {
+        Self {
+            container: attachment.container.clone(),
+            interface: attachment.interface.clone(),
+            namespace: String::new(),
+            namespace_folder: None,
+            boot: String::new(),
+            owner,
+            labels: BTreeMap::new(),
+            claims: Vec::new(),
+        }
+    }
+
+    /// This process sees the directory that ADD saw, and the namespace is no longer in it.
+    pub(crate) fn is_namespace_removed(&self) -> bool {
+        let path = Path::new(&self.namespace);
+        self.namespace_folder.is_some()
+            && self.namespace_folder == parent_id(path)
+            && fs::symlink_metadata(path)
+                .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+    }
+
     /// What the file says; `None` where it is not there or says nothing that makes sense.
     pub(super) fn read(path: &Path) -> Option<Self> {
         let text = fs::read(path).ok()?;

@@ -36,6 +36,12 @@ impl Question<'_> {
                     || grant.pools.contains(pool)
                     || owner().is_some_and(|owner| is_own(&owner))
             }
+            // After a restore the CNI agent looks for the pool of an address. It may show each of these pools anyway.
+            ("pool_list", _) => {
+                let mut parameters =
+                    form_urlencoded::parse(self.query.unwrap_or_default().as_bytes());
+                grant.pools.is_empty() && parameters.any(|(name, _)| name == "contains")
+            }
             ("tenant_recovery_show", _) => true,
             ("claim_show", Some(claim)) => {
                 applied.read(|state| state.node_holds(&grant.tenant, node, claim))

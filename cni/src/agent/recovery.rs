@@ -1,0 +1,407 @@
+//! After a restore, claims the addresses of this host's running pods again and reports the result.
+//!
+//! 1. It recovers no address of an attachment that is known to have ended. If it cannot tell, the address counts as in use.
+//! 2. It holds the lock of the records while it recovers an attachment, so that no ADD or DEL runs in between.
+//! 3. It reports only after it has tried all networks of the tenant, and repeats until no conflict is left.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use api::problem::Code as ProblemCode;
+use api::requests::{ClaimCreate, RecoveryReport};
+use api::views::{Claim, TenantRecovery};
+
+use super::cache::Cached;
+use super::namespaces::Look;
+use super::{DEADLINE, Fate, Machine, origin};
+use crate::allocate::taken_by;
+use crate::call::Attachment;
+use crate::failure::{Code, Failure};
+use crate::identity::Holder;
+use crate::site::{Site, attachment_of, held, is_tenant_missing};
+use crate::state::{Held, LOCK_POLL, NetworkState, Record};
+use crate::{ended, note};
+
+/// For each request under the lock, which pods wait for.
+const LOCKED_DEADLINE: Duration = Duration::from_secs(5);
+
+/// The reports that were sent last, by tenant and node.
+#[derive(Debug, Default)]
+pub(super) struct Reports(BTreeMap<(String, String), RecoveryReport>);
+
+/// The result of one pass over a tenant's networks.
+#[derive(Debug, Default)]
+struct Outcome {
+    recovered: u64,
+    conflicts: Vec<String>,
+    /// The pool of an address was a guess.
+    has_guessed: bool,
+}
+
+/// Recovers the networks whose cluster was restored since they were last recovered.
+pub(super) async fn recover(
+    state_dir: &Path,
+    networks: &[(String, NetworkState)],
+    machine: &Machine,
+    reports: &mut Reports,
+) {
+    let mut groups: BTreeMap<_, (TenantRecovery, Vec<Site>)> = BTreeMap::new();
+    let mut unreachable: Vec<(String, String)> = Vec::new();
+    for (network, state) in networks {
+        let Some(reach) = state.reach() else { continue };
+        let tenant = reach.tenant.clone();
+        let asked = async {
+            let site = Site::new(state_dir, network, reach, DEADLINE)?;
+            Ok::<_, Failure>((site.recovery().await?, site))
+        };
+        match asked.await {
+            Ok((Some(status), site)) => {
+                let key = (tenant, site.node.clone(), status.restore_revision);
+                groups
+                    .entry(key)
+                    .or_insert((status, Vec::new()))
+                    .1
+                    .push(site);
+            }
+            Ok((None, _)) => {}
+            // The sweep logs the failure.
+            Err(failure) => {
+                let records = state.all_held();
+                if records
+                    .iter()
+                    .any(|record| is_in_use(machine, network, record))
+                {
+                    unreachable.push((tenant, format!("network {network}: {failure}")));
+                }
+            }
+        }
+    }
+    for ((tenant, ..), (status, sites)) in groups {
+        let others = unreachable.iter().filter(|(other, _)| *other == tenant);
+        let outcome = Outcome {
+            conflicts: others.map(|(_, text)| text.clone()).collect(),
+            ..Outcome::default()
+        };
+        if let Err(failure) = recover_tenant(&sites, &status, machine, outcome, reports).await {
+            note(&format!(
+                "tenant {tenant}: the recovery will be retried: {failure}"
+            ));
+        }
+    }
+}
+
+async fn recover_tenant(
+    sites: &[Site],
+    status: &TenantRecovery,
+    machine: &Machine,
+    mut outcome: Outcome,
+    reports: &mut Reports,
+) -> Result<(), Failure> {
+    let (Some(first), Some(restore_revision)) = (sites.first(), status.restore_revision) else {
+        return Ok(());
+    };
+    if sites
+        .iter()
+        .all(|site| site.state.recovered() == Some(restore_revision))
+    {
+        return Ok(());
+    }
+    for site in sites {
+        recover_network(site, machine, &mut outcome).await?;
+    }
+    let report = RecoveryReport {
+        node: first.node.clone(),
+        restore_revision,
+        recovered: outcome.recovered,
+        conflicts: outcome.conflicts,
+    };
+    let key = (first.tenant.to_string(), first.node.clone());
+    if reports.0.get(&key) != Some(&report) {
+        match first.client.recovery_report(&first.tenant, &report).await {
+            // Another host or the operator may still create it.
+            Err(error) if is_tenant_missing(&error) && report.conflicts.is_empty() => return Ok(()),
+            Err(error) if is_tenant_missing(&error) => {
+                return Err(Failure::config(report.conflicts.join("; ")));
+            }
+            sent => drop(sent?),
+        }
+        for conflict in &report.conflicts {
+            note(&format!("conflict: {conflict}"));
+        }
+        note(&format!(
+            "tenant {}: recovered {} addresses after a restore, {} conflicts",
+            first.tenant,
+            report.recovered,
+            report.conflicts.len()
+        ));
+    }
+    // A guess is corrected if the operator creates the right pool during the recovery.
+    if report.conflicts.is_empty() && !(outcome.has_guessed && status.active) {
+        for site in sites {
+            site.state.recovered_remember(restore_revision)?;
+        }
+    }
+    reports.0.insert(key, report);
+    Ok(())
+}
+
+/// Fails if it should be tried again soon. What needs an operator becomes a conflict.
+async fn recover_network(
+    site: &Site,
+    machine: &Machine,
+    outcome: &mut Outcome,
+) -> Result<(), Failure> {
+    ended::deliver(site, None).await?;
+    let listed = match site.under_its_name().await {
+        Err(error) if is_tenant_missing(&error) => Vec::new(),
+        listed => listed?,
+    };
+    let records = site.state.all_held();
+    let cached = machine
+        .cached
+        .iter()
+        .filter(|one| one.network == site.network);
+    let attachments: BTreeSet<Attachment> = records
+        .iter()
+        .map(Record::attachment)
+        .chain(cached.map(|one| one.attachment.clone()))
+        .collect();
+    for attachment in &attachments {
+        recover_attachment(site, machine, &listed, attachment, outcome).await?;
+        // Lets waiting calls take the lock.
+        tokio::time::sleep(LOCK_POLL * 2).await;
+    }
+    Ok(())
+}
+
+async fn recover_attachment(
+    site: &Site,
+    machine: &Machine,
+    listed: &[Claim],
+    attachment: &Attachment,
+    outcome: &mut Outcome,
+) -> Result<(), Failure> {
+    let stored = site.state.held(attachment);
+    let Some(mut record) = running(site, machine, listed, attachment) else {
+        return Ok(());
+    };
+    let cached = machine.cached_of(&site.network, attachment);
+    let mut requests = Vec::new();
+    for (index, held) in record.claims.iter().enumerate() {
+        let found = origin::claim_for(site, listed, cached, index, held).await;
+        requests.push(found.map(|(claim, is_guess)| {
+            outcome.has_guessed |= is_guess;
+            ClaimCreate {
+                name: Some(held.name.clone()),
+                owner: Some(record.owner.clone()),
+                labels: api::fields::Labels(record.labels.clone()),
+                recovery: true,
+                ..claim
+            }
+        }));
+    }
+    let lock = site.state.lock_for_agent(DEADLINE).await;
+    let _lock =
+        lock.ok_or_else(|| Failure::new(Code::TryAgain, "the records could not be locked"))?;
+    match running(site, machine, listed, attachment) {
+        None => return Ok(()),
+        Some(now) if now == record => {}
+        Some(_) => return Err(Failure::new(Code::TryAgain, "a record has changed")),
+    }
+    let pod = pod_of(&record);
+    let mut conflict = |what: &str, reason: &str| {
+        let network = &site.network;
+        outcome
+            .conflicts
+            .push(format!("{what} of {pod} in network {network}: {reason}"));
+    };
+    if requests.is_empty() {
+        conflict(
+            "the address",
+            "neither ipamd nor this host has a record of it",
+        );
+    }
+    let mut recovered = 0;
+    for (one, request) in record.claims.iter_mut().zip(requests) {
+        let claimed = match request {
+            Ok(request) => claim(site, machine, listed, &request).await,
+            Err(failure) => Err(failure),
+        };
+        match claimed {
+            Ok(claim) => {
+                one.generation = claim.status.generation;
+                recovered += 1;
+            }
+            Err(failure) if failure.code == Code::TryAgain => return Err(failure),
+            Err(failure) => conflict(&one.address, &failure.message),
+        }
+    }
+    outcome.recovered += recovered;
+    // A 0.2.0 plugin takes no lock. If it has deleted the attachment meanwhile, the sweep releases the claims.
+    if site.state.held(attachment) == stored && Some(&record) != stored.as_ref() {
+        let written = site.state.hold(&record);
+        written.map_err(|error| Failure::new(Code::File, format!("a record: {error}")))?;
+    }
+    Ok(())
+}
+
+/// Sends a recovery claim. An open pool displaces nothing, so this releases outdated claims of this host that are in the way.
+async fn claim(
+    site: &Site,
+    machine: &Machine,
+    listed: &[Claim],
+    request: &ClaimCreate,
+) -> Result<Claim, Failure> {
+    let client = site.client.with_deadline(LOCKED_DEADLINE);
+    let mut released: Vec<&Claim> = Vec::new();
+    loop {
+        let problem = match client.claim_create(&site.tenant, request).await {
+            Ok(claim) => return Ok(claim.body),
+            Err(client::Error::Refused(problem)) => problem,
+            Err(error) => return Err(error.into()),
+        };
+        let taken = taken_by(&problem).and_then(|held| held.claim);
+        let is_in_the_way = |claim: &&Claim| match problem.known_code() {
+            Some(ProblemCode::ClaimMismatch) => {
+                Some(claim.name.as_str()) == request.name.as_deref()
+            }
+            Some(ProblemCode::AddressTaken) => {
+                Some(&claim.name) == taken.as_ref() && is_outdated(site, machine, claim)
+            }
+            _ => false,
+        };
+        let own = listed.iter().filter(|claim| site.is_own(claim).is_some());
+        let Some(outdated) = own
+            .filter(|claim| !released.contains(claim))
+            .find(is_in_the_way)
+        else {
+            let failure = Failure::problem(&problem);
+            return Err(match problem.known_code() {
+                Some(ProblemCode::AddressTaken | ProblemCode::PoolExhausted) => Failure {
+                    code: Code::Refused,
+                    ..failure
+                },
+                _ => failure,
+            });
+        };
+        let status = &outdated.status;
+        let block = status.allocated_cidr.0;
+        // An operator has given the attachment this address in another way. Only a guessed pool is left for the right one.
+        if problem.known_code() == Some(ProblemCode::ClaimMismatch)
+            && request.cidr == Some(block.to_string())
+            && origin::of_pool(site, &status.pool, block.first())
+                .await?
+                .is_some()
+        {
+            return Ok(outdated.clone());
+        }
+        site.release(&[&held(outdated)]).await?;
+        released.push(outdated);
+    }
+}
+
+/// Whether the claim's attachment has ended, or has another address now.
+fn is_outdated(site: &Site, machine: &Machine, claim: &Claim) -> bool {
+    let record = attachment_of(claim).and_then(|one| running(site, machine, &[], &one));
+    record.is_none_or(|record| {
+        let address = held(claim).ip();
+        !record.claims.is_empty() && record.claims.iter().all(|one| one.ip() != address)
+    })
+}
+
+fn is_in_use(machine: &Machine, network: &str, record: &Record) -> bool {
+    let attachment = record.attachment();
+    machine.running_of(network, &attachment).is_some()
+        || (machine.fate(network, &attachment, Some(record)) == Fate::Lives
+            && !record.is_namespace_removed())
+}
+
+/// The record of an attachment that is in use, completed from the runtime's cache and from the backup's claims.
+fn running(
+    site: &Site,
+    machine: &Machine,
+    listed: &[Claim],
+    attachment: &Attachment,
+) -> Option<Record> {
+    if site.state.is_released(attachment) {
+        return None;
+    }
+    let cached = machine.running_of(&site.network, attachment);
+    let args = cached.map(Cached::args).unwrap_or_default();
+    let holder = Holder {
+        network: &site.network,
+        node: &site.node,
+        machine: &site.machine,
+        attachment,
+    };
+    let known = listed
+        .iter()
+        .filter(|claim| attachment_of(claim).as_ref() == Some(attachment));
+    let known: Vec<&Claim> = known.collect();
+    let mut record = match site.state.held(attachment) {
+        Some(record) if is_in_use(machine, &site.network, &record) => record,
+        Some(_) => return None,
+        // Its record was lost, or its address is from another plugin.
+        None => {
+            let owner = known.first().and_then(|claim| claim.owner.as_ref());
+            let owner = owner.map(ToString::to_string);
+            let owner = owner.or_else(|| holder.owner(&args, site.reach.sticky).ok());
+            let owner = owner.or_else(|| holder.owner(&args, false).ok())?;
+            Record {
+                namespace: cached?.namespace.clone(),
+                boot: machine.boot.clone(),
+                ..Record::new(attachment, owner)
+            }
+        }
+    };
+    if record.claims.is_empty() {
+        let addresses = cached.map(Cached::addresses).unwrap_or_default();
+        record.claims = addresses
+            .into_iter()
+            .enumerate()
+            .map(|(index, address)| {
+                let one = Held {
+                    name: holder.claim_name(index),
+                    generation: 0,
+                    address,
+                    origin: None,
+                };
+                let same = known.iter().find(|claim| held(claim).ip() == one.ip());
+                same.map_or(one, |claim| held(claim))
+            })
+            .collect();
+    }
+    if record.claims.is_empty() {
+        record.claims = known.iter().map(|claim| held(claim)).collect();
+    }
+    if record.labels.is_empty() {
+        record.labels = known
+            .first()
+            .map(|claim| claim.labels.0.clone())
+            .unwrap_or_default();
+        record.labels.extend(holder.labels(&args).0);
+    }
+    Some(record)
+}
+
+fn pod_of(record: &Record) -> String {
+    match (record.labels.get("namespace"), record.labels.get("pod")) {
+        (Some(namespace), Some(pod)) => format!("pod {namespace}/{pod}"),
+        _ => format!("container {:.12}", record.container),
+    }
+}
+
+impl Machine {
+    fn cached_of(&self, network: &str, attachment: &Attachment) -> Option<&Cached> {
+        let mut cached = self.cached.iter();
+        cached.find(|one| one.network == network && one.attachment == *attachment)
+    }
+
+    /// The runtime's entry, if the runtime still has it and its namespace exists.
+    fn running_of(&self, network: &str, attachment: &Attachment) -> Option<&Cached> {
+        self.cached_of(network, attachment).filter(|one| {
+            one.file.exists() && self.namespaces.look(Path::new(&one.namespace)) == Look::There
+        })
+    }
+}

@@ -1,0 +1,316 @@
+//! Sends the claims of an ADD, all or none. Usually this is one request.
+
+use allocator::name::Name;
+use allocator::view::Phase;
+use api::Problem;
+use api::fields::PoolRef;
+use api::problem::Code as ProblemCode;
+use api::requests::{Batch, ClaimCreate};
+use api::views::{Allocation, BatchResult, Claim};
+use client::{Consistency, Filter};
+
+use crate::config::addresses::{Addresses, Origin, Sources};
+use crate::config::range;
+use crate::config::subnet::Layout;
+use crate::failure::{Code, Failure, POOL_CLOSED, POOL_FULL};
+use crate::plan::{Plan, Target};
+use crate::range_pools::RangePools;
+use crate::site::{Site, held};
+use crate::state::Held;
+
+/// One address of the attachment.
+#[derive(Debug)]
+pub(crate) struct Allocated {
+    pub(crate) claim: Claim,
+    /// This call created the claim.
+    pub(crate) is_new: bool,
+    /// Unknown if the claim is from an earlier configuration.
+    pub(crate) origin: Option<Origin>,
+}
+
+/// Claims an address from each source. `holder` has the name, owner and labels of each claim; `is_repeat` is true if an
+/// earlier ADD has returned addresses for this attachment.
+pub(crate) async fn allocate(
+    site: &Site,
+    addresses: &Addresses,
+    holder: &[ClaimCreate],
+    is_repeat: bool,
+) -> Result<Vec<Allocated>, Failure> {
+    let mut plan = Plan::new(site, addresses)?;
+    let has_ranges = !addresses.sets().is_empty();
+    let mut is_resolved = site.reach.sticky || addresses.layout != Layout::default();
+    if has_ranges && is_resolved {
+        plan.resolve().await?;
+    }
+    if site.reach.sticky {
+        plan.prefer(&sticky_pools(site, holder).await?);
+    }
+    let mut exhausted: Option<Problem> = None;
+    // Each turn drops a target, moves a requested address or adds bounds, so the loop ends.
+    loop {
+        let (index, problem) = match apply(site, &plan.batch(holder)).await? {
+            Ok(claims) => {
+                if !is_repeat && narrow(site, addresses, &mut plan, &claims).await? {
+                    continue;
+                }
+                let claims = claims.into_iter().enumerate();
+                let claims = claims.map(|(index, one)| with_origin(addresses, &plan, index, one));
+                return Ok(claims.collect());
+            }
+            Err(refused) => refused,
+        };
+        let code = problem.known_code();
+        if code == Some(ProblemCode::ClaimMismatch) {
+            return existing(site, addresses, holder, &problem).await;
+        }
+        let is_only = plan.slots.len() == 1;
+        let Some(slot) = plan.slots.get_mut(index) else {
+            return Err(Failure::problem(&problem));
+        };
+        let is_outside = is_outside(&problem);
+        if !has_ranges {
+            let Some(address) = slot.exact.filter(|_| is_outside && !is_only) else {
+                return Err(refusal(site, &problem).await);
+            };
+            plan.reassign(index, address).map_err(|failure| {
+                let details = format!("{}. {problem}", failure.details);
+                failure.with(details)
+            })?;
+            continue;
+        }
+        if let Some(slice) = own_slice(site, &problem) {
+            slot.targets = [Target::Pool(slice)].into();
+            is_resolved = true;
+            continue;
+        }
+        if !is_outside && !is_unavailable(&problem) {
+            return Err(refusal(site, &problem).await);
+        }
+        if !is_resolved {
+            is_resolved = true;
+            plan.resolve().await?;
+            continue;
+        }
+        slot.targets.pop_front();
+        if code == Some(ProblemCode::PoolExhausted) {
+            exhausted = Some(problem.clone());
+        }
+        if slot.targets.is_empty() {
+            let problem = exhausted.filter(|_| is_outside).unwrap_or(problem);
+            return Err(refusal(site, &problem).await);
+        }
+    }
+}
+
+/// The pool does not contain the addresses that the claim asks for.
+fn is_outside(problem: &Problem) -> bool {
+    use ProblemCode::{FamilyMismatch, InvalidField, NoPoolMatches};
+    matches!(
+        problem.known_code(),
+        Some(InvalidField | FamilyMismatch | NoPoolMatches)
+    )
+}
+
+/// The pool cannot serve the claim, but another pool of the range set may.
+fn is_unavailable(problem: &Problem) -> bool {
+    matches!(
+        problem.known_code(),
+        Some(
+            ProblemCode::PoolNotFound
+                | ProblemCode::TenantNotFound
+                | ProblemCode::PoolExhausted
+                | ProblemCode::PoolDraining
+                | ProblemCode::PrefixLengthOutOfBounds
+        )
+    )
+}
+
+/// Releases the claims that this call created.
+pub(crate) async fn undo(site: &Site, claims: &[Allocated]) {
+    let new = claims.iter().filter(|one| one.is_new);
+    let new: Vec<Held> = new.map(|one| held(&one.claim)).collect();
+    // If this fails, the agent releases them.
+    drop(site.release(&new.iter().collect::<Vec<_>>()).await);
+}
+
+/// The pools that keep an address for a sticky pod. Fails while an earlier container of the pod still holds one: the new
+/// container would get another address, and keep it.
+async fn sticky_pools(site: &Site, holder: &[ClaimCreate]) -> Result<Vec<PoolRef>, Failure> {
+    let owner = holder.first().and_then(|claim| claim.owner.as_deref());
+    let owner = owner.unwrap_or_default();
+    let client = site.client.with_consistency(Consistency::Linearizable);
+    let filter = Filter::new().by("owner", owner).limit(1_000);
+    let allocations = client.allocation_list(&site.tenant, &filter).await?;
+    let (kept, live): (Vec<Allocation>, Vec<Allocation>) = allocations
+        .body
+        .items
+        .into_iter()
+        .partition(|one| one.phase == Phase::Released);
+    let is_own = |one: &Allocation| {
+        let name = one.claim.as_ref().map(Name::as_str);
+        holder.iter().any(|claim| claim.name.as_deref() == name)
+    };
+    if let Some(earlier) = live.first().filter(|_| !live.iter().any(is_own)) {
+        let message = format!(
+            "an earlier container of this pod still holds {}",
+            earlier.cidr.0.first()
+        );
+        return Err(Failure::new(Code::TryAgain, message).with(format!(
+            "The pod gets the address when that container is deleted. If its host is lost, run `ipamctl owner release {owner}`"
+        )));
+    }
+    Ok(kept.into_iter().map(|one| one.pool).collect())
+}
+
+/// Handles addresses that the configuration excludes. A claim from a host's blocks or from a named pool is sent without
+/// bounds, so it can get one. Releases the claims then, adds bounds to the plan, and returns true.
+async fn narrow(
+    site: &Site,
+    addresses: &Addresses,
+    plan: &mut Plan<'_>,
+    claims: &[Allocated],
+) -> Result<bool, Failure> {
+    let mut wrong = Vec::new();
+    for (index, (slot, one)) in plan.slots.iter_mut().zip(claims).enumerate() {
+        let status = &one.claim.status;
+        let address = status.allocated_cidr.0.first();
+        let set = addresses.sets().get(index).cloned();
+        let set = set.unwrap_or_else(|| vec![addresses.limits.allowed(address)]);
+        let is_allowed = set.iter().any(|range| range.allows(address));
+        if slot.exact.is_none() && status.address.is_some() && !is_allowed {
+            slot.within = range::within(&set)?;
+            slot.targets = [Target::Pool(status.pool.clone())].into();
+            wrong.push(index);
+        }
+    }
+    if wrong.is_empty() {
+        return Ok(false);
+    }
+    let claims = claims.iter().enumerate();
+    let claims = claims.filter(|(index, one)| one.is_new || wrong.contains(index));
+    let claims: Vec<Held> = claims.map(|(_, one)| held(&one.claim)).collect();
+    let refusals = site.release(&claims.iter().collect::<Vec<_>>()).await?;
+    refusals.into_iter().flatten().next().map_or(Ok(true), Err)
+}
+
+fn with_origin(addresses: &Addresses, plan: &Plan<'_>, index: usize, one: Allocated) -> Allocated {
+    let status = &one.claim.status;
+    let origin = match &addresses.sources {
+        Sources::Pools(_) | Sources::Selectors(_) => Some(Origin::Pool(status.pool.clone())),
+        Sources::Blocks(_) => addresses.origin(index, status.allocated_cidr.0.first()),
+        Sources::Ranges(_) => {
+            let mut origin = addresses.origin(index, status.allocated_cidr.0.first());
+            if let Some(Origin::Range(subnet)) = &mut origin
+                && !plan.is_slice(&status.pool)
+            {
+                subnet.slice = None;
+            }
+            origin
+        }
+    };
+    Allocated { origin, ..one }
+}
+
+/// This host's slice, if a requested address was refused because it lies in there.
+fn own_slice(site: &Site, problem: &Problem) -> Option<PoolRef> {
+    let held = taken_by(problem)?;
+    let is_own = held.owner?.as_str() == site.node;
+    let slice = held.child.filter(|_| is_own)?;
+    Some(slice.as_str().into())
+}
+
+/// The allocation that an `address_taken` names.
+pub(crate) fn taken_by(problem: &Problem) -> Option<Allocation> {
+    serde_json::from_value(problem.facts.get("held")?.clone()).ok()
+}
+
+/// The failure for a refusal. For a full pool it includes the pool's usage.
+async fn refusal(site: &Site, problem: &Problem) -> Failure {
+    let failure = Failure::problem(problem);
+    let fact = |key: &str| {
+        let text = problem.facts.get(key).and_then(serde_json::Value::as_str);
+        text.and_then(|text| Name::new(text).ok())
+    };
+    let (Some(ProblemCode::PoolExhausted), Some(tenant), Some(pool)) =
+        (problem.known_code(), fact("tenant"), fact("pool"))
+    else {
+        return failure;
+    };
+    let Ok(shown) = site.client.pool_show(&tenant, &pool).await else {
+        return failure;
+    };
+    let capacity = shown.body.status.capacity;
+    failure.with(format!(
+        "{pool} has {} addresses: {} held, {} kept for pods that left, {} reserved, {} free. {POOL_FULL}",
+        capacity.total, capacity.allocated, capacity.released, capacity.reserved, capacity.available,
+    ))
+}
+
+/// Sends the batch. A refusal comes with the index of the claim that caused it.
+async fn apply(
+    site: &Site,
+    batch: &Batch,
+) -> Result<Result<Vec<Allocated>, (usize, Problem)>, client::Error> {
+    match site.client.batch_apply(&site.tenant, batch).await {
+        Ok(answer) => {
+            let claims = answer.body.results.into_iter().filter_map(|result| {
+                Some(Allocated {
+                    is_new: result.status == 201,
+                    claim: *result.body?,
+                    origin: None,
+                })
+            });
+            Ok(Ok(claims.collect()))
+        }
+        Err(client::Error::Refused(problem)) => Ok(Err(culprit(*problem))),
+        Err(error) => Err(error),
+    }
+}
+
+/// The operation for which an atomic batch was refused: its index and its problem.
+pub(crate) fn culprit(whole: Problem) -> (usize, Problem) {
+    let found = whole.facts.get("results").and_then(|results| {
+        let index = usize::try_from(whole.facts.get("failedIndex")?.as_u64()?).ok()?;
+        let result = serde_json::from_value::<BatchResult>(results.get(index)?.clone());
+        Some((index, *result.ok()?.problem?))
+    });
+    found.unwrap_or((0, whole))
+}
+
+/// The claims of an earlier ADD, which the attachment keeps although the plan differs.
+async fn existing(
+    site: &Site,
+    addresses: &Addresses,
+    holder: &[ClaimCreate],
+    mismatch: &Problem,
+) -> Result<Vec<Allocated>, Failure> {
+    let client = site.client.with_consistency(Consistency::Linearizable);
+    let mut claims = Vec::new();
+    for claim in holder {
+        let name = claim.name.as_deref().unwrap_or_default();
+        let name = Name::new(name).map_err(|error| Failure::config(error.to_string()))?;
+        let shown = client.claim_show(&site.tenant, &name).await;
+        let claim = shown.map_err(|_| Failure::problem(mismatch))?.body;
+        // In a closed pool the claim is from the backup, and its address may have changed hands.
+        let pool = &claim.status.pool;
+        let shown = RangePools::of(site).show(&pool.name).await?;
+        if pool.tenant.is_none() && shown.is_some_and(|shown| shown.is_closed()) {
+            let message = format!("the pool {pool} is closed after a restore");
+            return Err(Failure::new(Code::TryAgain, message).with(POOL_CLOSED));
+        }
+        claims.push(Allocated {
+            claim,
+            is_new: false,
+            origin: None,
+        });
+    }
+    let is_held = |address| {
+        let mut blocks = claims.iter().map(|one| one.claim.status.allocated_cidr.0);
+        blocks.any(|block| block.first() == address)
+    };
+    if addresses.requested.iter().copied().all(is_held) {
+        Ok(claims)
+    } else {
+        Err(Failure::problem(mismatch))
+    }
+}

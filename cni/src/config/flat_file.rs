@@ -1,0 +1,61 @@
+//! whereabouts' `configuration_path`: a JSON file with defaults for the keys that the `ipam` section leaves out.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use serde_json::{Map, Value};
+
+use super::fields::Fields;
+use super::whereabouts::IGNORED;
+use crate::failure::{Code, Failure};
+
+/// Keys that select addresses. They do not apply to a network that names its pools.
+const RANGE_KEYS: &[&str] = &[
+    "range",
+    "ipRanges",
+    "network_name",
+    "node_slice_size",
+    "range_start",
+    "range_end",
+    "exclude",
+    "gateway",
+];
+const RESULT_KEYS: &[&str] = &["routes", "dns"];
+/// whereabouts does not take these from the file either.
+const NOT_MERGED: &[&str] = &[
+    "type",
+    "name",
+    "configuration_path",
+    "enable_overlapping_ranges",
+];
+
+/// Adds the file's defaults to `ipam`. A missing file has none, as in whereabouts.
+pub(super) fn merge(ipam: &mut Fields) -> Result<(), Failure> {
+    let Some(path) = ipam.take::<PathBuf>("configuration_path")? else {
+        return Ok(());
+    };
+    let shown = format!("ipam.configuration_path {}", path.display());
+    let bytes = match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            crate::note(&format!("warning: {shown} does not exist"));
+            return Ok(());
+        }
+        read => read.map_err(|error| Failure::file(&path, &error))?,
+    };
+    let defaults: Map<String, Value> = serde_json::from_slice(super::without_bom(&bytes))
+        .map_err(|error| Failure::config(format!("{shown} is not a JSON object: {error}")))?;
+    let names_pools = ipam.has("pools") || ipam.has("poolSelector");
+    for (key, value) in defaults {
+        let is_in = |keys: &[&str]| keys.contains(&key.as_str());
+        if is_in(RESULT_KEYS) || (is_in(RANGE_KEYS) && !names_pools) {
+            ipam.default_to(key, value);
+        } else if key == "addresses" {
+            let message = format!("unsupported field in {shown}: {key}: {value}");
+            return Err(Failure::new(Code::Field, message));
+        } else if !is_in(IGNORED) && !is_in(NOT_MERGED) {
+            crate::note(&format!("warning: {key} in {shown} does not apply"));
+        }
+    }
+    Ok(())
+}

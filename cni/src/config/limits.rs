@@ -1,0 +1,62 @@
+//! Bounds, exclusions and a gateway at the top of `ipam` that have no `subnet` or `range` beside them. They apply to the
+//! ranges or pools that the configuration has.
+
+use allocator::prefix::{Address, Family, Prefix};
+
+use super::range::Range;
+
+/// See the module.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Limits {
+    pub(super) starts: Vec<Address>,
+    pub(super) ends: Vec<Address>,
+    pub(super) exclude: Vec<(Address, Address)>,
+    pub(super) gateway: Option<Address>,
+}
+
+impl Limits {
+    /// Narrows a range by the bounds that lie in it, and by the exclusions.
+    pub(super) fn apply(&self, range: &mut Range) {
+        let whole = range.clone();
+        let inside = |address: &&Address| whole.contains(**address);
+        let (starts, ends) = (self.starts.iter(), self.ends.iter());
+        range.first = *starts.filter(inside).max().unwrap_or(&whole.first);
+        range.last = *ends.filter(inside).min().unwrap_or(&whole.last);
+        range.exclude.extend(&self.exclude);
+    }
+
+    /// Warns of bounds and a gateway that belong to none of the ranges.
+    pub(super) fn warn_unused(&self, ranges: &[&Range]) {
+        for bound in self.starts.iter().chain(&self.ends) {
+            if !ranges.iter().any(|range| range.contains(*bound)) {
+                crate::note(&format!("warning: the bound {bound} is in no range"));
+            }
+        }
+        if let Some(gateway) = self.gateway
+            && !ranges.iter().any(|range| range.gateway == Some(gateway))
+        {
+            crate::note(&format!("warning: ipam.gateway {gateway} fits no range"));
+        }
+    }
+
+    /// The gateway for addresses of a family.
+    pub(crate) fn gateway(&self, family: Family) -> Option<Address> {
+        self.gateway
+            .filter(|gateway| Family::of(*gateway) == family)
+    }
+
+    /// The addresses that a named pool may give, in the family of `address`.
+    pub(crate) fn allowed(&self, address: Address) -> Range {
+        let all = Prefix::around(address, 0).expect("0 is a prefix length");
+        let mut range = Range {
+            subnet: all,
+            first: all.first(),
+            last: all.last(),
+            gateway: self.gateway(all.family()),
+            prefers_pool_gateway: false,
+            exclude: Vec::new(),
+        };
+        self.apply(&mut range);
+        range
+    }
+}

@@ -1,0 +1,135 @@
+//! The pool that a range needs: its subnet, its space and its slices.
+
+use allocator::name::Name;
+use allocator::prefix::{Address, Prefix, address_number, blocks_of};
+use api::scalar::Cidr;
+use serde::{Deserialize, Serialize};
+
+use super::fields::Fields;
+use super::range::Range;
+use crate::failure::Failure;
+
+/// The space of networks that have `enable_overlapping_ranges: true` and no `network_name`.
+const UNNAMED_SPACE: &str = "cni";
+/// Leaves room for the subnet in a pool's name.
+const NETWORK_NAME_BYTES_MAX: usize = 200;
+
+/// whereabouts' keys that decide which pools the ranges use.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Layout {
+    /// The space that the network shares with others.
+    pub(crate) shared_space: Option<String>,
+    /// The prefix length of each host's slice.
+    pub(crate) slice: Option<u8>,
+}
+
+/// All that is needed to find or create a subnet's pool. Records keep it, for a recovery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Subnet {
+    pub(crate) cidr: Cidr,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) gateway: Option<Address>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shared_space: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) slice: Option<u8>,
+    /// Slices in which the ranges allow no address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unused: Vec<Cidr>,
+    /// Its position in its range set.
+    #[serde(default)]
+    pub(crate) position: u16,
+}
+
+impl Subnet {
+    /// In the network's own space, without slices.
+    pub(crate) fn plain(cidr: Prefix, gateway: Option<Address>) -> Self {
+        Self {
+            cidr: Cidr(cidr),
+            gateway: gateway.filter(|gateway| cidr.contains_address(*gateway)),
+            shared_space: None,
+            slice: None,
+            unused: Vec::new(),
+            position: 0,
+        }
+    }
+}
+
+impl Layout {
+    pub(super) fn read(ipam: &mut Fields) -> Result<Self, Failure> {
+        let name: Option<String> = ipam.take("network_name")?;
+        let checks_overlaps = ipam.take("enable_overlapping_ranges")? == Some(true);
+        let shared_space = match name {
+            Some(name) if name.len() > NETWORK_NAME_BYTES_MAX || Name::new(&name).is_err() => Some(
+                format!("{UNNAMED_SPACE}.{}", crate::identity::digest(&name)),
+            ),
+            Some(name) => Some(format!("{UNNAMED_SPACE}.{name}")),
+            None => checks_overlaps.then(|| UNNAMED_SPACE.to_owned()),
+        };
+        let size: Option<serde_json::Value> = ipam.take("node_slice_size")?;
+        let slice = size.map(|size| {
+            let text = size.as_str().map_or_else(|| size.to_string(), Into::into);
+            let length = text.trim_start_matches('/').parse::<u8>().ok();
+            length.filter(|length| *length <= 128).ok_or_else(|| {
+                Failure::config(format!(
+                    "ipam.node_slice_size is {size}, not a prefix length such as \"/26\""
+                ))
+            })
+        });
+        Ok(Self {
+            shared_space,
+            slice: slice.transpose()?,
+        })
+    }
+
+    /// The subnets of a range set, in its order.
+    pub(crate) fn subnets(&self, set: &[Range]) -> Vec<Subnet> {
+        let mut subnets: Vec<Subnet> = Vec::new();
+        for range in set {
+            let cidr = range.subnet;
+            if subnets.iter().any(|known| known.cidr.0 == cidr) {
+                continue;
+            }
+            let slice = self.slice_of(cidr);
+            subnets.push(Subnet {
+                shared_space: self.shared_space.clone(),
+                slice,
+                unused: slice.map_or_else(Vec::new, |slice| unused_slices(set, cidr, slice)),
+                position: u16::try_from(subnets.len()).unwrap_or(u16::MAX),
+                ..Subnet::plain(cidr, range.gateway)
+            });
+        }
+        subnets
+    }
+
+    /// The slice length, if the subnet can be divided by it.
+    pub(crate) fn slice_of(&self, subnet: Prefix) -> Option<u8> {
+        let lengths = subnet.length()..=subnet.family().bits();
+        self.slice.filter(|slice| lengths.contains(slice))
+    }
+}
+
+/// Whether the plugin uses a space of this name for ranges.
+pub(crate) fn is_range_space(space: &str) -> bool {
+    let rest = space.strip_prefix(UNNAMED_SPACE);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '-']))
+}
+
+fn unused_slices(set: &[Range], subnet: Prefix, slice: u8) -> Vec<Cidr> {
+    let ranges = set.iter().filter(|range| range.subnet == subnet);
+    let mut parts: Vec<(u128, u128)> = ranges.flat_map(Range::parts).collect();
+    parts.sort_unstable();
+    let mut next = Some(address_number(subnet.first()));
+    let mut gaps = Vec::new();
+    for (first, last) in parts {
+        gaps.extend(next.zip(first.checked_sub(1)));
+        next = last.checked_add(1);
+    }
+    gaps.extend(next.map(|next| (next, address_number(subnet.last()))));
+    gaps.into_iter()
+        .flat_map(|(first, last)| blocks_of(subnet.family(), first, last))
+        .filter(|block| block.length() <= slice)
+        .map(Cidr)
+        .collect()
+}

@@ -6,4 +6,6 @@ mod calls;
 mod crowd;
 mod harness;
 mod host_local;
+mod keys;
 mod machine;
+mod recovery;

@@ -1,0 +1,377 @@
+//! Every key of a configuration has its effect, also beside a 0.2.0 plugin.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use cluster_tests::access::{FIRST_TOKEN, closed, token};
+use cluster_tests::released::Released;
+use cluster_tests::{TestCluster, binary};
+use serde_json::{Value, json};
+
+use crate::harness::{Called, Container, Host, addresses, call, holders, ipam};
+
+async fn one_node() -> Result<TestCluster> {
+    TestCluster::prepared(1, &[], None)?.started().await
+}
+
+/// The first address of an ADD, with its prefix length.
+fn add(container: &str, config: &Value) -> Result<String> {
+    Ok(first(&ipam("ADD", container, config)?.good()?))
+}
+
+fn first(answer: &Value) -> String {
+    answer["ips"][0]["address"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+fn sticky(command: &str, container: &str, config: &Value) -> Result<Called> {
+    let container = Container {
+        args: "K8S_POD_NAMESPACE=ns;K8S_POD_NAME=db-0".to_owned(),
+        ..Container::new(container)
+    };
+    call(&binary::ipam_cni()?, command, &container, config)
+}
+
+/// Runs `ipam-cni migrate`: whether it succeeded, and its messages.
+fn migrate(host: &Host, config: &Value) -> Result<(bool, String)> {
+    let file = host.folder.path().join("net.conflist");
+    let list = json!({ "cniVersion": "1.0.0", "name": config["name"], "plugins": [config] });
+    fs::write(&file, list.to_string())?;
+    let output = Command::new(binary::ipam_cni()?)
+        .arg("migrate")
+        .arg(file)
+        .output()?;
+    Ok((output.status.success(), String::from_utf8(output.stderr)?))
+}
+
+fn add_by(program: &Path, container: &str, config: &Value) -> Result<Called> {
+    call(program, "ADD", &Container::new(container), config)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn networks_with_one_network_name_share_their_addresses() -> Result<()> {
+    let cluster = one_node().await?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let flat = host.folder.path().join("whereabouts.conf");
+    let defaults = r#"{"network_name": "storage", "log_level": "debug", "gateway": "10.82.0.254"}"#;
+    fs::write(&flat, format!("\u{feff}{defaults}\r\n"))?;
+    let range = "10.82.0.0/24";
+    for (network, section, expected) in [
+        (
+            "a",
+            json!({ "range": range, "network_name": "storage" }),
+            "10.82.0.1/24",
+        ),
+        (
+            "b",
+            json!({ "range": range, "network_name": "storage" }),
+            "10.82.0.2/24",
+        ),
+        (
+            "c",
+            json!({ "range": "10.82.0.0/25", "network_name": "storage" }),
+            "10.82.0.3/25",
+        ),
+        (
+            "d",
+            json!({ "range": range, "configuration_path": flat }),
+            "10.82.0.4/24",
+        ),
+        ("a", json!({ "range": range }), "10.82.0.5/24"),
+        (
+            "e",
+            json!({ "range": range, "network_name": "other name" }),
+            "10.82.0.1/24",
+        ),
+        (
+            "storage",
+            json!({ "range": range, "network_name": "" }),
+            "10.82.0.1/24",
+        ),
+        (
+            "f",
+            json!({ "range": range, "enable_overlapping_ranges": true }),
+            "10.82.0.1/24",
+        ),
+        (
+            "g",
+            json!({ "range": range, "enable_overlapping_ranges": true }),
+            "10.82.0.2/24",
+        ),
+        (
+            "h",
+            json!({ "range": range, "enable_overlapping_ranges": false }),
+            "10.82.0.1/24",
+        ),
+    ] {
+        let config = host.config(network, &section);
+        let container = expected.replace('/', "-");
+        let got = add(&container, &config)?;
+        ensure!(got == expected, "{network}: {got}");
+        ensure!(add(&container, &config)? == expected);
+        ipam("STATUS", "", &config)?.good()?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated() -> Result<()> {
+    let Some(released) =
+        Released::find("a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated")
+    else {
+        return Ok(());
+    };
+    let (old, new) = (released.ipam_cni(), binary::ipam_cni()?);
+    let cluster = one_node().await?;
+    let mut connection = cluster.connection(1);
+    let host = Host::new(&cluster, "worker-1")?;
+    let section = json!({ "range": "10.82.0.0/24", "network_name": "storage" });
+    let [a, b, c] = ["team-a", "team-b", "team-c"].map(|name| host.config(name, &section));
+    let a1 = add_by(&old, "a1", &a)?.good()?;
+    let kept = add_by(&new, "a2", &a)?;
+    ensure!(kept.stderr.contains("ipam-cni migrate"), "{kept:?}");
+    ensure!(first(&kept.good()?) == "10.82.0.2/24");
+    ensure!(first(&add_by(&old, "a3", &a)?.good()?) == "10.82.0.3/24");
+    ensure!(first(&add_by(&old, "b1", &b)?.good()?) == first(&a1));
+    let exclude = r#"{"exclude": ["10.82.0.4/31"]}"#;
+    let path = "/v1/tenants/default/pools/cni-team-a.10.82.0.0-24";
+    connection
+        .send(hyper::Method::PATCH, path, Some(exclude.into()))
+        .await?
+        .expect(200)?;
+
+    let (ok, printed) = migrate(&host, &a)?;
+    ensure!(ok && printed.contains("moved 3 addresses"), "{printed}");
+    let (ok, printed) = migrate(&host, &b)?;
+    ensure!(
+        !ok && printed.contains("10.82.0.1 of pod") && printed.contains("b1"),
+        "{printed}"
+    );
+    ipam("DEL", "b1", &b)?.good()?;
+    let (ok, printed) = migrate(&host, &b)?;
+    ensure!(ok, "{printed}");
+    let shared = add_by(&new, "b2", &b)?;
+    ensure!(shared.stderr.is_empty(), "{shared:?}");
+    ensure!(first(&shared.good()?) == "10.82.0.6/24");
+    ensure!(add("c1", &c)? == "10.82.0.7/24");
+    // The previous plugin would allocate in the network's own space.
+    add_by(&old, "late", &a)?.refused()?;
+    add_by(&old, "late", &c)?.refused()?;
+
+    let mut check = a.clone();
+    check["prevResult"] = a1;
+    ipam("CHECK", "a1", &check)?.good()?;
+    ipam("DEL", "a1", &a)?.good()?;
+    call(&old, "DEL", &Container::new("c1"), &c)?.good()?;
+    ensure!(holders(&mut connection).await? == ["", "a2", "a3", "b2"]);
+
+    let sliced = host.config(
+        "sliced",
+        &json!({ "range": "10.85.0.0/24", "node_slice_size": "/26" }),
+    );
+    ensure!(first(&add_by(&old, "s1", &sliced)?.good()?) == "10.85.0.1/24");
+    let kept = add_by(&new, "s2", &sliced)?;
+    ensure!(kept.stderr.contains("node_slice_size"), "{kept:?}");
+    ensure!(first(&kept.good()?) == "10.85.0.2/24");
+    let (ok, printed) = migrate(&host, &sliced)?;
+    ensure!(ok, "{printed}");
+    ensure!(add("s3", &sliced)? == "10.85.0.64/24");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_range_grows_and_shrinks_while_pods_hold_addresses() -> Result<()> {
+    let (cluster, _folder) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    admin
+        .post("/v1/tenants", &json!({ "name": "default" }))
+        .await?
+        .expect(201)?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let role =
+        json!([{ "role": "node", "tenant": "default", "node": "worker-1", "makePools": true }]);
+    let file = host.folder.path().join("token");
+    fs::write(&file, token(&mut admin, "worker-1", role).await?)?;
+    let config = |range: &str| host.config("grow", &json!({ "range": range, "tokenFile": file }));
+    let (small, wide) = (config("10.83.0.0/29"), config("10.83.0.0/28"));
+    ensure!(add("small", &small)? == "10.83.0.1/29");
+    // 14 hosts, less the one above and the former broadcast address.
+    let mut given = BTreeSet::new();
+    for number in 0..12 {
+        ipam("STATUS", "", &wide)?.good()?;
+        let container = format!("c{number}");
+        let address = add(&container, &wide)?;
+        ensure!(
+            address.ends_with("/28") && address != "10.83.0.1/28",
+            "{address}"
+        );
+        ensure!(add(&container, &wide)? == address);
+        ensure!(given.insert(address));
+    }
+    ensure!(ipam("ADD", "full", &wide)?.refused()?.0 == 11);
+    ensure!(ipam("STATUS", "", &wide)?.refused()?.0 == 50);
+    ensure!(add("wider", &config("10.83.0.0/24"))? == "10.83.0.16/24");
+    ensure!(add("narrower", &config("10.83.0.64/26"))? == "10.83.0.65/26");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_sticky_pod_waits_for_its_address() -> Result<()> {
+    let cluster = one_node().await?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let range = |range: &str| host.config("keep", &json!({ "range": range, "sticky": "pod" }));
+    let config = range("10.94.0.0/25");
+    ensure!(first(&sticky("ADD", "e", &config)?.good()?) == "10.94.0.1/25");
+    sticky("DEL", "e", &config)?.good()?;
+    ensure!(first(&sticky("ADD", "f", &config)?.good()?) == "10.94.0.1/25");
+    sticky("DEL", "f", &config)?.good()?;
+    ensure!(first(&sticky("ADD", "g", &range("10.94.0.0/24"))?.good()?) == "10.94.0.1/24");
+
+    let pool = json!({ "name": "pods", "cidrs": ["10.92.0.0/24"], "graceSeconds": 600 });
+    cluster
+        .connection(1)
+        .post("/v1/tenants/default/pools", &pool)
+        .await?
+        .expect(201)?;
+    let config = host.config("keep2", &json!({ "pools": ["pods"], "sticky": "pod" }));
+    let old = sticky("ADD", "old", &config)?.good()?;
+    ensure!(sticky("ADD", "old", &config)?.good()? == old);
+    let (code, message) = sticky("ADD", "new", &config)?.refused()?;
+    ensure!(
+        code == 11 && message.contains("still holds 10.92.0.0"),
+        "{message}"
+    );
+    sticky("DEL", "old", &config)?.good()?;
+    ensure!(sticky("ADD", "new", &config)?.good()? == old);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn addresses_can_be_requested_from_a_shared_pool() -> Result<()> {
+    let (cluster, _folder) = closed(1, &[]).await?;
+    let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+    for (tenant, cidr) in [("default", "10.1.0.0/24"), ("infra", "fd00:1::/64")] {
+        admin
+            .post("/v1/tenants", &json!({ "name": tenant }))
+            .await?
+            .expect(201)?;
+        let pool = json!({ "name": "pods", "cidrs": [cidr], "sharedWith": ["*"] });
+        admin
+            .post(&format!("/v1/tenants/{tenant}/pools"), &pool)
+            .await?
+            .expect(201)?;
+    }
+    let host = Host::new(&cluster, "worker-1")?;
+    let file = host.folder.path().join("token");
+    let role = json!([{ "role": "user", "tenant": "default" }]);
+    fs::write(&file, token(&mut admin, "user", role).await?)?;
+    let pools = json!([{ "tenant": "infra", "name": "pods" }, "pods"]);
+    let mut config = host.config("podnet", &json!({ "pools": pools, "tokenFile": file }));
+    config["runtimeConfig"] = json!({ "ips": ["10.1.0.5/24", "fd00:1::5/64"] });
+    for _ in 0..2 {
+        let answer = ipam("ADD", "a", &config)?.good()?;
+        ensure!(addresses(&answer) == ["fd00:1::5", "10.1.0.5"], "{answer}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn each_host_has_its_slice_of_a_range() -> Result<()> {
+    let cluster = one_node().await?;
+    let section = json!({
+        "range": "10.84.0.0/24", "node_slice_size": "/30", "range_start": "10.84.0.5", "exclude": ["10.84.0.9/32"],
+    });
+    let hosts = [
+        Host::new(&cluster, "worker-1")?,
+        Host::new(&cluster, "worker-2")?,
+    ];
+    let [one, two] = hosts.each_ref().map(|host| host.config("sliced", &section));
+    for (config, last) in [(&one, 5), (&two, 8), (&two, 10), (&one, 6), (&one, 7)] {
+        let got = add(&format!("c{last}"), config)?;
+        ensure!(got == format!("10.84.0.{last}/24"), "{got}, not .{last}");
+    }
+    ensure!(ipam("ADD", "full", &one)?.refused()?.0 == 11);
+    let mut exact = two.clone();
+    exact["runtimeConfig"] = json!({ "ips": ["10.84.0.11"] });
+    ensure!(add("exact", &exact)? == "10.84.0.11/24");
+    ensure!(holders(&mut cluster.connection(1)).await?.len() == 6);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() -> Result<()> {
+    let cluster = one_node().await?;
+    let mut connection = cluster.connection(1);
+    connection
+        .post("/v1/tenants", &json!({ "name": "default" }))
+        .await?
+        .expect(201)?;
+    let pool = json!({ "name": "pods", "cidrs": ["10.0.0.0/24"] });
+    connection
+        .post("/v1/tenants/default/pools", &pool)
+        .await?
+        .expect(201)?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let net = "10.0.0.0/24";
+    let cases = [
+        (
+            json!({ "range": net, "range_start": "", "range_end": "", "gateway": "", "exclude": [""] }),
+            "10.0.0.1/24 null",
+        ),
+        (
+            json!({ "range": net, "rangeStart": "10.0.0.9" }),
+            "10.0.0.9/24 null",
+        ),
+        (
+            json!({ "subnet": net, "exclude": ["10.0.0.0/29", "::/0"] }),
+            "10.0.0.8/24 \"10.0.0.1\"",
+        ),
+        (
+            json!({ "ranges": [[{ "subnet": net }]], "gateway": "10.0.0.254" }),
+            "10.0.0.1/24 \"10.0.0.254\"",
+        ),
+        (
+            json!({ "ipRanges": [{ "range": net, "gateway": "10.0.0.4" }], "exclude": ["10.0.0.0/30"] }),
+            "10.0.0.5/24 \"10.0.0.4\"",
+        ),
+        (
+            json!({ "pools": "pods", "range_start": "10.0.0.50", "gateway": "10.0.0.50" }),
+            "10.0.0.51/24 \"10.0.0.50\"",
+        ),
+    ];
+    for (number, (section, expected)) in cases.iter().enumerate() {
+        let answer = ipam("ADD", "a", &host.config(&format!("n{number}"), section))?.good()?;
+        let got = format!("{} {}", first(&answer), answer["ips"][0]["gateway"]);
+        ensure!(got == *expected, "{section}: {got}");
+    }
+    ensure!(holders(&mut connection).await?.len() == cases.len());
+    for (section, expected) in [
+        (
+            json!({ "ipRanges": [{ "range": net, "exlude": [] }] }),
+            "ipam.ipRanges.exlude",
+        ),
+        (json!({ "range": net, "addresses": [] }), "ipam.addresses"),
+        (
+            json!({ "range": net, "node_slice_size": "big" }),
+            "ipam.node_slice_size",
+        ),
+        (
+            json!({ "subnet": "10.86.0.0/31" }),
+            "too small to allocate from; create a pool for it and name that in ipam.pools",
+        ),
+    ] {
+        let (_, message) = ipam("ADD", "a", &host.config("refused", &section))?.refused()?;
+        ensure!(message.contains(expected), "{message}");
+    }
+
+    let mut dynamic = host.config("dynamic", &json!({}));
+    ensure!(ipam("STATUS", "", &dynamic)?.refused()?.0 == 7);
+    dynamic["capabilities"] = json!({ "ipRanges": true });
+    ipam("STATUS", "", &dynamic)?.good()?;
+    Ok(())
+}

@@ -1,0 +1,453 @@
+//! After a restore the agent recovers the addresses of running pods. A ledger outside ipamd knows who uses which.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use cluster_tests::access::{FIRST_TOKEN, closed, token};
+use cluster_tests::http::Connection;
+use cluster_tests::process::Process;
+use cluster_tests::released::Released;
+use cluster_tests::{TestCluster, binary, wait};
+use serde_json::{Value, json};
+
+use crate::harness::{Called, Container, Host, call, held};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// One node with access control, some hosts, and the ledger. The name of a pod is `NETWORK-SUFFIX`.
+struct World {
+    cluster: TestCluster,
+    folder: tempfile::TempDir,
+    hosts: Vec<Host>,
+    /// The plugin that the runtime calls.
+    plugin: PathBuf,
+    /// The address of each running pod.
+    ledger: BTreeMap<String, String>,
+}
+
+impl World {
+    async fn new(hosts: usize, role: &str) -> Result<Self> {
+        let (cluster, folder) = closed(1, &[]).await?;
+        let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
+        admin
+            .post("/v1/tenants", &json!({ "name": "default" }))
+            .await?
+            .expect(201)?;
+        for (name, cidr) in [
+            ("named", "10.1.0.0/24"),
+            ("blocks", "10.2.0.0/24"),
+            ("sticky", "10.3.0.0/24"),
+        ] {
+            let grace = if name == "sticky" { 600 } else { 0 };
+            let pool = json!({ "name": name, "cidrs": [cidr], "graceSeconds": grace });
+            admin
+                .post("/v1/tenants/default/pools", &pool)
+                .await?
+                .expect(201)?;
+        }
+        let mut world = Self {
+            cluster,
+            folder,
+            hosts: Vec::new(),
+            plugin: binary::ipam_cni()?,
+            ledger: BTreeMap::new(),
+        };
+        for number in 0..hosts {
+            let node = format!("worker-{number}");
+            let host = Host::new(&world.cluster, &node)?;
+            let roles = match role {
+                "node" => {
+                    json!([{ "role": "node", "tenant": "default", "node": node, "makePools": true }])
+                }
+                role => json!([{ "role": role }]),
+            };
+            fs::write(
+                host.folder.path().join("token"),
+                token(&mut admin, &node, roles).await?,
+            )?;
+            fs::create_dir(host.folder.path().join("netns"))?;
+            fs::create_dir(host.folder.path().join("results"))?;
+            world.hosts.push(host);
+        }
+        Ok(world)
+    }
+
+    fn admin(&self) -> Connection {
+        self.cluster.connection(1).with_token(FIRST_TOKEN)
+    }
+
+    fn path(&self, host: usize, name: &str) -> PathBuf {
+        self.hosts[host].folder.path().join(name)
+    }
+
+    fn config(&self, host: usize, pod: &str) -> Value {
+        let network = pod.split('-').next().unwrap_or_default();
+        let mut section = match network {
+            "blocks" => {
+                json!({ "pools": "blocks", "nodeBlock": { "prefixLength": 30, "keepEmptySeconds": 600 } })
+            }
+            "sticky" => json!({ "pools": "sticky", "sticky": "pod" }),
+            "range" => json!({ "subnet": "10.4.0.0/24" }),
+            "shared" => {
+                json!({ "range": "10.5.0.0/24", "network_name": "storage", "node_slice_size": "/28" })
+            }
+            "tenant" => json!({ "subnet": "10.6.0.0/24", "tenant": "late" }),
+            pool => json!({ "pools": pool }),
+        };
+        section["tokenFile"] = json!(self.path(host, "token"));
+        self.hosts[host].config(network, &section)
+    }
+
+    fn call(&self, command: &str, host: usize, pod: &str, config: &Value) -> Result<Called> {
+        let container = Container {
+            id: pod.to_owned(),
+            namespace: self.path(host, "netns").join(pod),
+            // `sticky-db-1` and `sticky-db-2` are containers of one pod.
+            args: format!(
+                "K8S_POD_NAMESPACE=ns;K8S_POD_NAME={}",
+                pod.split('-').nth(1).unwrap_or(pod)
+            ),
+        };
+        call(&self.plugin, command, &container, config)
+    }
+
+    /// Starts a pod. Fails if a running pod has the address that it gets.
+    fn add(&mut self, host: usize, pod: &str) -> Result<Value> {
+        symlink("/proc/self/ns/net", self.path(host, "netns").join(pod))?;
+        let answer = self
+            .call("ADD", host, pod, &self.config(host, pod))?
+            .good()?;
+        let address = answer["ips"][0]["address"].as_str().context("an address")?;
+        let other = self.ledger.iter().find(|(_, used)| *used == address);
+        ensure!(other.is_none(), "{pod} got the address of {other:?}");
+        self.ledger.insert(pod.to_owned(), address.to_owned());
+        Ok(answer)
+    }
+
+    fn delete(&mut self, host: usize, pod: &str) -> Result<()> {
+        self.call("DEL", host, pod, &self.config(host, pod))?
+            .good()?;
+        self.lose(host, pod)
+    }
+
+    /// The pod ends without a DEL.
+    fn lose(&mut self, host: usize, pod: &str) -> Result<()> {
+        self.ledger.remove(pod);
+        Ok(fs::remove_file(self.path(host, "netns").join(pod))?)
+    }
+
+    /// Writes the entry that libcni keeps for a pod.
+    fn cache(&self, host: usize, pod: &str, config: &Value, result: &Value) -> Result<()> {
+        let entry = json!({
+            "kind": "cniCacheV1", "containerId": pod, "ifName": "eth0", "networkName": config["name"],
+            "config": base64::engine::general_purpose::STANDARD.encode(config.to_string()),
+            "netns": self.path(host, "netns").join(pod), "result": result,
+        });
+        Ok(fs::write(
+            self.path(host, "results").join(pod),
+            entry.to_string(),
+        )?)
+    }
+
+    fn agent(&self, host: usize, grace: &str) -> Result<Process> {
+        let mut agent = Command::new(binary::ipam_cni()?);
+        agent.args(["agent", "--every", "1s", "--grace", grace, "--state-dir"]);
+        agent
+            .arg(self.hosts[host].state_dir())
+            .arg("--results-dir")
+            .arg(self.path(host, "results"));
+        Process::start(&mut agent, &self.path(host, "agent.log"))
+    }
+
+    async fn backup(&self) -> Result<()> {
+        let backup = self
+            .admin()
+            .get("/v1/cluster/backup?consistency=linearizable")
+            .await?;
+        ensure!(backup.status == 200, "{backup:?}");
+        Ok(fs::write(self.folder.path().join("backup"), &backup.body)?)
+    }
+
+    /// Restores the backup; the node must be down.
+    async fn restore(&mut self) -> Result<()> {
+        self.cluster.wipe(1)?;
+        let mut restore = Command::new(binary::ipamd()?);
+        restore
+            .args(["restore", "--keep-tokens", "--from"])
+            .arg(self.folder.path().join("backup"));
+        let output = restore
+            .arg("--data-dir")
+            .arg(self.cluster.data_dir(1))
+            .output()?;
+        ensure!(output.status.success(), "{output:?}");
+        self.cluster.start(1)?;
+        self.cluster.ready(1).await
+    }
+
+    async fn open(&self) -> Result<()> {
+        let path = "/v1/cluster/recovery/end";
+        self.admin()
+            .send(hyper::Method::POST, path, None)
+            .await?
+            .expect(200)?;
+        Ok(())
+    }
+
+    /// Waits until the hosts have reported these numbers of recovered addresses and conflicts.
+    async fn reported(&self, tenant: &str, expected: &[(u64, u64)]) -> Result<Value> {
+        let path = format!("/v1/tenants/{tenant}/recovery");
+        let reports = wait::until("the hosts have reported", PATIENCE, || async {
+            let status = self.admin().get(&path).await.ok()?.json();
+            let counts = |host: &Value| {
+                host["recovered"]
+                    .as_u64()
+                    .zip(host["conflictCount"].as_u64())
+            };
+            let got: Vec<(u64, u64)> = status["hosts"]
+                .as_array()?
+                .iter()
+                .filter_map(counts)
+                .collect();
+            (got == expected).then_some(status)
+        });
+        reports.await.with_context(|| self.logs())
+    }
+
+    /// Waits until ipamd has exactly the ledger's pods and addresses.
+    async fn agrees(&self) -> Result<()> {
+        let ledger = self.ledger.clone().into_iter();
+        let ledger: Vec<_> = ledger
+            .filter(|(pod, _)| !pod.starts_with("tenant"))
+            .collect();
+        let agrees = wait::until("ipamd agrees with the ledger", PATIENCE, || async {
+            (held(&mut self.admin(), "default").await.ok()? == ledger).then_some(())
+        });
+        let agrees = agrees.await;
+        let claims = held(&mut self.admin(), "default").await?;
+        agrees.with_context(|| format!("{claims:?}\n{ledger:?}\n{}", self.logs()))
+    }
+
+    fn logs(&self) -> String {
+        let log = |host| fs::read_to_string(self.path(host, "agent.log")).unwrap_or_default();
+        (0..self.hosts.len())
+            .map(log)
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+}
+
+/// Addresses and blocks change hands after a backup, which is then restored twice.
+async fn hosts_recover(world: &mut World, networks: &[&str]) -> Result<()> {
+    for pod in ["named-stays", "named-ends", "blocks-stays", "blocks-ends"] {
+        world.add(0, pod)?;
+    }
+    world.add(2, "named-only")?;
+    world.backup().await?;
+    world.delete(0, "named-ends")?;
+    world.delete(0, "blocks-ends")?;
+    world.delete(2, "named-only")?;
+    for network in networks {
+        for number in 0..3 {
+            world.add(1, &format!("{network}-b{number}"))?;
+            world.add(0, &format!("{network}-a{number}"))?;
+        }
+    }
+    world.add(1, "named-lost")?;
+    world.lose(1, "named-lost")?;
+    world.add(1, "named-pending")?;
+    world.cluster.kill_all()?;
+    world
+        .call("DEL", 1, "named-pending", &world.config(1, "named-pending"))?
+        .good()?;
+    // Its namespace outlives the DEL.
+    world.ledger.remove("named-pending");
+    world.plugin = binary::ipam_cni()?;
+
+    let each = 3 * networks.len() as u64;
+    for _ in 0..2 {
+        world.restore().await?;
+        for pod in ["named-early", "blocks-early"] {
+            let (code, message) = world
+                .call("ADD", 1, pod, &world.config(1, pod))?
+                .refused()?;
+            ensure!(
+                code == 11 && message.contains("closed after a restore"),
+                "{message}"
+            );
+        }
+        let _agents = [
+            world.agent(0, "0s")?,
+            world.agent(1, "120s")?,
+            world.agent(2, "0s")?,
+        ];
+        world
+            .reported("default", &[(each + 2, 0), (each, 0), (0, 0)])
+            .await?;
+        world.agrees().await?;
+        world.cluster.kill_all()?;
+    }
+    world.cluster.start(1)?;
+    world.cluster.ready(1).await?;
+    world.open().await?;
+    for network in networks {
+        for number in 0..3 {
+            world.add(2, &format!("{network}-c{number}"))?;
+        }
+        world.add(1, &format!("{network}-new"))?;
+        world.delete(1, &format!("{network}-b0"))?;
+    }
+    world.agrees().await?;
+    // The records have the generations of the restored cluster.
+    let record = fs::read(
+        world.hosts[1]
+            .state_dir()
+            .join("networks/blocks/held/blocks-b1:eth0"),
+    )?;
+    let record: Value = serde_json::from_slice(&record)?;
+    let name = record["claims"][0]["name"].as_str().context("a name")?;
+    let claim = world
+        .admin()
+        .get(&format!("/v1/tenants/default/claims/{name}"))
+        .await?
+        .expect(200)?;
+    ensure!(claim["status"]["generation"] == record["claims"][0]["generation"]);
+    ensure!(
+        claim["status"]["pool"]
+            .as_str()
+            .is_some_and(|pool| pool.contains("worker-1")),
+        "{claim}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn hosts_recover_their_pods_and_blocks_with_the_role_node() -> Result<()> {
+    let mut world = World::new(3, "node").await?;
+    hosts_recover(&mut world, &["named", "blocks", "range", "shared"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn hosts_recover_from_the_records_of_the_previous_plugin() -> Result<()> {
+    let Some(released) = Released::find("hosts_recover_from_the_records_of_the_previous_plugin")
+    else {
+        return Ok(());
+    };
+    let mut world = World::new(3, "node").await?;
+    world.plugin = released.ipam_cni();
+    hosts_recover(&mut world, &["named", "blocks", "range"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> Result<()> {
+    let mut world = World::new(2, "admin").await?;
+    world.add(0, "sticky-db-1")?;
+    world.backup().await?;
+    world.delete(0, "sticky-db-1")?;
+    let answer = world.add(1, "sticky-db-2")?;
+    world.add(1, "tenant-a")?;
+    let pool = json!({ "name": "fresh", "cidrs": ["10.7.0.0/24"] });
+    world
+        .admin()
+        .post("/v1/tenants/default/pools", &pool)
+        .await?
+        .expect(201)?;
+    world.add(1, "fresh-a")?;
+    // Only the runtime's cache knows this one.
+    let cached = world.add(1, "fresh-cached")?;
+    world.cache(1, "fresh-cached", &world.config(1, "fresh"), &cached)?;
+    fs::remove_file(
+        world.hosts[1]
+            .state_dir()
+            .join("networks/fresh/held/fresh-cached:eth0"),
+    )?;
+    // host-local gave this one its address.
+    world.add(1, "named-a")?;
+    symlink("/proc/self/ns/net", world.path(1, "netns/named-imported"))?;
+    let host_local = json!({ "name": "named", "ipam": { "type": "host-local" } });
+    world.cache(
+        1,
+        "named-imported",
+        &host_local,
+        &json!({ "ips": [{ "address": "10.1.0.77/24" }] }),
+    )?;
+    world
+        .ledger
+        .insert("named-imported".to_owned(), "10.1.0.77/24".to_owned());
+    // The last pod of its host: no other namespace proves that it is gone.
+    world.add(0, "named-lost")?;
+    world.lose(0, "named-lost")?;
+    world.add(1, "named-collected")?;
+    world.cluster.kill_all()?;
+    world.restore().await?;
+
+    let mut gc = world.config(1, "named");
+    gc["cni.dev/valid-attachments"] = json!([{ "containerID": "named-a", "ifname": "eth0" }, { "containerID": "named-imported", "ifname": "eth0" }]);
+    world.call("GC", 1, "named", &gc)?.good()?;
+    world.ledger.remove("named-collected");
+    let mut check = world.config(1, "sticky");
+    check["prevResult"] = answer;
+    ensure!(world.call("CHECK", 1, "sticky-db-2", &check)?.refused()?.0 == 11);
+
+    let _agents = [world.agent(0, "120s")?, world.agent(1, "120s")?];
+    let status = world.reported("default", &[(0, 0), (3, 2)]).await?;
+    ensure!(
+        status["hosts"][1]["conflicts"][0]
+            .to_string()
+            .contains("fresh"),
+        "{status}"
+    );
+    world.reported("late", &[(1, 0)]).await?;
+    world
+        .admin()
+        .post("/v1/tenants/default/pools?recovery=true", &pool)
+        .await?
+        .expect(201)?;
+    world.reported("default", &[(0, 0), (5, 0)]).await?;
+    world.agrees().await?;
+    world.call("CHECK", 1, "sticky-db-2", &check)?.good()?;
+    world.open().await?;
+    for pod in ["tenant-b", "fresh-b", "sticky-web-1"] {
+        world.add(0, pod)?;
+    }
+    world.delete(1, "named-imported")?;
+    world.agrees().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_late_host_recovers_what_it_can_and_reports_the_rest() -> Result<()> {
+    let mut world = World::new(2, "node").await?;
+    world.add(1, "named-first")?;
+    world.add(0, "named-old")?;
+    world.delete(1, "named-first")?;
+    world.backup().await?;
+    world.delete(0, "named-old")?;
+    // `heir` gets the address that the backup has for `old`.
+    for pod in ["named-taken", "named-heir", "named-free"] {
+        world.add(0, pod)?;
+    }
+    world.cluster.kill_all()?;
+    world.restore().await?;
+    world.open().await?;
+    let taken = world.ledger.remove("named-taken").context("an address")?;
+    world.add(1, "named-new")?;
+    ensure!(world.ledger["named-new"] == taken);
+
+    let _agent = world.agent(0, "120s")?;
+    let status = world.reported("default", &[(2, 1)]).await?;
+    let conflict = status["hosts"][0]["conflicts"][0].to_string();
+    ensure!(
+        conflict.contains(&taken) && conflict.contains("pod ns/taken"),
+        "{conflict}"
+    );
+    world.agrees().await?;
+    // Its DEL has a generation of the lost cluster, and must not release the other pod's address.
+    world.delete(0, "named-taken")?;
+    world.reported("default", &[(2, 0)]).await?;
+    world.agrees().await
+}

@@ -245,7 +245,9 @@ fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
     if path.metadata().is_err_and(is_missing) {
         return Ok(ConfigFile::default());
     }
-    toml::from_str(&text::whole(path)?).map_err(|error| {
+    let text = text::whole(path)?;
+    toml::from_str(&text).map_err(|error| {
+        let error = api::lookalikes::explain(&error.to_string(), &text, error.span());
         let path = path.display();
         Failure::File(format!("{path} is not a configuration: {error}"))
     })

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::num::NonZero;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use raft_store::env::{Env, RealEnv};
 
 use crate::config::{ServeSwitches, Settings};
@@ -48,7 +48,7 @@ const FAILED: u8 = 1;
 
 /// Does what the command line says. The one place where an error is printed.
 pub fn run() -> ExitCode {
-    let outcome = match Arguments::parse().command {
+    let outcome = match arguments().command {
         Command::Serve(switches) => serve(*switches),
         Command::Dev(switches) => dev(switches),
         Command::Health(switches) => health(switches),
@@ -70,6 +70,25 @@ pub fn run() -> ExitCode {
             ExitCode::from(code)
         }
     }
+}
+
+/// Parses the command line. An empty environment variable counts as unset: that is how a manifest overrides one.
+fn arguments() -> Arguments {
+    // `verify --from` excludes `--data-dir`, but not the variable, which the container image always sets.
+    let has_from = std::env::args_os().any(|word| word.as_encoded_bytes().starts_with(b"--from"));
+    let command = Arguments::command().mut_subcommands(|subcommand| {
+        let name = subcommand.get_name().to_owned();
+        subcommand.mut_args(|flag| {
+            let value = flag.get_env().and_then(std::env::var_os);
+            let is_overridden = name == "verify" && flag.get_id() == "data_dir" && has_from;
+            if is_overridden || value.is_some_and(|value| value.is_empty()) {
+                flag.env(None)
+            } else {
+                flag
+            }
+        })
+    });
+    Arguments::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
 }
 
 fn serve(switches: ServeSwitches) -> Result<(), (u8, anyhow::Error)> {

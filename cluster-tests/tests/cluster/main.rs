@@ -4,6 +4,7 @@
 
 mod access;
 mod backup;
+mod backup_faults;
 mod bad_start;
 mod certificates;
 mod claims;

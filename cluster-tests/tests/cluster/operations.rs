@@ -8,11 +8,14 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::access::Certificates;
 use cluster_tests::ports::PortBlock;
 use cluster_tests::process::Process;
+use cluster_tests::released::ReleasedData;
+use cluster_tests::requirements::{Requirement, skipped};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary, wait};
 use raft_store::backup::Backup;
 use raft_store::env::{Env, RealEnv};
 use serde_json::json;
+use tempfile::TempDir;
 
 const WITHIN: Duration = Duration::from_secs(30);
 
@@ -246,4 +249,126 @@ async fn a_node_with_entries_that_the_leader_lacks_says_so_and_keeps_them() -> R
     let kept = Backup::read(RealEnv::new().fs().as_ref(), &kept)?;
     ensure!(kept.state().claims_total() == 21);
     Ok(())
+}
+
+#[tokio::test]
+async fn adding_a_member_whose_name_does_not_resolve_fails_without_waiting() -> Result<()> {
+    let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
+    let mut command = Command::new(binary::ipamctl()?);
+    command.args(["--endpoint", &format!("http://{}", cluster.address(1))]);
+    // The empty label makes the lookup fail without a DNS query.
+    command.args([
+        "cluster",
+        "add",
+        "2",
+        "--voter",
+        "--address",
+        "node..invalid:7401",
+    ]);
+    let mut process = Process::start(&mut command, &cluster.data_dir(1).with_extension("ctl"))?;
+    let status = process.exited(WITHIN).await?;
+    let printed = process.printed();
+    ensure!(
+        !status.success() && printed.contains("the host name does not resolve"),
+        "{printed}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_upgrade_asks_on_a_terminal_and_not_in_a_script() -> Result<()> {
+    if skipped("an upgrade asks", &[Requirement::Program("script")]) {
+        return Ok(());
+    }
+    let newest = allocator::rules::NEWEST;
+    for (typed, version) in [
+        (Some("no".to_owned()), 1),
+        (Some(newest.to_string()), newest),
+        (None, newest),
+    ] {
+        let home = TempDir::with_prefix("ipam-upgrade-")?;
+        ReleasedData("0.1.0").unpack("one", home.path())?;
+        let cluster = TestCluster::prepared(1, &[], Some(&[home.path().to_owned()]))?;
+        let cluster = cluster.started().await?;
+        let output = if let Some(typed) = typed {
+            let input = home.path().join("input");
+            std::fs::write(&input, typed + "\n")?;
+            let mut script = Command::new("script");
+            script.args(["-qec", "\"$IPAMCTL\" cluster upgrade", "/dev/null"]);
+            script.env("IPAMCTL", binary::ipamctl()?);
+            script.env(
+                "IPAMCTL_ENDPOINTS",
+                format!("http://{}", cluster.address(1)),
+            );
+            script.stdin(std::fs::File::open(input)?).output()?
+        } else {
+            ipamctl(&cluster, 1, "cluster upgrade")?
+        };
+        ensure!(output.status.success() == (version == newest), "{output:?}");
+        ensure!(
+            cluster.status(1).await?["stateVersion"] == version,
+            "{output:?}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_look_alike_character_in_a_configuration_file_is_named() -> Result<()> {
+    let home = TempDir::with_prefix("ipam-config-")?;
+    let file = home.path().join("ipamctl/config.toml");
+    std::fs::create_dir(home.path().join("ipamctl"))?;
+    for (text, named) in [
+        ("a =\u{a0}1", Some("line 2, column 4 has a no-break space")),
+        (
+            "a\u{a0}= \"b\"",
+            Some("line 2, column 2 has a no-break space"),
+        ),
+        ("a = \"b\"\u{202f}", Some("a no-break space")),
+        ("\u{a0}", Some("a no-break space")),
+        ("a = “b”", Some("a typographic quote")),
+        ("a–b = 1", Some("a typographic dash")),
+        ("\u{200b}a = 1", Some("an invisible character")),
+        ("a = b # \u{a0}", None),
+        ("a = \"\u{a0}\" b", None),
+    ] {
+        std::fs::write(&file, format!("# a\u{a0}comment\r\n{text}\r\n"))?;
+        for (binary, words) in [
+            (
+                binary::ipamd()?,
+                ["serve", "--config", &*file.to_string_lossy()].as_slice(),
+            ),
+            (binary::ipamctl()?, &["tenant", "list"]),
+            (binary::ipamctl()?, &["config", "list"]),
+        ] {
+            let mut command = Command::new(binary);
+            let output = command
+                .args(words)
+                .env("XDG_CONFIG_HOME", home.path())
+                .output()?;
+            let error = String::from_utf8(output.stderr)?;
+            let fits = named.map_or(!error.contains("(U+"), |named| error.contains(named));
+            ensure!(
+                fits && error.contains("config.toml"),
+                "{text:?} {words:?}: {error}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_empty_environment_variable_counts_as_unset() -> Result<()> {
+    let cluster = TestCluster::prepared(1, &[], None)?;
+    let help = Command::new(binary::ipamd()?)
+        .args(["serve", "--help"])
+        .output()?;
+    let help = String::from_utf8(help.stdout)?;
+    let words = help.split([' ', '=']);
+    let names: Vec<&str> = words.filter(|word| word.starts_with("IPAMD_")).collect();
+    ensure!(names.contains(&"IPAMD_REPLICAS"), "{help}");
+    let mut command = cluster.command(1)?;
+    command.envs(names.iter().map(|name| (name, "")));
+    let node = Process::start(&mut command, &cluster.data_dir(1).with_extension("log"))?;
+    cluster.ready(1).await.with_context(|| node.printed())
 }

@@ -5,10 +5,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-use toml_edit::{Array, DocumentMut, Item, Table, value};
+use toml_edit::{Array, DocumentMut, Item, Table, TomlError, value};
 
 use crate::args::{ConfigCommand, Format, Global};
 use crate::failure::Failure;
+use crate::input::text;
 use crate::output::{self, Column, Output, Row, columns};
 use crate::settings::config_path;
 
@@ -156,19 +157,20 @@ fn set(
 }
 
 fn read(path: &Path) -> Result<DocumentMut, Failure> {
-    match fs::read_to_string(path) {
-        Ok(text) => text.parse().map_err(|error| {
-            Failure::File(format!(
-                "{} is not a configuration: {error}",
-                path.display()
-            ))
-        }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(DocumentMut::new()),
-        Err(source) => Err(Failure::Local {
-            what: format!("cannot read {}", path.display()),
-            source,
-        }),
+    if path
+        .metadata()
+        .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    {
+        return Ok(DocumentMut::new());
     }
+    let text = text::whole(path)?;
+    text.parse().map_err(|error: TomlError| {
+        let error = api::lookalikes::explain(&error.to_string(), &text, error.span());
+        Failure::File(format!(
+            "{} is not a configuration: {error}",
+            path.display()
+        ))
+    })
 }
 
 /// The file is there whole, or as before.

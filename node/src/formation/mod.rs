@@ -134,7 +134,9 @@ impl Formation {
                     if let Some(cluster) = card.cluster {
                         let was_member = knows_you_as.is_some_and(|id| id != self.local.instance());
                         if was_member && empty * 2 >= self.named.len() {
-                            return Err(MAJORITY_LOST.to_owned());
+                            return Err(format!(
+                                "the cluster {cluster:032x} has node {me} as a member with another data directory; {MAJORITY_LOST}"
+                            ));
                         }
                         return Err(self.reason_to_wait_for(cluster, knows_you_as));
                     }

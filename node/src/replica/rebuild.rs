@@ -17,14 +17,14 @@ use raft_store::SnapshotFile;
 use raft_store::backup::BackupStream;
 use raft_store::codec::VoteRecord;
 use raft_store::types::SnapshotMeta;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Inner, MemberError};
 use crate::causes::with_causes;
 use crate::consensus::route::Route;
 use crate::peers::hello::LinkKind;
 use crate::peers::wire::{Rebuilding, Reply, Request};
-use crate::peers::{Link, ServiceFuture, SnapshotSink, Target, snapshot};
+use crate::peers::{Link, ServiceFuture, SnapshotSink, Target, probe_member, snapshot};
 
 /// How long another member may take to build, send and have installed what it sends.
 const SENT_WITHIN: Duration = Duration::from_mins(10);
@@ -96,27 +96,36 @@ impl Inner {
             address: member.peer_address.clone(),
             reason,
         };
-        self.speaks_of_states(node).map_err(unreachable)?;
+        self.speaks(node, SENT_SINCE).await.map_err(unreachable)?;
         if dry_run {
             return Ok(Rebuilding::UnderWay);
         }
         let link = self.peers.link(&target, LinkKind::Calls);
         let until = deadline.min(Instant::now() + ANSWER_MAX);
-        match link.call(&Request::StateRebuild, until).await {
+        let mut reply = link.call(&Request::StateRebuild, until).await;
+        // After the member's restart, the link may still be pausing between attempts to connect.
+        while reply.as_ref().is_err_and(|error| !error.was_sent()) && Instant::now() < until {
+            sleep(ANSWER_MAX / 20).await;
+            reply = link.call(&Request::StateRebuild, until).await;
+        }
+        match reply {
             Ok(Reply::StateRebuild(rebuilding)) => Ok(rebuilding),
             Ok(_) => Err(unreachable("the reply is to something else".to_owned())),
             Err(error) => Err(unreachable(error.to_string())),
         }
     }
 
-    /// Whether a member knows what is asked of it; if not, why.
-    fn speaks_of_states(&self, node: u64) -> Result<(), String> {
-        match self.peers.card(node) {
-            Some(card) if card.protocol_max >= SENT_SINCE => Ok(()),
-            Some(_) => Err(format!(
+    /// Whether a member answers and speaks a version of the messages; if not, why.
+    async fn speaks(&self, node: u64, protocol: u16) -> Result<(), String> {
+        let standing = self.consensus.standing();
+        let member = standing.members.all.get(&node);
+        let member = member.ok_or_else(|| format!("node {node} is not known as a member"))?;
+        match probe_member(self.peers.net().as_ref(), self.local.as_ref(), node, member).await {
+            Ok(welcome) if welcome.card.protocol_max >= protocol => Ok(()),
+            Ok(_) => Err(format!(
                 "node {node} runs an older program, which cannot do this; upgrade it first"
             )),
-            None => Err(format!("node {node} was not heard of yet")),
+            Err(error) => Err(format!("node {node} does not answer: {error}")),
         }
     }
 
@@ -157,7 +166,12 @@ impl Inner {
     /// Asks the leader for its state, and waits until it has been taken.
     async fn state_fetch(&self) -> Result<(), String> {
         let (leader, link, request) = self.state_source()?;
-        self.speaks_of_states(leader)?;
+        let protocol = if request == Request::StateSend {
+            SENT_SINCE
+        } else {
+            SENT_BEYOND_SINCE
+        };
+        self.speaks(leader, protocol).await?;
         let kept = self.state_keep().await;
         let kept =
             kept.map_err(|error| format!("its state could not be kept as a backup: {error}"))?;
@@ -183,12 +197,8 @@ impl Inner {
             // This node takes no appends, so it has no route to the leader.
             let standing = self.consensus.standing();
             let member = standing.members.all.get(&leader);
-            let card = self.peers.card(leader);
-            let member =
-                member.filter(|_| card.is_some_and(|card| card.protocol_max >= SENT_BEYOND_SINCE));
-            let member = member.ok_or_else(|| {
-                format!("the leader, node {leader}, does not answer, joined later or runs an older version")
-            })?;
+            let member = member
+                .ok_or_else(|| format!("the leader, node {leader}, is not known as a member"))?;
             let target = Target {
                 node: leader,
                 instance: Some(member.instance),

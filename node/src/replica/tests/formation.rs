@@ -71,7 +71,7 @@ async fn two_wiped_of_three_do_not_form_a_new_cluster() {
             )
             .await;
         cluster
-            .waits_because(id, &format!("ipamctl cluster replace {id}"))
+            .waits_because(id, "A majority has lost its disks")
             .await;
         assert_eq!(cluster.replica(id).status().cluster_id, None);
     }

@@ -130,44 +130,40 @@ const TEXTS: &[&str] = &[
 
 /// One row of CSV.
 pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    joined(cells.into_iter().map(|cell| guarded(cell.as_ref())))
+    let mut row = String::new();
+    for cell in cells {
+        write_cell(&mut row, &guarded(cell.as_ref()));
+    }
+    row.pop();
+    row + "\n"
 }
 
-/// The row of one document.
-pub(super) fn row_of(columns: &[Column], document: &Value) -> String {
-    let cells = columns.iter().zip(cells(columns, document));
-    joined(cells.map(|((title, _), cell)| {
-        if TEXTS.contains(title) {
-            guarded_text(&cell)
-        } else {
-            guarded(&cell)
+/// Appends the row of one document.
+pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value) {
+    for (title, path) in columns {
+        let value = match (*title, path) {
+            // A root's own say more: the subnet and gateway of each.
+            ("cidrs", _) if document["cidrs"].is_array() => &document["cidrs"],
+            _ => path.iter().fold(document, |at, field| &at[*field]),
+        };
+        match value {
+            Value::Null => text.push(','),
+            _ if TEXTS.contains(title) => write_cell(text, &guarded_text(&cell(value))),
+            _ => write_cell(text, &guarded(&cell(value))),
         }
-    }))
+    }
+    text.pop();
+    text.push('\n');
 }
 
-/// Spaces at the ends of a cell are in quotes, since they are dropped outside of them.
-fn joined(cells: impl Iterator<Item = String>) -> String {
-    let cells = cells.map(|text| {
-        if text.contains([',', '"', '\n', '\r']) || text.trim() != text {
-            format!("\"{}\"", text.replace('"', "\"\""))
-        } else {
-            text
-        }
-    });
-    let mut row = cells.collect::<Vec<String>>().join(",");
-    row.push('\n');
-    row
-}
-
-/// The cells of one document.
-fn cells(columns: &[Column], document: &Value) -> Vec<String> {
-    let of = |path: &[&str]| path.iter().fold(document, |at, field| &at[*field]);
-    let value = |(title, path): &Column| match (*title, &document["cidrs"]) {
-        // A root's own say more: the subnet and gateway of each.
-        ("cidrs", stated @ Value::Array(_)) => cell(stated),
-        _ => cell(of(path)),
-    };
-    columns.iter().map(value).collect()
+/// Appends a cell and a comma. Spaces at its ends are in quotes, since they are dropped outside of them.
+fn write_cell(text: &mut String, cell: &str) {
+    if cell.contains([',', '"', '\n', '\r']) || cell.trim() != cell {
+        text.extend(["\"", &cell.replace('"', "\"\""), "\""]);
+    } else {
+        text.push_str(cell);
+    }
+    text.push(',');
 }
 
 fn cell(value: &Value) -> String {
@@ -322,6 +318,12 @@ mod tests {
 
     use super::*;
 
+    fn row_of(columns: &[Column], document: &Value) -> String {
+        let mut text = String::new();
+        write_row(&mut text, columns, document);
+        text
+    }
+
     #[test]
     fn labels_come_back_as_they_were() {
         for labelled in [
@@ -408,20 +410,10 @@ mod tests {
             "status": { "pool": { "tenant": "shared", "name": "p" }, "allocatedCIDR": "10.0.0.0/28" },
         });
         assert_eq!(
-            cells(CLAIMS, &claim)[..9],
-            [
-                "web",
-                "shared/p",
-                "10.0.0.0/28",
-                "",
-                "",
-                "60",
-                "",
-                "",
-                "app=web;tier=a\\;b"
-            ]
+            row_of(CLAIMS, &claim),
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,\n"
         );
         let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
-        assert_eq!(cells(POOLS, &pool)[2], "10.0.0.0/8;11.0.0.0/8");
+        assert!(row_of(POOLS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));
     }
 }

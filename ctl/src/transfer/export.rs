@@ -9,9 +9,10 @@ use api::requests::query::LIMIT_MAX;
 use api::views::List;
 use client::{Answer, Error, Filter};
 use serde::Serialize;
-use serde_json::Value;
+use tokio::sync::mpsc::channel;
+use tokio::task::spawn_blocking;
 
-use super::columns::{ALLOCATIONS, CLAIMS, Column, POOLS, row, row_of};
+use super::columns::{ALLOCATIONS, CLAIMS, Column, POOLS, row, write_row};
 use crate::args::{Export, ExportFormat, Exported, Format};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -49,10 +50,13 @@ pub(crate) async fn run(context: &Context, export: &Export) -> Result<(), Failur
     }
 }
 
-async fn pages<T: Serialize, F: Future<Output = Result<Answer<List<T>>, Error>>>(
+async fn pages<
+    T: Serialize + Send + 'static,
+    F: Future<Output = Result<Answer<List<T>>, Error>>,
+>(
     format: ExportFormat,
-    kind: &str,
-    columns: &[Column],
+    kind: &'static str,
+    columns: &'static [Column],
     filter: Filter,
     mut page: impl FnMut(Filter) -> F,
 ) -> Result<(), Failure> {
@@ -62,49 +66,57 @@ async fn pages<T: Serialize, F: Future<Output = Result<Answer<List<T>>, Error>>>
     } else {
         Progress::of_unknown_length()
     };
-    let mut text = Vec::new();
-    if format == ExportFormat::Csv {
-        let titles = columns.iter().map(|(title, _)| title);
-        text.extend(row(titles).bytes());
-    }
-    let (mut filter, mut rows) = (filter.limit(LIMIT_MAX), 0);
-    loop {
-        let answer = page(filter.clone()).await?.body;
-        let documents: Result<Vec<Value>, _> =
-            answer.items.iter().map(serde_json::to_value).collect();
-        let documents = documents.map_err(Error::Unwritable)?;
-        rows += documents.len();
-        match format {
-            ExportFormat::Csv => {
-                for document in &documents {
-                    text.extend(row_of(columns, document).bytes());
-                }
-            }
-            ExportFormat::Json => {
-                for mut document in documents {
+    // A thread writes one page while the next is asked for.
+    let (to, mut pages) = channel::<Vec<T>>(1);
+    let writer = spawn_blocking(move || {
+        let mut text = String::new();
+        if format == ExportFormat::Csv {
+            text = row(columns.iter().map(|(title, _)| title));
+        }
+        while let Some(items) = pages.blocking_recv() {
+            for item in items {
+                let mut document = serde_json::to_value(item).map_err(io::Error::other)?;
+                if format == ExportFormat::Csv {
+                    write_row(&mut text, columns, &document);
+                } else {
                     document["kind"] = kind.into();
-                    text.extend(document.to_string().bytes().chain([b'\n']));
+                    text += &serde_json::to_string(&document).map_err(io::Error::other)?;
+                    text.push('\n');
                 }
             }
+            let mut stdout = io::stdout().lock();
+            stdout.write_all(text.as_bytes())?;
+            stdout.flush()?;
+            text.clear();
         }
-        let mut stdout = io::stdout().lock();
-        match stdout.write_all(&text).and_then(|()| stdout.flush()) {
-            Ok(()) => {}
-            // The reader has seen enough.
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
-            Err(source) => {
-                let what = "cannot write to stdout".to_owned();
-                return Err(Failure::Local { what, source });
-            }
-        }
-        text.clear();
+        io::Result::Ok(())
+    });
+    let (mut filter, mut rows) = (filter.limit(LIMIT_MAX), 0);
+    let read = loop {
+        let answer = match page(filter.clone()).await {
+            Ok(answer) => answer.body,
+            Err(error) => break Err(error),
+        };
+        rows += answer.items.len();
+        let is_wanted = to.send(answer.items).await.is_ok();
         progress.tell(counted(rows, "row"));
         match answer.next_page_token {
-            Some(token) => filter = filter.page_token(token),
-            None => break,
+            Some(token) if is_wanted => filter = filter.page_token(token),
+            _ => break Ok(()),
+        }
+    };
+    drop(to);
+    let written = writer.await.unwrap_or_else(|error| Err(error.into()));
+    progress.end();
+    match written {
+        Ok(()) => read?,
+        // The reader has seen enough.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+        Err(source) => {
+            let what = "cannot write to stdout".to_owned();
+            return Err(Failure::Local { what, source });
         }
     }
-    progress.end();
     output::note(&counted(rows, "row"));
     Ok(())
 }

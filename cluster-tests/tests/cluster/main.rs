@@ -16,6 +16,7 @@ mod digest;
 mod grace;
 mod health;
 mod identities;
+mod import;
 mod issuers;
 mod members;
 mod neighbours;

@@ -74,7 +74,7 @@ pub(crate) enum ExportFormat {
 /// `import`
 #[derive(Debug, Args)]
 pub(crate) struct Import {
-    /// CSV, JSON or YAML files: exports, spreadsheets, leases; - for stdin
+    /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files; - for stdin
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
     /// The files are from another system: what 'kubectl get ... -o json' prints, or its directory
@@ -89,9 +89,12 @@ pub(crate) struct Import {
     /// Routing domain in which to find the pool
     #[arg(long, value_parser = name, default_value = "default", conflicts_with = "pool", value_name = "SPACE")]
     pub(crate) space: Name,
-    /// Meaning of a column; may be repeated. FIELD is cidr, last (of a range), name, owner, description, state, space, gateway or label:KEY
+    /// Meaning of a column; may be repeated. FIELD is cidr, network, mask, first or last (of a range), reserved, gateway, name, owner, description, state, space, label:KEY or ignore
     #[arg(long = "column", value_parser = pair, value_name = "HEADING=FIELD")]
     pub(crate) columns: Vec<(String, String)>,
+    /// Read only this sheet of a workbook; may be repeated [default: every sheet with addresses]
+    #[arg(long = "sheet", conflicts_with = "from", value_name = "NAME")]
+    pub(crate) sheets: Vec<String>,
     /// Text encoding, such as windows-1251 or gbk [default: UTF-8, else windows-1252]
     #[arg(long, value_parser = encoding, value_name = "NAME")]
     pub(crate) encoding: Option<&'static Encoding>,

@@ -1,7 +1,7 @@
 //! Reads the files of all commands.
 //!
 //! 1. [`text`] decodes a file, however it was saved, and names what is no text.
-//! 2. [`table`] finds the headings and rows of a table, each with its line.
+//! 2. [`table`] splits text into rows, each with its line, and [`workbook`] reads the rows of a spreadsheet.
 //! 3. [`documents`] reads JSON and YAML as trees, [`json`] streams JSON objects, and [`list`] reads plain lists.
 //!
 //! A file that cannot be read as a whole is refused with the reason. Nothing is skipped silently.
@@ -12,5 +12,6 @@ pub(crate) mod list;
 pub(crate) mod table;
 pub(crate) mod text;
 mod tree;
+pub(crate) mod workbook;
 
 pub(crate) use tree::{Tree, from_yaml};

@@ -1,4 +1,4 @@
-//! Tables with any delimiter, a title above the headings, and blank rows.
+//! Splits text into rows and cells, with any of the usual delimiters.
 //!
 //! The rows are split here, because error messages need the line of a row and the place of an unclosed quote. CSV libraries give
 //! neither after CRLF and blank lines.
@@ -9,10 +9,10 @@ use api::plural::counted;
 
 /// What may divide cells.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
-/// Bytes among which the headings are looked for.
+/// Bytes from which the delimiter is chosen.
 const HEAD_BYTES: usize = 1 << 16;
-/// Rows among which they are.
-const HEAD_ROWS: usize = 30;
+/// Rows among which the headings are looked for.
+pub(crate) const HEAD_ROWS: usize = 200;
 /// The longest row: a quote that is not closed takes in the rest of a file.
 const ROW_BYTES_MAX: usize = 1 << 20;
 
@@ -154,106 +154,35 @@ fn wrong(line: u64, what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {what}"))
 }
 
-/// What a row is in the eyes of whoever knows the headings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Seen {
-    /// So many cells are headings that are known.
-    Headings(usize),
-    /// It has something to import.
-    Data,
-    Other,
-}
-
-/// A table, from its headings on.
+/// The rows of a text that are not blank.
 #[derive(Debug)]
-pub(crate) struct Table<R> {
-    /// Rows above the headings that have something to import.
-    pub(crate) above: Vec<Row>,
-    /// The row of the headings.
-    pub(crate) headings: Row,
-    rows: Rows<Chain<Cursor<Vec<u8>>, BufReader<R>>>,
-}
+pub(crate) struct Table<R>(Rows<Chain<Cursor<Vec<u8>>, BufReader<R>>>);
 
 impl<R: Read> Table<R> {
-    /// Finds the headings: of the first rows, however they are divided, the one in which the most cells are known, unless other
-    /// headings stand above it with rows of their own. `None` where there are none.
-    pub(crate) fn find(
-        mut source: R,
-        seen: impl Fn(&[String]) -> Seen,
-    ) -> io::Result<Result<Self, Option<Row>>> {
+    /// Uses the delimiter with which the first rows get the highest `score`; of equal ones, the most usual.
+    pub(crate) fn new<S: Ord>(mut source: R, score: impl Fn(&[Row]) -> S) -> io::Result<Self> {
         let mut head = Vec::new();
         let most = u64::try_from(HEAD_BYTES).unwrap_or(u64::MAX);
         source.by_ref().take(most).read_to_end(&mut head)?;
-        let mut best: Option<(usize, u8, u64)> = None;
-        let mut first = None;
-        for delimiter in DELIMITERS {
-            let mut rows = Rows::new(Cursor::new(&head), delimiter);
-            // What is wrong further down is told when the rows are read.
-            while let Ok(Some(row)) = rows.next() {
-                if is_blank(&row) {
-                    continue;
-                }
-                if let Seen::Headings(count) = seen(&row.cells)
-                    && count > best.map_or(0, |(most, _, _)| most)
-                {
-                    best = Some((count, delimiter, row.line));
-                }
-                first.get_or_insert(row.clone());
-                if rows.line > u64::try_from(HEAD_ROWS).unwrap_or(u64::MAX) {
-                    break;
-                }
-            }
-        }
-        let Some((_, delimiter, line)) = best else {
-            return Ok(Err(first));
-        };
-        let line = first_headings(&head, delimiter, line, &seen)?;
+        let best = DELIMITERS.into_iter().rev().max_by_key(|delimiter| {
+            let mut rows = Rows::new(Cursor::new(&head), *delimiter);
+            // An error is reported when the rows are read.
+            let rows = std::iter::from_fn(|| rows.next().ok().flatten());
+            let rows: Vec<Row> = rows.filter(|row| !is_blank(row)).take(HEAD_ROWS).collect();
+            score(&rows)
+        });
         let whole = Cursor::new(head).chain(BufReader::new(source));
-        let mut rows = Rows::new(whole, delimiter);
-        let mut above = Vec::new();
-        while let Some(row) = rows.next()? {
-            if row.line == line {
-                return Ok(Ok(Self {
-                    above,
-                    headings: row,
-                    rows,
-                }));
-            }
-            if seen(&row.cells) == Seen::Data {
-                above.push(row);
-            }
-        }
-        Ok(Err(first))
-    }
-
-    /// The next row that is not blank.
-    pub(crate) fn next(&mut self) -> io::Result<Option<Row>> {
-        loop {
-            match self.rows.next()? {
-                Some(row) if is_blank(&row) => {}
-                other => return Ok(other),
-            }
-        }
+        Ok(Self(Rows::new(whole, best.unwrap_or(b','))))
     }
 }
 
-/// The line of the first headings with rows of their own, at most `best`.
-fn first_headings(
-    head: &[u8],
-    delimiter: u8,
-    best: u64,
-    seen: &impl Fn(&[String]) -> Seen,
-) -> io::Result<u64> {
-    let mut rows = Rows::new(Cursor::new(head), delimiter);
-    let mut headings = None;
-    while let Some(row) = rows.next()?.filter(|row| row.line < best) {
-        match (seen(&row.cells), headings) {
-            (Seen::Headings(_), _) => headings = Some(row.line),
-            (Seen::Data, Some(line)) => return Ok(line),
-            _ => {}
-        }
+impl<R: Read> Iterator for Table<R> {
+    type Item = io::Result<Row>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut rows = std::iter::from_fn(|| self.0.next().transpose());
+        rows.find(|row| !row.as_ref().is_ok_and(is_blank))
     }
-    Ok(best)
 }
 
 fn is_blank(row: &Row) -> bool {
@@ -264,35 +193,12 @@ fn is_blank(row: &Row) -> bool {
 mod tests {
     use super::*;
 
-    const KNOWN: &[&str] = &["name", "cidr", "description"];
-
-    /// There are no headings without a column of addresses.
-    fn seen(cells: &[String]) -> Seen {
-        let found = cells
-            .iter()
-            .filter(|cell| KNOWN.contains(&cell.to_lowercase().as_str()));
-        if cells.iter().any(|cell| cell.eq_ignore_ascii_case("cidr")) {
-            Seen::Headings(found.count())
-        } else if cells.iter().any(|cell| cell.starts_with("10.")) {
-            Seen::Data
-        } else {
-            Seen::Other
-        }
-    }
-
     fn read(text: &str) -> Result<Vec<String>, String> {
-        let told = |error: io::Error| error.to_string();
-        let table = Table::find(text.as_bytes(), seen).map_err(told)?;
-        let mut table = table.map_err(|first| format!("no headings: {first:?}"))?;
-        let mut rows = vec![format!(
-            "{} {}",
-            table.headings.line,
-            table.headings.cells.join("|")
-        )];
-        while let Some(row) = table.next().map_err(told)? {
-            rows.push(format!("{} {}", row.line, row.cells.join("|")));
-        }
-        Ok(rows)
+        let widest = |rows: &[Row]| rows.iter().map(|row| row.cells.len()).max();
+        let rows = Table::new(text.as_bytes(), widest).unwrap();
+        let rows = rows.map(|row| row.map(|row| format!("{} {}", row.line, row.cells.join("|"))));
+        let rows: io::Result<_> = rows.collect();
+        rows.map_err(|error| error.to_string())
     }
 
     #[test]
@@ -317,37 +223,18 @@ mod tests {
     }
 
     #[test]
-    fn titles_blank_rows_and_spaces_are_no_rows_and_count_as_lines() {
+    fn blank_rows_are_no_rows_and_count_as_lines() {
         let text = "Floor 2,,\r\n\r\n Name, CIDR ,Description\r\n,,\r\n\r\nweb , 10.0.0.1 ,\" x \" \r\n\"two\nlines\",10.0.0.2,\r\nlast,10.0.0.3,\r\n";
         assert_eq!(
             read(text).unwrap(),
             [
+                "1 Floor 2||",
                 "3 Name|CIDR|Description",
                 "6 web|10.0.0.1| x ",
                 "7 two\nlines|10.0.0.2|",
                 "9 last|10.0.0.3|"
             ]
         );
-    }
-
-    #[test]
-    fn the_first_headings_with_rows_of_their_own_begin_the_table() {
-        let text = "cidr\n10.0.0.1\n\nname,cidr,description\nweb,10.0.0.2,\n";
-        assert_eq!(
-            read(text).unwrap(),
-            [
-                "1 cidr",
-                "2 10.0.0.1",
-                "4 name|cidr|description",
-                "5 web|10.0.0.2|"
-            ]
-        );
-        // A title is none, and what stands above all headings is told.
-        let text = "CIDR\n10 hosts\n10.0.0.0/24\nname,cidr\nweb,10.0.0.2\n";
-        assert_eq!(read(text).unwrap()[0], "1 CIDR");
-        let text = "Office,10.0.0.0/24\nname,cidr\nweb,10.0.0.2\n";
-        let table = Table::find(text.as_bytes(), seen).unwrap().unwrap();
-        assert_eq!((table.above[0].line, table.headings.line), (1, 2));
     }
 
     #[test]
@@ -365,7 +252,5 @@ mod tests {
             let error = read(text).unwrap_err();
             assert!(error.contains(told), "{error}");
         }
-        assert!(read("a,b\n1,2\n").unwrap_err().contains("no headings"));
-        assert!(read("").unwrap_err().contains("None"));
     }
 }

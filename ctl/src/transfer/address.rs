@@ -1,147 +1,465 @@
-//! Reads addresses, networks and ranges as people write them.
+//! Finds addresses, networks and ranges in text, as people write them.
+
+use std::fmt;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use allocator::prefix::{Address, Family, Prefix, address_number, blocks_of};
 
-/// What people write between the first and the last address of a range.
-const BETWEEN: &[&str] = &["-", "–", "—", "..", " to ", " bis "];
+use super::columns::whole;
 
-/// What a cell of addresses says.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Written {
-    /// A block that hosts are in.
-    Network(Prefix),
-    /// One address, or the fewest blocks that a range comes to.
-    Held(Vec<Prefix>),
+/// What people write between the first and the last address of a range.
+const BETWEEN: &[&str] = &[
+    "->", "-", "–", "—", "−", "...", "..", "…", "~", "→", "to ", "through ", "bis ", "à ",
+];
+/// Stands for an address in the rest of a cell.
+const FOUND: char = '\u{1}';
+
+/// The addresses from `first` to `last`, both included and of one family.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Span {
+    pub(super) first: Address,
+    pub(super) last: Address,
 }
 
-/// An address with a length is a host of its network. `mask` is the length or mask that stands in another column.
+impl Span {
+    pub(super) fn single(address: Address) -> Self {
+        Prefix::single(address).into()
+    }
+
+    /// The fewest blocks that cover it exactly.
+    pub(super) fn blocks(self) -> Vec<Prefix> {
+        let [low, high] = [self.first, self.last].map(address_number);
+        blocks_of(Family::of(self.first), low, high)
+    }
+
+    /// The smallest block that contains it.
+    pub(super) fn enclosing(self) -> Prefix {
+        let differing = address_number(self.first) ^ address_number(self.last);
+        let host_bits = u8::try_from(u128::BITS - differing.leading_zeros()).unwrap_or(u8::MAX);
+        let length = Family::of(self.first).bits().saturating_sub(host_bits);
+        Prefix::around(self.first, length).unwrap_or(Prefix::single(self.first))
+    }
+
+    pub(super) fn overlaps(self, other: Self) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+}
+
+impl From<Prefix> for Span {
+    fn from(block: Prefix) -> Self {
+        Self {
+            first: block.first(),
+            last: block.last(),
+        }
+    }
+}
+
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.blocks()[..] {
+            [block] if block.is_single() => write!(f, "{}", self.first),
+            [block] => write!(f, "{block}"),
+            _ => write!(f, "{}-{}", self.first, self.last),
+        }
+    }
+}
+
+/// One thing that a cell names. A host or a range has its subnet if it was written with a length or a mask.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Item {
+    Host(Address, Option<Prefix>),
+    Network(Prefix),
+    Range(Span, Option<Prefix>),
+}
+
+impl Item {
+    pub(super) fn span(self) -> Span {
+        match self {
+            Self::Host(address, _) => Span::single(address),
+            Self::Network(block) => block.into(),
+            Self::Range(span, _) => span,
+        }
+    }
+
+    fn of(address: Address, subnet: Option<Prefix>) -> Self {
+        match subnet {
+            Some(block) if !block.is_single() && block.first() == address => Self::Network(block),
+            _ => Self::Host(address, subnet),
+        }
+    }
+}
+
+/// All that a text says about addresses.
+#[derive(Debug, Default)]
+pub(super) struct Scan {
+    pub(super) items: Vec<Item>,
+    /// There are words besides the addresses, outside of parentheses.
+    has_words: bool,
+    /// Why the items may not be all that the text means.
+    fault: Option<String>,
+}
+
+impl Scan {
+    /// The text consists of addresses, and is no sentence that mentions one.
+    pub(super) fn is_addresses(&self) -> bool {
+        !self.items.is_empty() && !self.has_words && self.fault.is_none()
+    }
+}
+
+/// Reads a cell of an address column; no items if it holds something else, such as "DHCP". `mask` is the length or mask from
+/// another column.
 ///
 /// # Errors
-/// Why it is no address.
-pub(super) fn read(text: &str, mask: &str) -> Result<Written, String> {
-    if let Some(blocks) = range(text) {
-        return blocks.map(Written::Held);
+/// The cell looks like an address and is none, or may mean more than was understood.
+pub(super) fn read(text: &str, mask: &str) -> Result<Vec<Item>, String> {
+    let Scan {
+        mut items, fault, ..
+    } = scan(text);
+    if let Some(fault) = fault {
+        return Err(fault);
     }
-    if let Some(blocks) = several(text) {
-        return Ok(Written::Held(blocks));
+    if items.is_empty() && is_malformed(text) {
+        return Err(no_address(text));
     }
-    let (address, length) = text.split_once('/').unwrap_or((text, mask));
-    let wrong = || format!("{text:?} is no address, no network and no range first-last");
-    let address: Address = address.trim().parse().map_err(|_| wrong())?;
-    let bits = Family::of(address).bits();
-    let length = match length.trim().trim_start_matches('/') {
-        "" => bits,
-        mask => length_of(mask).ok_or_else(|| format!("{mask:?} is no length and no mask"))?,
-    };
-    let network = Prefix::around(address, length)
-        .ok_or_else(|| format!("/{length} is no length of {address}"))?;
-    // Of two addresses both are hosts (RFC 3021).
-    let is_network = length < bits && network.first() == address;
-    Ok(if is_network {
-        Written::Network(network)
-    } else {
-        Written::Held(vec![Prefix::single(address)])
-    })
+    if let ([Item::Range(span, subnet @ None)], Some(length)) = (&mut items[..], length_of(mask)) {
+        *subnet = Prefix::around(span.first, length).filter(|it| it.contains_address(span.last));
+    }
+    if let ([Item::Host(address, None)], false) = (&items[..], mask.is_empty()) {
+        let length = length_of(mask).ok_or_else(|| format!("{mask:?} is no length and no mask"))?;
+        let subnet = Prefix::around(*address, length)
+            .ok_or_else(|| format!("/{length} is no length of {address}"))?;
+        items[0] = Item::of(*address, Some(subnet));
+    }
+    Ok(items)
 }
 
-/// All addresses of a host that has more than one, however they are divided.
-fn several(text: &str) -> Option<Vec<Prefix>> {
-    let is_between = |character: char| matches!(character, ',' | ';') || character.is_whitespace();
-    let parts = text.split(is_between).filter(|part| !part.is_empty());
-    let addresses = parts.map(|part| part.parse().ok().map(Prefix::single));
-    let addresses: Vec<Prefix> = addresses.collect::<Option<_>>()?;
-    (addresses.len() > 1).then_some(addresses)
+/// Finds the addresses in any text.
+pub(super) fn scan(text: &str) -> Scan {
+    let mut scan = Scan::default();
+    if !text.contains(['.', ':']) {
+        return scan;
+    }
+    let (mut rest, mut copied, mut at) = (String::new(), 0, 0);
+    while at < text.len() {
+        let Some((first, end)) = address_at(text, at) else {
+            at += 1;
+            continue;
+        };
+        rest.push_str(&text[copied..at]);
+        rest.push(FOUND);
+        let (length, mut end) = length_at(text, end);
+        let subnet = length.and_then(|length| Prefix::around(first, length));
+        if let (Some(length), None) = (length, subnet) {
+            scan.fault = Some(format!("/{length} is no length of {first}"));
+        }
+        let mut item = Item::of(first, subnet);
+        if let Some((last, after)) = range_end_at(text, end, item) {
+            let length;
+            (length, end) = length_at(text, after);
+            let subnet = subnet.or(length.and_then(|length| Prefix::around(first, length)));
+            if Family::of(first) != Family::of(last) {
+                scan.fault = Some(format!("{text:?} has addresses of both families"));
+            } else if last < first {
+                scan.fault = Some(format!("{text:?} ends before it begins"));
+            } else {
+                item = Item::Range(Span { first, last }, subnet);
+            }
+        }
+        scan.items.push(item);
+        (copied, at) = (end, end);
+    }
+    if !scan.items.is_empty() {
+        rest.push_str(&text[copied..]);
+        let rest = without_parentheses(&rest);
+        scan.has_words = rest.contains(char::is_alphabetic);
+        if scan.fault.is_none() && may_mean_more(&rest) {
+            scan.fault = Some(no_address(text));
+        }
+    }
+    scan
 }
 
 /// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` for what is no range.
 pub(super) fn range(text: &str) -> Option<Result<Vec<Prefix>, String>> {
-    let (first, last) = BETWEEN.iter().find_map(|sign| text.split_once(sign))?;
-    // Either may have the length of its network.
-    let [first, last] = [first, last].map(|end| end.split('/').next().unwrap_or_default().trim());
-    let first: Address = first.parse().ok()?;
-    let last = match (first, last.parse()) {
-        (Address::V4(v4), Ok(octet)) => {
-            let [a, b, c, _] = v4.octets();
-            Address::from([a, b, c, octet])
-        }
-        _ => last.parse().ok()?,
+    let (first, end) = address_at(text, 0)?;
+    range_end_at(text, length_at(text, end).1, Item::Host(first, None))?;
+    let blocks = |items: Vec<Item>| items.iter().flat_map(|item| item.span().blocks()).collect();
+    Some(read(text, "").map(blocks))
+}
+
+/// Completes `.1`, `.100-.199` or `100-199` from an IPv4 network that has only one such address.
+pub(super) fn completed(text: &str, network: Option<Prefix>) -> Option<String> {
+    let network = network.filter(|network| network.length() >= 24 && is_relative(text))?;
+    let Address::V4(first) = network.first() else {
+        return None;
     };
-    Some(if Family::of(first) != Family::of(last) {
-        Err(format!("{text:?} has addresses of both families"))
-    } else if last < first {
-        Err(format!("{text:?} ends before it begins"))
-    } else {
-        let [low, high] = [first, last].map(address_number);
-        Ok(blocks_of(Family::of(first), low, high))
-    })
+    let [a, b, c, _] = first.octets();
+    Some(format!("{a}.{b}.{c}.{}", text.trim_start_matches('.')))
 }
 
-/// The address of a gateway, which people write with the length of its network or a note, too. A column of routers may have
-/// their names.
-pub(super) fn gateway(text: &str) -> Result<Option<Address>, String> {
-    let word = text.split(['/', ' ', '(', ',']).next().unwrap_or_default();
-    match word.parse() {
-        Ok(address) => Ok(Some(address)),
-        // Left out, it would be given to a host.
-        Err(_) if word.starts_with(|first: char| first.is_ascii_digit()) && word.contains('.') => {
-            Err(format!("the gateway {text:?} is no address"))
+/// Whether a text is only the last octet of an address or of a range. A bare number is not.
+pub(super) fn is_relative(text: &str) -> bool {
+    let is_octet = |end: &str| end.trim().trim_start_matches('.').parse::<u8>().is_ok();
+    match text.split_once(['-', '–']) {
+        Some((first, last)) => is_octet(first) && is_octet(last),
+        None => text.starts_with('.') && is_octet(text),
+    }
+}
+
+/// `24`, `/24` or `255.255.255.0`, possibly with a note after it.
+pub(super) fn length_of(mask: &str) -> Option<u8> {
+    let mask = mask.trim_start_matches(['/', ' ']);
+    let mask = mask.split([' ', '/', '(']).next()?;
+    match ipv4_at(mask, 0) {
+        Some((mask, _)) => length_of_mask(mask),
+        None => whole(mask).and_then(|length| u8::try_from(length).ok()),
+    }
+}
+
+/// Six pairs of hexadecimal digits, or three groups of four.
+pub(super) fn is_mac(text: &str) -> bool {
+    let has_groups = |signs: &[char], count, width| {
+        let is_group = |group: &str| {
+            group.len() == width && group.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
+        text.split(signs).all(is_group) && text.split(signs).count() == count
+    };
+    has_groups(&[':', '-'], 6, 2) || has_groups(&['.', '-'], 3, 4)
+}
+
+/// RFC 1918, RFC 6598 or RFC 4193.
+pub(super) fn is_private(address: Address) -> bool {
+    match address {
+        Address::V4(v4) => v4.is_private() || matches!(v4.octets(), [100, 64..=127, ..]),
+        Address::V6(v6) => v6.is_unique_local(),
+    }
+}
+
+/// Loopback, multicast and the like, which every hosts file lists.
+pub(super) fn is_special(address: Address) -> bool {
+    match address {
+        Address::V4(v4) => matches!(v4.octets(), [0 | 127 | 224.., ..]),
+        Address::V6(v6) => v6.to_bits() <= 1 || v6.segments()[0] >= 0xfe00,
+    }
+}
+
+/// A text without an address that was probably meant as one, or that a spreadsheet turned into a number.
+pub(super) fn is_malformed(text: &str) -> bool {
+    let has_digits = text.contains(|one: char| one.is_ascii_digit());
+    let is_dotted = |three: &[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
+    let is_number = |one: char| !one.is_alphabetic() || one == 'E';
+    has_digits
+        && (text.as_bytes().windows(3).any(is_dotted)
+            || text.matches(':').count() > 1
+            || text.chars().all(is_number))
+}
+
+fn no_address(text: &str) -> String {
+    format!("{text:?} is no address, no network and no range first-last")
+}
+
+/// The address that begins at a byte, and where it ends.
+fn address_at(text: &str, at: usize) -> Option<(Address, usize)> {
+    let byte = *text.as_bytes().get(at)?;
+    if !byte.is_ascii_hexdigit() && byte != b':' {
+        return None;
+    }
+    let v6 = ipv6_at(text, at).map(|(address, end)| (address.into(), end));
+    v6.or_else(|| ipv4_at(text, at).map(|(address, end)| (address.into(), end)))
+}
+
+/// Octets may be padded with zeros, which makes a spreadsheet sort them.
+fn ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
+    let bytes = text.as_bytes();
+    if matches!(bytes[..at], [.., b'0'..=b'9'] | [.., b'0'..=b'9', b'.']) {
+        return None;
+    }
+    let (mut octets, mut end) = ([0; 4], at);
+    for (index, octet) in octets.iter_mut().enumerate() {
+        if index > 0 {
+            (bytes.get(end) == Some(&b'.')).then_some(())?;
+            end += 1;
         }
-        Err(_) => Ok(None),
+        (*octet, end) = number_at(text, end)?;
     }
+    (!matches!(bytes[end..], [b'.', b'0'..=b'9', ..])).then_some((octets.into(), end))
 }
 
-/// `24`, or `255.255.255.0`.
-fn length_of(mask: &str) -> Option<u8> {
-    if let Ok(length) = mask.parse() {
-        return Some(length);
+fn ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
+    let bytes = text.as_bytes();
+    if matches!(bytes[..at], [.., b':', b':'])
+        || bytes[..at].last().is_some_and(u8::is_ascii_alphanumeric)
+    {
+        return None;
     }
-    let mask: std::net::Ipv4Addr = mask.parse().ok()?;
-    let mask = mask.to_bits();
-    let length = mask.leading_ones();
-    (mask.count_ones() == length).then(|| u8::try_from(length).ok())?
+    let is_part = |byte: &&u8| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.');
+    // No address is longer, and each byte of a long text may be tried.
+    let end = at + bytes[at..].iter().take(48).take_while(is_part).count();
+    let run = text.get(at..end)?;
+    let run = run.split("..").next()?.trim_end_matches('.');
+    let run = match run.strip_suffix(':') {
+        Some(shorter) if !shorter.ends_with(':') => shorter,
+        _ => run,
+    };
+    let next = bytes.get(at + run.len());
+    // Eight pairs are a hardware address, and `::` alone is punctuation.
+    let is_other = next.is_some_and(u8::is_ascii_alphanumeric)
+        || run.split(':').all(|group| group.len() == 2)
+        || (run == "::" && next != Some(&b'/'));
+    let address = run.parse().ok().filter(|_| !is_other)?;
+    Some((address, at + run.len()))
+}
+
+fn number_at(text: &str, at: usize) -> Option<(u8, usize)> {
+    let digits = text.as_bytes()[at..].iter().take(4);
+    let end = at + digits.take_while(|byte| byte.is_ascii_digit()).count();
+    let number = text.get(at..end).filter(|digits| digits.len() < 4)?;
+    Some((number.parse().ok()?, end))
+}
+
+/// The length or mask that follows an address, and where the two end.
+fn length_at(text: &str, at: usize) -> (Option<u8>, usize) {
+    let after = text[at..].trim_start_matches([' ', '\u{a0}', '/', '(']);
+    let begin = text.len() - after.len();
+    let found = match ipv4_at(text, begin) {
+        Some((mask, end)) if mask.octets()[0] == 255 => length_of_mask(mask).zip(Some(end)),
+        None if text[at..begin].contains('/') => number_at(text, begin),
+        _ => None,
+    };
+    found.map_or((None, at), |(length, end)| (Some(length), end))
+}
+
+fn length_of_mask(mask: Ipv4Addr) -> Option<u8> {
+    let length = mask.to_bits().leading_ones();
+    (mask.to_bits().count_ones() == length).then(|| u8::try_from(length).ok())?
+}
+
+/// The last address, if `first` begins a range.
+fn range_end_at(text: &str, at: usize, first: Item) -> Option<(Address, usize)> {
+    let rest = text[at..].trim_start();
+    let rest = BETWEEN.iter().find_map(|sign| rest.strip_prefix(sign))?;
+    let begin = text.len() - rest.trim_start().len();
+    if let Some((last, length)) = address_at(&text[begin..], 0) {
+        return Some((last, begin + length));
+    }
+    let Item::Host(Address::V4(first), _) = first else {
+        return None;
+    };
+    let (octet, end) = number_at(text, begin + usize::from(text[begin..].starts_with('.')))?;
+    let goes_on = matches!(text.as_bytes()[end..], [b'.', b'0'..=b'9', ..])
+        || text[end..].starts_with(char::is_alphanumeric);
+    let [a, b, c, _] = first.octets();
+    (!goes_on).then_some(([a, b, c, octet].into(), end))
+}
+
+fn without_parentheses(text: &str) -> String {
+    let mut depth = 0_usize;
+    let outside = text.chars().filter(|one| {
+        let was_outside = depth == 0;
+        match one {
+            '(' => depth += 1,
+            ')' => depth = depth.saturating_sub(1),
+            _ => return was_outside,
+        }
+        false
+    });
+    outside.collect()
+}
+
+/// Numbers beside an address (`10.0.0.5, 6`) may be more addresses, and an unknown word between two may make them a range.
+fn may_mean_more(rest: &str) -> bool {
+    let is_number = |word: &str| !word.is_empty() && word.bytes().all(|one| one.is_ascii_digit());
+    let parts: Vec<&str> = rest.split(FOUND).collect();
+    let divides = |between: &&str| {
+        let between = between.trim_matches([' ', '\t']);
+        between.contains([',', ';', '\n', '\r', ':'])
+            || matches!(between, "" | "/" | "|" | "&" | "+" | "and" | "und")
+    };
+    let between = parts.get(1..parts.len().saturating_sub(1));
+    rest.split(|one: char| !one.is_alphanumeric())
+        .any(is_number)
+        || parts.iter().skip(1).any(|after| after.starts_with('-'))
+        || !between.unwrap_or_default().iter().all(divides)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn shown(items: &[Item]) -> String {
+        let shown = items.iter().map(|item| match item {
+            Item::Network(block) => format!("network {block}"),
+            Item::Host(_, Some(subnet)) | Item::Range(_, Some(subnet)) => {
+                format!("{} in {subnet}", item.span())
+            }
+            _ => item.span().to_string(),
+        });
+        shown.collect::<Vec<_>>().join(", ")
+    }
+
     #[test]
     fn a_cell_is_a_network_an_address_or_a_range() {
         for (text, mask, expected) in [
             ("10.0.0.0/24", "", "network 10.0.0.0/24"),
+            ("•\n  \n10.0.0.0 /24", "", "network 10.0.0.0/24"),
             ("10.0.0.0", "255.255.255.0", "network 10.0.0.0/24"),
-            ("10.0.0.9/24", "", "10.0.0.9/32"),
-            ("10.0.0.9", "24", "10.0.0.9/32"),
-            ("10.0.0.80-10.0.0.95", "", "10.0.0.80/28"),
-            ("10.0.0.80 – 10.0.0.95", "24", "10.0.0.80/28"),
-            ("10.0.0.80/24 - 10.0.0.95/24", "", "10.0.0.80/28"),
-            ("10.0.0.80-95", "", "10.0.0.80/28"),
+            ("10.0.0.0 255.255.255.0", "", "network 10.0.0.0/24"),
+            ("10.0.0.9/24", "", "10.0.0.9 in 10.0.0.0/24"),
+            ("10.0.0.9", "24.0", "10.0.0.9 in 10.0.0.0/24"),
+            ("010.000.000.010", "", "10.0.0.10"),
+            ("10.0.0.80 – 10.0.0.95", "24", "10.0.0.80/28 in 10.0.0.0/24"),
             (
-                "10.0.0.7 to 10.0.0.10",
+                "10.0.0.8/24 - 10.0.0.15/24",
                 "",
-                "10.0.0.7/32 10.0.0.8/31 10.0.0.10/32",
+                "10.0.0.8/29 in 10.0.0.0/24",
             ),
-            ("10.0.0.7-10.0.0.7", "", "10.0.0.7/32"),
+            ("10.0.0.80-95", "", "10.0.0.80/28"),
+            ("10.0.0.80 - .95", "", "10.0.0.80/28"),
+            ("10.0.0.80..10.0.0.95", "", "10.0.0.80/28"),
+            ("10.0.0.7 to 10.0.0.10", "", "10.0.0.7-10.0.0.10"),
             ("0.0.0.0-255.255.255.255", "", "0.0.0.0/0"),
             ("fd00::-fd00::ffff", "", "fd00::/112"),
-            ("10.0.0.9-10.0.0.7", "", "ends before it begins"),
-            ("10.0.0.9-fd00::1", "", "both families"),
-            ("10.0.0.9, fd00::9", "24", "10.0.0.9/32 fd00::9/128"),
-            ("10.0.0.9\n10.0.0.7", "", "10.0.0.9/32 10.0.0.7/32"),
-            ("10.0.0.9 (old)", "", "is no address"),
-            ("10.0.0.9-printer", "", "no range first-last"),
-            ("10.0.0.300", "", "is no address"),
-            ("10.0.0.9/77", "", "/77 is no length"),
+            ("10.0.0.9, fd00::9", "24", "10.0.0.9, fd00::9"),
+            ("10.0.0.9\n10.0.0.7", "", "10.0.0.9, 10.0.0.7"),
+            ("eth0: 10.0.0.9 eth1: 10.0.0.7", "", "10.0.0.9, 10.0.0.7"),
+            ("10.0.0.9 (port 7)", "", "10.0.0.9"),
+            ("Folder A [folder]", "", ""),
+            ("12 IPs available", "", ""),
         ] {
-            let told = match read(text, mask) {
-                Ok(Written::Network(network)) => format!("network {network}"),
-                Ok(Written::Held(blocks)) => {
-                    let blocks: Vec<String> = blocks.iter().map(Prefix::to_string).collect();
-                    blocks.join(" ")
-                }
-                Err(told) => told,
-            };
-            assert!(told.contains(expected), "{text}: {told}");
+            assert_eq!(shown(&read(text, mask).unwrap()), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_cell_that_may_mean_more_than_was_understood_is_an_error() {
+        for (text, expected) in [
+            ("10.0.0.9-10.0.0.7", "ends before it begins"),
+            ("10.0.0.9-fd00::1", "both families"),
+            ("10.0.0.9/77", "/77 is no length"),
+            ("10.0.0.9-printer", "is no address"),
+            ("10.0.0.9, 10, 11", "is no address"),
+            ("10.0.0.9-1.20", "is no address"),
+            ("10.0.0.9 hasta 10.0.0.20", "is no address"),
+            ("fd00::a-f", "is no address"),
+            ("10.0.0.300", "is no address"),
+            ("10100100100", "is no address"),
+            ("1,01E+10", "is no address"),
+        ] {
+            let error = read(text, "").unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn addresses_are_found_in_sentences_and_nothing_else_is() {
+        for (text, expected) in [
+            ("Café: iLO at https://10.0.0.5:8443/.", "10.0.0.5"),
+            ("was fd00::5, now [fd00::6]:22.", "fd00::5, fd00::6"),
+            ("DHCP 10.0.0.100-199 für Gäste", "10.0.0.100-10.0.0.199"),
+            ("1.3.6.1.4.1 at 10:30:00 :: std::vec", ""),
+            ("00:16:3e:00:00:50 20:00:00:25:b5:00:00:0f", ""),
+        ] {
+            assert_eq!(shown(&scan(text).items), expected, "{text}");
         }
     }
 }

@@ -13,7 +13,7 @@ use unicode_normalization::char::is_combining_mark;
 
 use super::address;
 use super::guard::unguarded;
-use crate::input::table::Seen;
+use crate::input::table::Row;
 
 /// What a column of somebody's sheet says.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,8 +22,16 @@ pub(super) enum Meaning {
     Address,
     /// A network; beside an address the one that it is in.
     Network,
-    /// The last address of a range, whose first stands in the column of addresses.
+    /// The first address of a range.
+    First,
+    /// The last address of a range.
     Last,
+    /// Addresses or ranges that are in use, though the row is about something else.
+    Reserved,
+    /// Addresses that only refer to something else, such as DNS servers.
+    Reference,
+    /// Addresses under a heading that does not say what they are.
+    Other,
     /// The length or mask of what stands in the column of addresses.
     Mask,
     Name,
@@ -48,8 +56,12 @@ pub(super) enum Meaning {
 /// Headings without case, accents, spaces and marks, with what they mean.
 const USUAL: &[(&str, Meaning)] = &[
     (
-        "cidr ip ipaddress ipaddr ipaddresses address addresses ipv4 ipv6 ipv4address ipv6address hostaddress clientipaddress ipadresse adresse startaddress startip startipaddress firstaddress firstip firstipaddress ipfrom fromip ipvon vonip",
+        "cidr ip ipaddress ipaddr ipaddresses address addresses ipv4 ipv6 ipv4address ipv6address hostaddress clientipaddress ipadresse adresse",
         Meaning::Address,
+    ),
+    (
+        "startaddress startip startipaddress firstaddress firstip firstipaddress ipfrom fromip ipvon vonip",
+        Meaning::First,
     ),
     (
         "endaddress endip endipaddress lastaddress lastip lastipaddress ipto toip ipbis bisip",
@@ -91,6 +103,27 @@ const USUAL: &[(&str, Meaning)] = &[
         Meaning::Nothing,
     ),
 ];
+
+/// Words that say what a column is for, if its heading is not known and its cells are addresses. The first match counts.
+const HINTS: &[(&str, Meaning)] = &[
+    (
+        "dns nameserver nameservers domainnameservers resolver ntp wins syslog tftp nextserver dhcpserver dhcpmembers relay helper nexthop broadcast wildcard usable useable assignable available free",
+        Meaning::Reference,
+    ),
+    (
+        "start begin first from min von anfang erste debut inicio inicial",
+        Meaning::First,
+    ),
+    (
+        "end stop last to max bis ende endadresse endrange letzte fin final",
+        Meaning::Last,
+    ),
+    ("gateway gw router routers passerelle", Meaning::Gateway),
+    (RESERVING, Meaning::Reserved),
+];
+
+/// Words that say that the addresses of a range are not to be given to others.
+pub(super) const RESERVING: &str = "dhcp pool scope dynamic reserv exclu";
 
 /// Headings that become labels of the same name.
 const LABELS: &str = "vlan mac duid site role location device port interface tenant rack building room floor department environment type";
@@ -149,10 +182,37 @@ pub(super) fn meaning(heading: &str) -> Option<Meaning> {
         .map(|label| Meaning::Label(label.to_owned()))
 }
 
-/// A row begins a table of its own, as Infoblox writes one for each kind of object.
-pub(super) fn begins_a_table(cells: &[String]) -> bool {
-    let first = cells.first().map(|cell| cell.to_lowercase());
-    first.is_some_and(|first| first.starts_with("header-"))
+/// What a heading that is not known suggests about a column of addresses.
+pub(super) fn hint(heading: &str) -> Meaning {
+    let found = HINTS.iter().find(|(words, _)| has_word(heading, words));
+    found.map_or(Meaning::Other, |(_, meaning)| meaning.clone())
+}
+
+/// Whether a heading has one of some words, such as `dns` in `PrimaryDNS1`. A long word may be part of a compound.
+pub(super) fn has_word(heading: &str, words: &str) -> bool {
+    let letters: Vec<char> = heading.nfc().collect();
+    let mut spaced = String::new();
+    for (at, letter) in letters.iter().enumerate() {
+        let is_lower = |at: usize| letters.get(at).is_some_and(|one| one.is_lowercase());
+        if letter.is_uppercase() && (is_lower(at.wrapping_sub(1)) || is_lower(at + 1)) {
+            spaced.push(' ');
+        }
+        spaced.push(*letter);
+    }
+    let parts = spaced.split(|one: char| !one.is_alphabetic());
+    let whole = plain(heading);
+    parts.map(plain).any(|part| has(words, &part))
+        || (words.split(' ')).any(|word| word.len() > 4 && whole.contains(word))
+}
+
+/// The field that `--column` gives a heading.
+pub(super) fn stated<'a>(heading: &str, stated: &'a [(String, String)]) -> Option<&'a str> {
+    let is_it = |there: &str| match plain(there).as_str() {
+        "" => there == heading,
+        there => there == plain(heading),
+    };
+    let found = stated.iter().find(|(there, _)| is_it(there));
+    found.map(|(_, field)| field.as_str())
 }
 
 /// A column of ipamd's own exports by its heading, however it is spelled.
@@ -161,45 +221,93 @@ pub(super) fn own(heading: &str, fields: &[&'static str]) -> Option<&'static str
     fields.iter().copied().find(|field| plain(field) == heading)
 }
 
-/// What a row is, by its cells: headings say no address, and one of them is of addresses.
-pub(super) fn seen(cells: &[String], extra: &[(String, String)]) -> Seen {
-    let says_address = |cell: &String| address::read(unguarded(cell).trim(), "").is_ok();
-    if cells.iter().any(says_address) {
-        return Seen::Data;
-    }
-    match count(cells, extra) {
-        0 => Seen::Other,
-        known => Seen::Headings(known),
-    }
+/// Where a table begins, as an index into its first rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Start {
+    Headings(usize),
+    /// It has no headings.
+    Data(usize),
 }
 
-/// Headings stand between the rows: of another table, or once more on each page.
-pub(super) fn stand_again(cells: &[String], extra: &[(String, String)]) -> bool {
-    let said = cells.iter().filter(|cell| !cell.is_empty()).count();
-    begins_a_table(cells)
-        || matches!(seen(cells, extra), Seen::Headings(known) if known > 1 && known * 2 > said)
-}
-
-/// How many cells of a row are headings that are known, if one of them is of addresses; else 0.
-fn count(cells: &[String], extra: &[(String, String)]) -> usize {
-    let is_stated = |cell: &&String| {
-        extra
-            .iter()
-            .any(|(heading, _)| plain(heading) == plain(cell))
-    };
-    let stated = extra.iter().any(|(heading, field)| {
-        field == "cidr" && cells.iter().any(|cell| plain(cell) == plain(heading))
+/// Finds where the first table begins: at known headings, else at the fullest row above the first row with an address.
+pub(super) fn find(head: &[Row], stated: &[(String, String)]) -> Option<Start> {
+    let filled = |at: usize| filled(&head[at].cells);
+    let data: Vec<usize> = (0..head.len())
+        .filter(|at| is_data(&head[*at].cells))
+        .collect();
+    let counts: Vec<usize> = head.iter().map(|row| known(&row.cells, stated)).collect();
+    let best = (0..head.len()).rev().max_by_key(|at| counts[*at]);
+    let known = best.filter(|at| counts[*at] > 0).map(|best| {
+        // Other headings may come before the best, with rows of their own.
+        let above = data.iter().take_while(|at| **at < best);
+        let mut earlier = above.filter_map(|at| (0..*at).rfind(|at| counts[*at] > 0));
+        earlier.next().unwrap_or(best)
     });
-    let has_addresses = stated
-        || cells.iter().any(|cell| {
-            matches!(plain(cell).as_str(), "cidr" | "cidrs")
-                || matches!(meaning(cell), Some(Meaning::Address | Meaning::Network))
-        });
-    if !has_addresses {
+    // A network alone in its row may be a title.
+    let first = data.iter().find(|at| filled(**at) > 1).or(data.first());
+    let guessed = first.and_then(|first| {
+        let texts = (0..*first).filter(|at| !data.contains(at));
+        let fullest = texts.max_by_key(|at| filled(*at));
+        fullest.filter(|at| filled(*at) > 1 || filled(*first) == 1)
+    });
+    match (known, guessed) {
+        // One known word may be a title, or a cell of the table.
+        (Some(known), Some(guessed)) if counts[known] == 1 && filled(guessed) > 1 => {
+            let is_inside = data.iter().filter(|at| **at < known).count() > 2;
+            let is_title = filled(known) == 1 && known < guessed;
+            let at = if is_inside || is_title {
+                guessed
+            } else {
+                known
+            };
+            Some(Start::Headings(at))
+        }
+        (Some(at), _) | (None, Some(at)) => Some(Start::Headings(at)),
+        (None, None) => data.first().copied().map(Start::Data),
+    }
+}
+
+/// How well some rows are split: by their known headings, else by their cells that are addresses.
+pub(super) fn score(head: &[Row], stated: &[(String, String)]) -> (usize, usize) {
+    let known = head.iter().map(|row| known(&row.cells, stated)).max();
+    let data = head.iter().filter(|row| is_data(&row.cells));
+    match known {
+        Some(known @ 1..) => (known, 0),
+        _ => (0, data.map(|row| row.cells.len().min(2)).sum()),
+    }
+}
+
+/// Headings between the rows: of another table, or repeated on each page.
+pub(super) fn stand_again(cells: &[String], stated: &[(String, String)]) -> bool {
+    let known = known(cells, stated);
+    known > 1 && known * 2 > filled(cells)
+}
+
+/// Some cell is an address.
+pub(super) fn is_data(cells: &[impl AsRef<str>]) -> bool {
+    let mut cells = cells.iter();
+    cells.any(|cell| address::scan(unguarded(cell.as_ref())).is_addresses())
+}
+
+fn filled(cells: &[String]) -> usize {
+    cells.iter().filter(|cell| !cell.is_empty()).count()
+}
+
+/// How many cells of a row are known headings; 0 unless one of them is for addresses, and no cell is an address.
+fn known(cells: &[String], extra: &[(String, String)]) -> usize {
+    let is_for_addresses = |cell: &String| {
+        matches!(stated(cell, extra), Some("cidr" | "network"))
+            || plain(cell) == "cidrs"
+            || matches!(
+                meaning(cell),
+                Some(Meaning::Address | Meaning::First | Meaning::Network)
+            )
+    };
+    if is_data(cells) || !cells.iter().any(is_for_addresses) {
         return 0;
     }
     let known = cells.iter().filter(|cell| {
-        plain(cell).starts_with("cidr") || meaning(cell).is_some() || is_stated(cell)
+        plain(cell).starts_with("cidr") || meaning(cell).is_some() || stated(cell, extra).is_some()
     });
     known.count()
 }

@@ -1,31 +1,23 @@
-//! Creates the pools of an import before the claims in them.
+//! Checks the requests for pools, and puts parents before their children.
 
 use std::collections::BTreeSet;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::Problem;
-use api::problem::Code;
 use api::requests::PoolCreate;
-use client::{Client, Error};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use super::report::Place;
-
-/// What became of a pool.
-pub(super) enum Made {
-    Created,
-    Unchanged,
-    Refused(Box<Problem>),
-}
+use super::step::Place;
 
 /// A pool as a node would read it.
-pub(super) struct Asked {
+#[derive(Debug)]
+pub(super) struct NewPool {
     pub(super) place: Place,
     pub(super) pool: PoolCreate,
 }
 
-impl Asked {
+impl NewPool {
     /// Checks the fields.
     pub(super) fn new(
         place: &Place,
@@ -48,11 +40,11 @@ impl Asked {
 }
 
 /// Parents before their children, as far as they are among them; else as they came.
-pub(super) fn ordered(mut asked: Vec<Asked>) -> Vec<Asked> {
+pub(super) fn ordered(mut asked: Vec<NewPool>) -> Vec<NewPool> {
     let mut waiting: BTreeSet<String> = asked.iter().map(|one| one.pool.name.clone()).collect();
     let mut ordered = Vec::with_capacity(asked.len());
     loop {
-        let (ready, later): (Vec<Asked>, Vec<Asked>) = asked.into_iter().partition(|one| {
+        let (ready, later): (Vec<NewPool>, Vec<NewPool>) = asked.into_iter().partition(|one| {
             let parent = one
                 .pool
                 .parent
@@ -70,41 +62,5 @@ pub(super) fn ordered(mut asked: Vec<Asked>) -> Vec<Asked> {
         }
         ordered.extend(ready);
         asked = later;
-    }
-}
-
-/// Drains a pool, or ends it.
-pub(super) async fn drain(
-    client: &Client,
-    tenant: &Name,
-    pool: &Name,
-    drain: bool,
-) -> Result<(), Error> {
-    let patch = json!({ "drain": drain });
-    client.pool_edit(tenant, pool, &patch, None).await.map(drop)
-}
-
-/// Asks for one. `planned` are those that a dry run has made so far: their children are refused for them alone.
-pub(super) async fn make(
-    client: &Client,
-    tenant: &Name,
-    asked: &Asked,
-    planned: &BTreeSet<String>,
-) -> Result<Made, Error> {
-    match client.pool_create(tenant, &asked.pool).await {
-        Ok(answer) if answer.is_new() => Ok(Made::Created),
-        Ok(_) => Ok(Made::Unchanged),
-        Err(Error::Refused(problem)) => {
-            let parent = asked.pool.parent.as_ref();
-            let is_planned = parent.is_some_and(|parent| planned.contains(&parent.name));
-            Ok(
-                if is_planned && problem.known_code() == Some(Code::PoolNotFound) {
-                    Made::Created
-                } else {
-                    Made::Refused(problem)
-                },
-            )
-        }
-        Err(error) => Err(error),
     }
 }

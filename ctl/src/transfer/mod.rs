@@ -1,32 +1,36 @@
 //! Exports lists to files, and imports pools and claims from files, with a million rows or more.
 //!
-//! 1. Only a page or a few batches are in memory, however long the file is.
-//! 2. Each row asks for an exact block under a name that follows from the row alone. So an import can be repeated: existing
-//!    claims
-//!    stay unchanged.
-//! 3. Every row is created, changed, unchanged, skipped with a reason, or refused with its line and a reason.
+//! An import is one pipeline: `read` turns files into rows and tables (`formats`, `from` and `own` know the formats), `sheet`
+//! classifies the tables, `plan` yields the steps, and `apply` sends them.
 //!
-//! `own` reads tables with ipamd's own headings, as an export writes them; `sheet` reads all others: `cells` a row, `address` a
-//! cell. `spaces` finds the pool of each row.
+//! 1. Of an export, only a page or a few batches are in memory. Other tables are read whole, before anything is changed.
+//! 2. Each row asks for exact blocks under names that follow from the files alone. So an import can be repeated.
+//! 3. Every row is created, changed, unchanged, skipped with a reason, or refused with its line and a reason.
 
 mod address;
-mod cells;
+mod apply;
 mod columns;
 mod export;
+mod files;
+mod formats;
 mod from;
+mod grid;
 mod guard;
 mod headings;
-mod hosts;
-mod import;
 mod make_pools;
 mod named;
 mod own;
+mod plan;
 mod pools;
+mod read;
 mod report;
-mod rows;
 mod said;
 mod sheet;
 mod spaces;
+mod split;
+mod step;
 
+pub(crate) use apply::run as import;
 pub(crate) use export::run as export;
-pub(crate) use import::run as import;
+pub(crate) use plan::Plan;
+pub(crate) use step::{Place, Step, is_name_of_row};

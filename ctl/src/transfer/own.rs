@@ -1,8 +1,5 @@
 //! Reads tables with ipamd's own headings: claims, allocations and pools.
 
-use std::io::Read;
-use std::path::Path;
-
 use allocator::name::Name;
 use api::plural::counted;
 use serde_json::{Map, Value};
@@ -10,11 +7,9 @@ use serde_json::{Map, Value};
 use super::address;
 use super::columns::{ALLOCATIONS, ASSIGNED, CLAIMS, COUNTED, Column, POOLS, labels, list, whole};
 use super::guard::unguarded;
-use super::headings::{meaning, own, plain};
+use super::headings::{self, meaning, own, plain};
 use super::said::{ALLOCATIONS_SAY_LESS, Said, held};
-use crate::failure::Failure;
-use crate::input::table::{Row, Table};
-use crate::input::text::{named, unreadable};
+use crate::input::table::Row;
 use crate::output::joined;
 
 /// The fields that a table of claims, of allocations or of pools may have.
@@ -39,78 +34,91 @@ pub(super) fn is_own(headings: &[String]) -> bool {
     !blocks.is_empty() && !is_sheet
 }
 
-/// Reads the rows.
-pub(super) fn read<R: Read>(
-    path: &Path,
-    mut table: Table<R>,
-    stated: &[(String, String)],
-    tenant: &Name,
-    each: &mut dyn FnMut(u64, Said) -> bool,
-) -> Result<(), Failure> {
-    let headings = &table.headings;
-    let is_of_pools = headings
-        .cells
-        .iter()
-        .any(|heading| plain(heading) == "cidrs");
-    let known = fields_of(is_of_pools);
-    let mut fields: Vec<Option<String>> = Vec::new();
-    let mut left_out = Vec::new();
-    for heading in &headings.cells {
-        let mut stated = stated.iter();
-        let field = match stated.find(|(there, _)| plain(there) == plain(heading)) {
-            Some((_, field)) => Some(field.clone()),
-            None => own(heading, &known).map(str::to_owned),
-        };
-        let counted = is_of_pools && own(heading, COUNTED).is_some();
-        if field.is_none() && !heading.is_empty() && !counted {
-            left_out.push(heading.as_str());
+/// Whether the rows can be imported as they are read. A table with other columns may have addresses in them, and one with
+/// only the simplest may be a list of networks: both are read to their end first.
+pub(super) fn is_streamed(headings: &[String]) -> bool {
+    let columns = Columns::of(headings, &[]);
+    is_own(headings) && columns.is_ok_and(|one| one.left_out.is_empty() && !one.may_be_networks())
+}
+
+/// Whether an object has a key that only ipamd's own documents have, or none that they lack.
+pub(super) fn is_own_object(object: &Map<String, Value>) -> bool {
+    let has = |key: &str| object.get(key).is_some_and(|value| !value.is_null());
+    let kind = object.get("kind").and_then(Value::as_str);
+    let known = [fields_of(false), fields_of(true)].concat();
+    // Google Cloud's kinds are like `compute#subnetwork`.
+    kind.is_some_and(|kind| !kind.contains('#'))
+        || ["poolSelector", "cidrs", "claim"].into_iter().any(has)
+        || (has("pool") && (has("cidr") || has("status")))
+        || (has("parent") && (has("cidr") || has("prefixLength") || has("status")))
+        || (object.keys()).all(|key| known.contains(&key.as_str()) && key != "subnet")
+}
+
+/// What the columns of a table with ipamd's own headings mean.
+#[derive(Debug)]
+pub(super) struct Columns {
+    /// The field of the API that each column sets.
+    pub(super) fields: Vec<Option<String>>,
+    /// Headings that are not known.
+    pub(super) left_out: Vec<String>,
+    pub(super) is_of_pools: bool,
+    /// What an export writes in one label may look like two.
+    is_export: bool,
+}
+
+impl Columns {
+    /// # Errors
+    /// Two columns set the same field.
+    pub(super) fn of(headings: &[String], stated: &[(String, String)]) -> Result<Self, String> {
+        let has = |wanted: &str| headings.iter().any(|heading| plain(heading) == wanted);
+        let is_of_pools = has("cidrs");
+        let known = fields_of(is_of_pools);
+        let (mut fields, mut left_out) = (Vec::new(), Vec::new());
+        for heading in headings {
+            let stated = headings::stated(heading, stated);
+            let field = match stated {
+                // These say what to do with the addresses in a column.
+                Some("ignore" | "reserved" | "first" | "last") => None,
+                Some("gateway") if !is_of_pools => None,
+                _ => stated.or(own(heading, &known)).map(str::to_owned),
+            };
+            let counted = is_of_pools && own(heading, COUNTED).is_some();
+            if field.is_none() && stated.is_none() && !heading.is_empty() && !counted {
+                left_out.push(heading.clone());
+            }
+            if let Some(twice) = field.as_ref().filter(|_| fields.contains(&field)) {
+                return Err(format!("the column {twice} stands twice"));
+            }
+            fields.push(field);
         }
-        if let Some(twice) = field
-            .as_ref()
-            .filter(|field| fields.contains(&Some((*field).clone())))
-        {
-            let name = named(path);
-            return Err(Failure::File(format!(
-                "{name}: the column {twice} stands twice"
-            )));
-        }
-        fields.push(field);
+        Ok(Self {
+            fields,
+            left_out,
+            is_of_pools,
+            is_export: has("phase"),
+        })
     }
-    let is_of_allocations = !is_of_pools && fields.iter().flatten().any(|field| field == "claim");
-    if is_of_allocations && !each(0, Said::Remark(ALLOCATIONS_SAY_LESS.to_owned())) {
-        return Ok(());
+
+    /// No column is one that only claims have.
+    pub(super) fn may_be_networks(&self) -> bool {
+        let common = ["name", "cidr", "description", "owner", "space", "tenant"];
+        let mut fields = self.fields.iter().flatten();
+        fields.all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
     }
-    if !left_out.is_empty() {
-        let text = format!(
-            "ignored columns: {}; --column 'HEADING=label:KEY' imports one",
-            left_out.join(", ")
-        );
-        if !each(0, Said::Remark(text)) {
-            return Ok(());
-        }
+
+    /// A message about the whole table.
+    pub(super) fn remark(&self) -> Option<&'static str> {
+        let mut fields = self.fields.iter().flatten();
+        (!self.is_of_pools && fields.any(|field| field == "claim")).then_some(ALLOCATIONS_SAY_LESS)
     }
-    // What an export writes in one label may look like two.
-    let is_export = headings
-        .cells
-        .iter()
-        .any(|heading| plain(heading) == "phase");
-    let headings = headings.cells.clone();
-    while let Some(row) = table.next().map_err(|error| unreadable(path, error))? {
-        // Of files that were joined.
-        if row.cells == headings {
-            continue;
-        }
-        let line = row.line;
-        let said = match cells(&fields, &row, is_export) {
+
+    pub(super) fn read(&self, row: &Row, tenant: &Name) -> Said {
+        match cells(&self.fields, row, self.is_export) {
             Err(wrong) => Said::Wrong(wrong),
-            Ok(fields) if is_of_pools => pool(fields),
+            Ok(fields) if self.is_of_pools => pool(fields),
             Ok(fields) => held(fields, tenant),
-        };
-        if !each(line, said) {
-            break;
         }
     }
-    Ok(())
 }
 
 /// The fields of a row.

@@ -1,61 +1,201 @@
-//! Finds the smallest pool around a block.
+//! The pools that an import knows: those of the cluster, and those that it will create.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
-use allocator::prefix::Prefix;
-use client::Filter;
+use allocator::prefix::{Address, Family, Prefix};
+use api::views::Pool;
 
-use crate::context::{Context, collect};
-use crate::failure::Failure;
+/// One block of a pool.
+#[derive(Debug, Clone)]
+pub(super) struct Known {
+    pub(super) name: String,
+    /// The gateway, if the pool reserves it.
+    pub(super) gateway: Option<Address>,
+    /// The subnet whose network and broadcast addresses the pool reserves.
+    usable_of: Option<Prefix>,
+    /// It does not exist yet.
+    pub(super) is_planned: bool,
+    /// The files name its network.
+    pub(super) is_declared: bool,
+}
 
-/// The blocks of a tenant's pools in one space.
-#[derive(Debug)]
-pub(super) struct Pools(BTreeMap<Prefix, Name>);
+impl Known {
+    pub(super) fn planned(name: &str, usable_of: Option<Prefix>, gateway: Option<Address>) -> Self {
+        Self {
+            name: name.to_owned(),
+            gateway,
+            usable_of,
+            is_planned: true,
+            is_declared: false,
+        }
+    }
+
+    /// The blocks of a pool that exists.
+    pub(super) fn of(pool: &Pool) -> impl Iterator<Item = (Prefix, Self)> {
+        let status = &pool.status;
+        // A pool of wider blocks reserves no single addresses.
+        let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
+        status.allocated_cidrs.iter().map(move |block| {
+            let resolved = status
+                .cidrs
+                .iter()
+                .find(|one| one.cidr == *block && is_of_hosts);
+            let known = Self {
+                name: pool.name.to_string(),
+                gateway: resolved.and_then(|one| one.gateway),
+                usable_of: resolved
+                    .filter(|_| pool.usable_only)
+                    .map(|one| one.subnet.0),
+                is_planned: false,
+                is_declared: false,
+            };
+            (block.0, known)
+        })
+    }
+
+    /// What an address is, if the pool itself reserves it.
+    pub(super) fn withholds(&self, address: Address) -> Option<&'static str> {
+        let found = self.withheld().find(|(withheld, _)| *withheld == address);
+        found.map(|(_, what)| what)
+    }
+
+    fn withheld(&self) -> impl Iterator<Item = (Address, &'static str)> {
+        let subnet = self
+            .usable_of
+            .filter(|subnet| subnet.length() + 1 < subnet.family().bits());
+        let broadcasts = subnet.filter(|subnet| subnet.family() == Family::IPv4);
+        let all = [
+            self.gateway.map(|gateway| (gateway, "gateway")),
+            subnet.map(|subnet| (subnet.first(), "network address")),
+            broadcasts.map(|subnet| (subnet.last(), "broadcast address")),
+        ];
+        all.into_iter().flatten()
+    }
+}
+
+/// The blocks of a tenant's pools, by space.
+#[derive(Debug, Default)]
+pub(super) struct Pools {
+    spaces: BTreeMap<Name, BTreeMap<Prefix, Known>>,
+    names: BTreeSet<String>,
+    /// The blocks of the pool that `--pool` names, as far as they can be read.
+    forced: Option<Vec<(Prefix, Known)>>,
+}
 
 impl Pools {
-    /// As they are now.
-    pub(super) async fn load(context: &Context, space: &Name) -> Result<Self, Failure> {
-        let tenant = context.tenant()?;
-        let filter = Filter::new().by("space", space.as_str());
-        let page = |filter: Filter| async move { context.client.pool_list(tenant, &filter).await };
-        let (pools, _) = collect(filter, None, page).await?;
-        Ok(Self::of(pools.into_iter().flat_map(|pool| {
-            let blocks = pool.status.allocated_cidrs.into_iter();
-            blocks.map(move |block| (block.0, pool.name.clone()))
-        })))
+    /// Replaces the pools of a space.
+    pub(super) fn set(&mut self, space: &Name, pools: &[Pool]) {
+        self.names
+            .extend(pools.iter().map(|pool| pool.name.to_string()));
+        self.spaces
+            .insert(space.clone(), pools.iter().flat_map(Known::of).collect());
     }
 
-    /// One more that only a dry run knows of.
-    pub(super) fn add(&mut self, block: Prefix, name: Name) {
-        self.0.insert(block, name);
+    pub(super) fn force(&mut self, pool: Option<&Pool>) {
+        self.forced = Some(pool.into_iter().flat_map(Known::of).collect());
     }
 
-    /// The pool that has just this block as its own.
-    pub(super) fn at(&self, block: Prefix) -> Option<&Name> {
-        self.0.get(&block)
+    pub(super) fn is_forced(&self) -> bool {
+        self.forced.is_some()
     }
 
-    /// One of them is called so.
+    /// Adds a planned pool, unless another one has the block.
+    pub(super) fn add(&mut self, space: &Name, block: Prefix, pool: Known) {
+        self.names.insert(pool.name.clone());
+        self.spaces
+            .entry(space.clone())
+            .or_default()
+            .entry(block)
+            .or_insert(pool);
+    }
+
+    /// Forgets a planned pool.
+    pub(super) fn remove(&mut self, name: &str) {
+        for pools in self.spaces.values_mut() {
+            pools.retain(|_, pool| !pool.is_planned || pool.name != name);
+        }
+    }
+
+    /// Notes that the files name a network, and returns whether a pool has it.
+    pub(super) fn declare(&mut self, space: &Name, block: Prefix) -> bool {
+        let pool = self
+            .spaces
+            .get_mut(space)
+            .and_then(|pools| pools.get_mut(&block));
+        pool.map(|pool| pool.is_declared = true).is_some()
+    }
+
+    /// The pool that has exactly this block.
+    pub(super) fn at(&self, space: &Name, block: Prefix) -> Option<&Known> {
+        self.spaces.get(space)?.get(&block)
+    }
+
     pub(super) fn has_name(&self, name: &str) -> bool {
-        self.0.values().any(|pool| pool.as_str() == name)
+        self.names.contains(name)
     }
 
-    /// There is none.
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// The pools of a space.
+    pub(super) fn of(&self, space: &Name) -> impl Iterator<Item = &Known> {
+        self.spaces
+            .get(space)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
-    fn of(blocks: impl IntoIterator<Item = (Prefix, Name)>) -> Self {
-        Self(blocks.into_iter().collect())
+    /// The pool of the smallest block that contains `block`, or is it.
+    pub(super) fn innermost(&self, space: &Name, block: Prefix) -> Option<(Prefix, &Known)> {
+        let pools = self.spaces.get(space)?;
+        // Most often it is the one just before.
+        let before = pools.range(..=block).next_back()?;
+        if before.0.contains(block) {
+            return Some((*before.0, before.1));
+        }
+        around(block).find_map(|block| Some((block, pools.get(&block)?)))
     }
 
-    /// The pool of the smallest block that contains it. A block that is a child pool's own is asked from its
-    /// pool, which has it whole.
-    pub(super) fn innermost(&self, block: Prefix) -> Option<&Name> {
-        let wider = std::iter::successors(Some(block), |block| block.parent());
-        wider.into_iter().find_map(|block| self.0.get(&block))
+    /// The pool that a block is claimed from: that of `--pool` if it has the block, else the innermost.
+    pub(super) fn around(&self, space: &Name, block: Prefix) -> Option<(Prefix, &Known)> {
+        let forced = self
+            .forced
+            .iter()
+            .flatten()
+            .find(|(there, _)| there.contains(block));
+        let forced = forced.map(|(there, pool)| (*there, pool));
+        forced.or_else(|| self.innermost(space, block))
     }
+
+    /// The pools inside a block, and the one that is it.
+    pub(super) fn inside(
+        &self,
+        space: &Name,
+        block: Prefix,
+    ) -> impl Iterator<Item = (&Prefix, &Known)> {
+        let pools = self.spaces.get(space).into_iter();
+        pools.flat_map(move |pools| pools.range(block..=Prefix::single(block.last())))
+    }
+
+    /// Addresses that the pools of a block reserve.
+    pub(super) fn withheld(&self, space: &Name, block: Prefix) -> impl Iterator<Item = Address> {
+        let inside = self.inside(space, block).map(|(_, pool)| pool);
+        let pools = inside.chain(self.around(space, block).map(|(_, pool)| pool));
+        pools.flat_map(Known::withheld).map(|(address, _)| address)
+    }
+
+    /// Halves a block until no part has a smaller pool in it.
+    pub(super) fn divide(&self, space: &Name, block: Prefix) -> Vec<Prefix> {
+        if self.inside(space, block).all(|(inner, _)| *inner == block) {
+            return vec![block];
+        }
+        let ends = [block.first(), block.last()].into_iter();
+        let halves = ends.filter_map(|end| Prefix::around(end, block.length() + 1));
+        halves.flat_map(|half| self.divide(space, half)).collect()
+    }
+}
+
+/// A block and all that contain it, the narrowest first.
+pub(super) fn around(block: Prefix) -> impl Iterator<Item = Prefix> {
+    std::iter::successors(Some(block), |block| block.parent())
 }
 
 #[cfg(test)]
@@ -69,9 +209,14 @@ mod tests {
             ("10.1.0.0/16", "child"),
             ("::/0", "six"),
         ];
-        let pools = Pools::of(
-            pools.map(|(block, name)| (block.parse().unwrap(), Name::new(name).unwrap())),
-        );
+        let (space, mut known) = (Name::new("default").unwrap(), Pools::default());
+        for (block, name) in pools {
+            known.add(
+                &space,
+                block.parse().unwrap(),
+                Known::planned(name, None, None),
+            );
+        }
         for (block, expected) in [
             ("10.1.2.3/32", Some("child")),
             ("10.1.0.0/16", Some("child")),
@@ -81,8 +226,12 @@ mod tests {
             ("11.0.0.0/24", None),
             ("2001:db8::/64", Some("six")),
         ] {
-            let found = pools.innermost(block.parse().unwrap());
-            assert_eq!(found.map(Name::as_str), expected, "{block}");
+            let found = known.innermost(&space, block.parse().unwrap());
+            assert_eq!(
+                found.map(|(_, pool)| pool.name.as_str()),
+                expected,
+                "{block}"
+            );
         }
     }
 }

@@ -1,34 +1,34 @@
 //! The result of an import: counts, the first errors, and a file with all rows that were not imported.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
-use std::sync::Arc;
 
-use allocator::name::Name;
+use api::plural::counted;
 use serde::Serialize;
 
 use super::columns::row;
+use super::step::Place;
 use crate::failure::Failure;
 use crate::output::{Column, Row, columns};
 use crate::progress::Progress;
 
-/// How many are told one by one on stderr.
+/// Messages of one kind that are shown on stderr.
 const TOLD_MAX: u64 = 20;
+/// Different reasons for skipping rows that are counted.
+const REASONS_MAX: usize = 200;
 
-/// Where a row stands, and what it is called.
-#[derive(Debug, Clone)]
-pub(super) struct Place {
-    pub(super) file: Arc<str>,
-    pub(super) line: u64,
-    pub(super) name: String,
-    pub(super) cidr: String,
-    /// What a release before this one called the same claim.
-    pub(super) formerly: String,
-    /// A sheet's: what its claim is called depends on the other rows.
-    pub(super) is_of_sheet: bool,
-    /// A space that would keep it apart from what it collides with.
-    pub(super) apart: Option<Name>,
+/// What became of a row. One with several blocks counts once, as the last of these that any block is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Outcome {
+    /// With the index of the reason.
+    Skipped(u8),
+    Unchanged,
+    Created,
+    Different,
+    Changed,
+    Refused,
 }
 
 /// Counts of rows.
@@ -70,7 +70,12 @@ impl Row for Counts {
 /// What became of the rows.
 #[derive(Debug)]
 pub(super) struct Report {
-    pub(super) counts: Counts,
+    outcomes: Vec<Option<Outcome>>,
+    reasons: Vec<String>,
+    /// Pools and reservations that were created, and have no rows of their own.
+    pub(super) implied: (u64, u64),
+    /// Skipped rows that were explained one by one.
+    explained: u64,
     /// The highest exit code of a row.
     worst: i32,
     told: u64,
@@ -96,11 +101,57 @@ impl Report {
             }
         };
         Ok(Self {
-            counts: Counts::default(),
+            outcomes: Vec::new(),
+            reasons: Vec::new(),
+            implied: (0, 0),
+            explained: 0,
             worst: 0,
             told: 0,
             file,
         })
+    }
+
+    /// Counts a row. What it only mentions counts only if it is refused.
+    pub(super) fn count(&mut self, place: &Place, outcome: Outcome) {
+        if place.is_implied && outcome != Outcome::Refused {
+            return;
+        }
+        if self.outcomes.len() <= place.row {
+            self.outcomes.resize(place.row + 1, None);
+        }
+        self.outcomes[place.row] = self.outcomes[place.row].max(Some(outcome));
+    }
+
+    pub(super) fn counts(&self) -> Counts {
+        let mut counts = Counts::default();
+        for outcome in self.outcomes.iter().flatten() {
+            counts.rows += 1;
+            *match outcome {
+                Outcome::Skipped(_) => &mut counts.skipped,
+                Outcome::Unchanged => &mut counts.unchanged,
+                Outcome::Created => &mut counts.created,
+                Outcome::Different => &mut counts.different,
+                Outcome::Changed => &mut counts.changed,
+                Outcome::Refused => &mut counts.refused,
+            } += 1;
+        }
+        counts
+    }
+
+    /// One line for each reason why rows were skipped.
+    pub(super) fn reasons(&self) -> Vec<String> {
+        let mut counts: BTreeMap<u8, u64> = BTreeMap::new();
+        for outcome in &self.outcomes {
+            if let Some(Outcome::Skipped(reason)) = outcome {
+                *counts.entry(*reason).or_default() += 1;
+            }
+        }
+        let lines = counts.into_iter().map(|(reason, count)| {
+            let reason = self.reasons.get(usize::from(reason));
+            let reason = reason.map_or("other reasons; --report FILE lists them", String::as_str);
+            format!("{} skipped: {reason}", counted(count, "row"))
+        });
+        lines.collect()
     }
 
     /// A row whose claim is there with other fields.
@@ -110,7 +161,7 @@ impl Report {
         fields: &str,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        self.counts.different += 1;
+        self.count(place, Outcome::Different);
         self.told += 1;
         if self.told <= TOLD_MAX {
             let at = place.at();
@@ -124,9 +175,31 @@ impl Report {
     }
 
     /// A row that is no claim, which is as it should be.
-    pub(super) fn skipped(&mut self, place: &Place, why: &str) -> Result<(), Failure> {
-        self.counts.skipped += 1;
-        self.write(place, "skipped", "", why)
+    pub(super) fn skipped(
+        &mut self,
+        place: &Place,
+        reason: &str,
+        detail: Option<&str>,
+        progress: &Progress,
+    ) -> Result<(), Failure> {
+        let known = self.reasons.iter().position(|known| known == reason);
+        let index = known.unwrap_or(self.reasons.len());
+        if known.is_none() && index < REASONS_MAX {
+            self.reasons.push(reason.to_owned());
+        }
+        self.count(
+            place,
+            Outcome::Skipped(u8::try_from(index).unwrap_or(u8::MAX)),
+        );
+        if let Some(detail) = detail {
+            self.explained += 1;
+            if self.explained <= TOLD_MAX {
+                progress.note(&format!("{}: {detail}", place.file));
+            } else if self.explained == TOLD_MAX + 1 {
+                progress.note("more repeated rows are only counted; --report FILE lists them all");
+            }
+        }
+        self.write(place, "skipped", "", detail.unwrap_or(reason))
     }
 
     /// A row that was refused.
@@ -138,7 +211,7 @@ impl Report {
         exit_code: i32,
         progress: &Progress,
     ) -> Result<(), Failure> {
-        self.counts.refused += 1;
+        self.count(place, Outcome::Refused);
         self.worst = self.worst.max(exit_code);
         self.told += 1;
         if self.told <= TOLD_MAX {
@@ -172,29 +245,23 @@ impl Report {
         file.write_all(row(record).as_bytes()).map_err(unwritable)
     }
 
-    /// Ends the file. The failure is that of the rows, where any was refused.
+    /// Ends the file. The failure is that of the rows, if any was refused or all were skipped.
     pub(super) fn end(&mut self) -> Result<(), Failure> {
         if let Some(file) = &mut self.file {
             file.flush().map_err(unwritable)?;
         }
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
-        match self.counts.refused {
+        let counts = self.counts();
+        match counts.refused {
+            0 if counts.rows > 0 && counts.skipped == counts.rows && self.implied == (0, 0) => Err(
+                Failure::File("nothing was imported: every row was skipped".to_owned()),
+            ),
             0 => Ok(()),
             refused => Err(Failure::Several {
                 failed: count(refused),
-                total: count(self.counts.rows),
+                total: count(counts.rows),
                 code: self.worst,
             }),
-        }
-    }
-}
-
-impl Place {
-    /// The file and the line.
-    pub(super) fn at(&self) -> String {
-        match self.line {
-            0 => self.file.to_string(),
-            line => format!("{}, line {line}", self.file),
         }
     }
 }

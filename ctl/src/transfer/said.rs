@@ -16,8 +16,6 @@ pub(super) const ALLOCATIONS_SAY_LESS: &str = "a list of allocations has no labe
 pub(super) enum Said {
     /// Fields of a claim with its `cidr`; the name and the pool may be absent. `space` is where its pool is.
     Claim(Map<String, Value>),
-    /// The same of a sheet: what its claim is called depends on the other rows.
-    Host(Map<String, Value>),
     /// Fields of a pool.
     Pool(Map<String, Value>),
     /// It is no claim, which is as it should be.
@@ -90,11 +88,6 @@ pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> Said {
             }
         }
         Some(_) => {}
-        None if fields.get("results").is_some_and(Value::is_array) => {
-            let why =
-                "it is an answer of another system's API, such as NetBox's: export the list as CSV";
-            return Said::Wrong(why.to_owned());
-        }
         None => return Said::Wrong("cidr is missing".to_owned()),
     }
     named::made_possible(&mut fields);

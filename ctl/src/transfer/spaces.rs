@@ -1,23 +1,23 @@
 //! Finds the routing domain of a row, and the pool there that has its block.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use allocator::name::Name;
-use allocator::prefix::Prefix;
+use client::Filter;
 use serde_json::{Map, Value};
 
 use super::pools::Pools;
 use crate::args::Import;
-use crate::context::Context;
+use crate::context::{Context, collect};
 use crate::failure::Failure;
 
 /// The pools of a tenant by space, each read when the first row asks for it.
 pub(super) struct Spaces<'a> {
     context: &'a Context,
     import: &'a Import,
-    pools: BTreeMap<Name, Pools>,
-    /// Pools of a sheet that are there under another name.
-    called: BTreeMap<String, String>,
+    pub(super) pools: Pools,
+    /// The spaces whose pools are up to date.
+    loaded: BTreeSet<Name>,
     /// Scopes that have no space here.
     missing: BTreeSet<Name>,
 }
@@ -38,41 +38,53 @@ impl<'a> Spaces<'a> {
         Self {
             context,
             import,
-            pools: BTreeMap::new(),
-            called: BTreeMap::new(),
+            pools: Pools::default(),
+            loaded: BTreeSet::new(),
             missing: BTreeSet::new(),
         }
     }
 
-    pub(super) async fn of(&mut self, space: &Name) -> Result<&Pools, Failure> {
-        if !self.pools.contains_key(space) {
-            let pools = Pools::load(self.context, space).await?;
-            self.pools.insert(space.clone(), pools);
+    /// Reads the pools of a space, unless they are known.
+    pub(super) async fn load(&mut self, space: &Name) -> Result<&Pools, Failure> {
+        if !self.loaded.contains(space) {
+            let (client, tenant) = (&self.context.client, self.context.tenant()?);
+            let filter = Filter::new().by("space", space.as_str());
+            let page = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
+            let (pools, _) = collect(filter, None, page).await?;
+            self.pools.set(space, &pools);
+            self.loaded.insert(space.clone());
         }
-        Ok(self.pools.get(space).expect("they were read"))
+        Ok(&self.pools)
     }
 
-    /// Pools were made: they are read again.
-    pub(super) fn changed(&mut self) {
-        self.pools.clear();
-    }
-
-    /// A dry run would have made a pool.
-    pub(super) async fn planned(
-        &mut self,
-        space: Option<&str>,
-        name: &str,
-        blocks: Vec<Prefix>,
-    ) -> Result<(), Failure> {
-        let space = space.and_then(|space| Name::new(space).ok());
-        let space = space.unwrap_or_else(|| self.import.space.clone());
-        self.of(&space).await?;
-        if let (Some(pools), Ok(name)) = (self.pools.get_mut(&space), Name::new(name)) {
-            for block in blocks {
-                pools.add(block, name.clone());
-            }
+    /// Reads the pool that `--pool` names. That of another tenant may not be readable.
+    pub(super) async fn load_forced(&mut self) -> Result<(), Failure> {
+        let Some(pool) = &self.import.pool else {
+            return Ok(());
+        };
+        let tenant = pool
+            .tenant
+            .as_deref()
+            .and_then(|tenant| Name::new(tenant).ok());
+        let tenant = tenant.as_ref().unwrap_or(self.context.tenant()?);
+        let name = Name::new(&pool.name).map_err(|error| Failure::Usage(error.to_string()))?;
+        match self.context.client.pool_show(tenant, &name).await {
+            Ok(answer) => self.pools.force(Some(&answer.body)),
+            Err(client::Error::Refused(_)) => self.pools.force(None),
+            Err(error) => return Err(error.into()),
         }
         Ok(())
+    }
+
+    /// Pools were created: they are read again when they are needed.
+    pub(super) fn changed(&mut self) {
+        self.loaded.clear();
+    }
+
+    /// The space of a pool that is known.
+    pub(super) fn of_pool(&self, name: &str) -> Option<&Name> {
+        let mut spaces = self.loaded.iter();
+        spaces.find(|space| self.pools.of(space).any(|pool| pool.name == name))
     }
 
     /// Where the pool of a row is: in the space that it names, or in that of `--space`.
@@ -107,11 +119,11 @@ impl<'a> Spaces<'a> {
         if import.pool.is_some() {
             return Ok(apart);
         }
-        let pools = self.of(own).await?;
-        if !pools.is_empty() || (is_scope && !names_pool) {
+        let pools = self.load(own).await?;
+        if pools.of(own).next().is_some() || (is_scope && !names_pool) {
             // There one pool serves all scopes; here each space has its own. That of another tenant is meant as it is.
             let is_there = match fields.get("pool") {
-                Some(Value::String(pool)) => pools.has_name(pool),
+                Some(Value::String(pool)) => pools.of(own).any(|known| known.name == *pool),
                 other => other.is_some(),
             };
             if is_scope && !is_there {
@@ -125,41 +137,5 @@ impl<'a> Spaces<'a> {
             format!("there is no space {own}: claims of that scope go to the pool that they name")
         });
         Ok(Where { remark, ..apart })
-    }
-
-    /// Fits a pool of a sheet among those that are there; whether it is one of them.
-    pub(super) async fn fit(&mut self, fields: &mut Map<String, Value>) -> Result<bool, Failure> {
-        let text = |field: &str| fields.get(field).and_then(Value::as_str);
-        let space = text("space").and_then(|space| Name::new(space).ok());
-        let space = space.unwrap_or_else(|| self.import.space.clone());
-        let cidrs = fields.get("cidrs").and_then(|cidrs| cidrs.get(0));
-        let block = cidrs.and_then(Value::as_str).or(text("cidr"));
-        let Some(cidr) = block.and_then(|block| block.parse::<Prefix>().ok()) else {
-            return Ok(false);
-        };
-        let name = text("name").unwrap_or_default().to_owned();
-        let parent = text("parent").map(str::to_owned);
-        let pools = self.of(&space).await?;
-        let there = pools.at(cidr).map(ToString::to_string);
-        let around = pools.innermost(cidr).map(ToString::to_string);
-        // The node compares a child of the same name with what is there.
-        if let Some(there) = there
-            && (parent.is_none() || there != name)
-        {
-            self.called.insert(name, there);
-            return Ok(true);
-        }
-        let called = |parent| self.called.get(&parent).cloned().unwrap_or(parent);
-        if let Some(parent) = parent {
-            let parent = called(parent);
-            fields.remove("space");
-            fields.insert("parent".to_owned(), parent.into());
-        } else if let Some(parent) = around {
-            fields.remove("cidrs");
-            fields.remove("space");
-            fields.insert("parent".to_owned(), parent.into());
-            fields.insert("cidr".to_owned(), cidr.to_string().into());
-        }
-        Ok(false)
     }
 }

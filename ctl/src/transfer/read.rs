@@ -1,38 +1,32 @@
-//! Reads the rows of files, on a thread of their own.
+//! The first stage of an import: recognizes the format of a file, and reads it on a thread of its own.
+//!
+//! ipamd's own formats and those of `--from` are passed on row by row. All others become tables.
 
-use std::io::{BufRead, BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::{fs, io};
 
 use allocator::name::Name;
 use encoding_rs::Encoding;
 use serde_json::{Map, Value};
-use tokio::sync::mpsc::Sender;
 
+use super::formats::{self, objects::Objects};
 use super::from::{self, Foreign};
+use super::grid::{self, Grid, Origin};
+use super::headings::{self, Start};
+use super::own;
 use super::said::{ALLOCATIONS_SAY_LESS, Said, held};
-use super::{headings, own, sheet};
+use super::step::Place;
 use crate::failure::Failure;
-use crate::input::table::Table;
+use crate::input::table::{HEAD_ROWS, Row, Table};
 use crate::input::text::{self, GUESSED, Text, unreadable};
+use crate::input::workbook::{self, Workbook};
 use crate::input::{documents, json};
 use crate::manifest::of_another;
 
-/// Bytes that are read at once.
+/// Bytes that are read at once, and from which the format is recognized.
 const BUFFER_BYTES: usize = 1 << 16;
-
-/// One row.
-#[derive(Debug, PartialEq)]
-pub(super) struct Row {
-    /// The file as it was named.
-    pub(super) file: Arc<str>,
-    /// Where it begins, from 1; 0 where the file itself is the row.
-    pub(super) line: u64,
-    /// What it says.
-    pub(super) said: Said,
-}
 
 /// How files are read.
 #[derive(Debug)]
@@ -40,70 +34,126 @@ pub(super) struct Reading {
     pub(super) from: Option<Foreign>,
     /// Whose claims they become.
     pub(super) tenant: Name,
-    /// Headings that were told, with the fields that they mean.
+    /// The headings of `--column`, with their fields.
     pub(super) columns: Vec<(String, String)>,
     pub(super) encoding: Option<&'static Encoding>,
+    /// The sheets of `--sheet`; all if there are none.
+    pub(super) sheets: Vec<String>,
+    /// Counts the bytes that were read.
+    pub(super) bytes: Arc<AtomicU64>,
 }
 
-/// Reads the files and sends their rows, until nobody wants more.
+/// Takes a row, and returns whether more are wanted.
+type Each<'a> = &'a mut dyn FnMut(u64, Said) -> bool;
+
+/// Reads a file. Rows that are streamed go to `each`; the tables are returned.
 pub(super) fn read(
-    files: &[PathBuf],
+    path: &Path,
     reading: &Reading,
-    read: &Arc<AtomicU64>,
-    to: &Sender<Row>,
-) -> Result<(), Failure> {
-    for path in files {
-        if let Some(Foreign::HostLocal { node }) = &reading.from {
-            from::host_local::read(path, node, |file, said| {
-                let line = 0;
-                to.blocking_send(Row { file, line, said }).is_ok()
-            })?;
-            continue;
-        }
-        let name: Arc<str> = text::named(path).into();
-        if path != Path::new("-") && fs::metadata(path).is_ok_and(|file| file.is_dir()) {
-            let reason = format!("{name} is a directory; its files are read by name");
-            return Err(Failure::File(reason));
-        }
-        let mut each = |line, said| {
-            let file = name.clone();
-            to.blocking_send(Row { file, line, said }).is_ok()
-        };
-        let counted = Counted {
-            source: text::open(path)?,
-            read: read.clone(),
-        };
-        let text =
-            Text::with(counted, reading.encoding).map_err(|error| unreadable(path, error))?;
-        let guessed = text.guessed();
-        one(
-            path,
-            BufReader::with_capacity(BUFFER_BYTES, text),
-            reading,
-            &mut each,
-        )?;
-        if guessed.load(Ordering::Relaxed) {
-            each(0, Said::Remark(GUESSED.to_owned()));
-        }
+    mut each: impl FnMut(Place, Said) -> bool,
+) -> Result<Vec<Grid>, Failure> {
+    if let Some(Foreign::HostLocal { node }) = &reading.from {
+        from::host_local::read(path, node, |file, said| each(Place::new(&file, 0), said))?;
+        return Ok(Vec::new());
     }
-    Ok(())
+    let name: Arc<str> = text::named(path).into();
+    if path != Path::new("-") && path.is_dir() {
+        let reason = format!("{name} is a directory; its files are read by name");
+        return Err(Failure::File(reason));
+    }
+    let wrong = |error| unreadable(path, error);
+    let mut each = |line, said| each(Place::new(&name, line), said);
+    let counted = Counted {
+        source: text::open(path)?,
+        read: Arc::clone(&reading.bytes),
+    };
+    let (head, source) = peek(counted, 4).map_err(wrong)?;
+    if workbook::begins(&head) && reading.from.is_none() {
+        let book = Workbook::open(source).map_err(wrong)?;
+        return sheets(&name, book, reading, &mut each);
+    }
+    let text = Text::with(source, reading.encoding).map_err(wrong)?;
+    let guessed = text.guessed();
+    let grids = one(path, text, reading, &mut each)?;
+    if guessed.load(Ordering::Relaxed) {
+        each(0, Said::Remark(GUESSED.to_owned()));
+    }
+    if !reading.sheets.is_empty() {
+        let remark = "it is not a workbook, so --sheet does not apply to it";
+        each(0, Said::Remark(remark.to_owned()));
+    }
+    Ok(grids)
 }
 
-/// Reads a file. One without any row is told: it is seldom meant.
-fn one(
-    path: &Path,
-    mut source: impl BufRead,
+/// The first bytes of a source, and the whole source again.
+fn peek(mut source: impl Read, count: usize) -> io::Result<(Vec<u8>, impl Read)> {
+    let mut head = Vec::new();
+    source.by_ref().take(count as u64).read_to_end(&mut head)?;
+    Ok((head.clone(), Cursor::new(head).chain(source)))
+}
+
+/// Reads the sheets of a workbook that have addresses.
+fn sheets(
+    name: &str,
+    mut book: Workbook,
     reading: &Reading,
-    each: &mut dyn FnMut(u64, Said) -> bool,
-) -> Result<(), Failure> {
-    let head = source.fill_buf().map_err(|error| unreadable(path, error))?;
-    let (is_empty, mut has_rows, mut is_wanted) = (head.is_empty(), false, false);
-    contents(path, source, reading, &mut |line, said| {
+    each: Each<'_>,
+) -> Result<Vec<Grid>, Failure> {
+    let mut names = book.names();
+    let is_same = |one: &str, other: &str| one.trim().to_lowercase() == other.trim().to_lowercase();
+    let mut wanted = reading.sheets.iter();
+    if let Some(missing) = wanted.find(|wanted| !names.iter().any(|one| is_same(one, wanted))) {
+        let names = names.join(", ");
+        let reason = format!("{name} has no sheet {missing:?}. Its sheets are {names}");
+        return Err(Failure::File(reason));
+    }
+    if !reading.sheets.is_empty() {
+        names.retain(|one| reading.sheets.iter().any(|wanted| is_same(one, wanted)));
+    }
+    let mut grids = Vec::new();
+    for sheet in names {
+        let file: Arc<str> = format!("{name}, sheet {sheet}").into();
+        let wrong = |error| Failure::File(format!("{file}: {error}"));
+        let rows = book.rows(&sheet).map_err(wrong)?;
+        // No delimiter can have moved a cell here, so a cell without a heading is in a column of its own.
+        let width = rows.iter().map(|row| row.cells.len()).max();
+        let start = headings::find(&rows[..rows.len().min(HEAD_ROWS)], &reading.columns);
+        let rows = rows.into_iter().map(|mut row| {
+            row.cells.resize(width.unwrap_or_default(), String::new());
+            Ok(row)
+        });
+        let found = grid::divide(&file, start, rows, &reading.columns).map_err(wrong)?;
+        if start.is_none() {
+            let remark = format!("sheet {sheet} has no column of addresses");
+            each(0, Said::Remark(remark));
+        }
+        grids.extend(found);
+    }
+    if grids.iter().all(|grid| grid.origin == Origin::Title) {
+        let reason = format!("{name} has no sheet with a column of addresses");
+        return Err(Failure::File(reason));
+    }
+    Ok(grids)
+}
+
+/// Reads a text file. One without rows gets a remark, since that is seldom intended.
+pub(super) fn one(
+    path: &Path,
+    source: impl Read,
+    reading: &Reading,
+    each: Each<'_>,
+) -> Result<Vec<Grid>, Failure> {
+    let (head, source) = peek(source, BUFFER_BYTES).map_err(|error| unreadable(path, error))?;
+    let source = BufReader::with_capacity(BUFFER_BYTES, source);
+    let (mut has_rows, mut is_wanted) = (false, false);
+    let text = String::from_utf8_lossy(&head);
+    let mut grids = contents(path, &text, source, reading, &mut |line, said| {
         let is_row = !matches!(said, Said::Remark(_));
         has_rows |= is_row;
         is_wanted |= is_row && !matches!(said, Said::OfOtherKind(_));
         each(line, said)
     })?;
+    grids.retain(|grid| grid.len() > 0);
     if let (Some(from), true, false) = (&reading.from, has_rows, is_wanted) {
         let why = format!(
             "nothing in it is read: make the file with '{}'",
@@ -111,89 +161,116 @@ fn one(
         );
         each(0, Said::Wrong(why));
     }
-    if !has_rows {
-        let what = if is_empty {
+    if !has_rows && grids.is_empty() {
+        let what = if head.is_empty() {
             "it is empty"
         } else {
             "it has no rows"
         };
         each(0, Said::Remark(what.to_owned()));
     }
-    Ok(())
+    Ok(grids)
 }
 
 fn contents(
     path: &Path,
+    head: &str,
     mut source: impl BufRead,
     reading: &Reading,
-    each: &mut dyn FnMut(u64, Said) -> bool,
-) -> Result<(), Failure> {
-    let name = text::named(path);
-    // What stands before the first row tells which form it is, and counts as lines.
-    let mut above = Vec::new();
-    let first = loop {
-        let there = source.fill_buf().map_err(|error| unreadable(path, error))?;
-        match there.first() {
-            None => return Ok(()),
-            Some(byte) if byte.is_ascii_whitespace() => above.push(*byte),
-            Some(byte) => break *byte,
-        }
-        source.consume(1);
-    };
-    let feeds: u64 = above.iter().map(|byte| u64::from(*byte == b'\n')).sum();
-    let head = source.fill_buf().map_err(|error| unreadable(path, error))?;
-    let is_yaml = is_yaml(path, head);
-    if matches!(first, b'{' | b'[') && !is_yaml {
-        let mut is_told = reading.from.is_some();
-        let outcome = json::rows(source, |line, item| {
-            let is_allocation = item["kind"] == "Allocation" || !item["claim"].is_null();
-            if is_allocation && !is_told {
+    each: Each<'_>,
+) -> Result<Vec<Grid>, Failure> {
+    let name: Arc<str> = text::named(path).into();
+    let wrong = |error| unreadable(path, error);
+    let begin = head.trim_start();
+    if begin.is_empty() && head.len() < BUFFER_BYTES {
+        return Ok(Vec::new());
+    }
+    let is_yaml = is_yaml(path, begin.as_bytes());
+    let is_json = begin.starts_with(['{', '[']) && !is_yaml;
+    if is_json || is_yaml || reading.from.is_some() {
+        let mut objects = Objects::new(&name);
+        let (mut is_own, mut is_told) = (None, reading.from.is_some());
+        let mut take = |line, item: Value| {
+            let is_ours =
+                || reading.from.is_some() || item.as_object().is_none_or(own::is_own_object);
+            if let (false, Value::Object(object)) = (*is_own.get_or_insert_with(is_ours), &item) {
+                objects.add(object);
+                return grid::within_limit(objects.len()).is_ok();
+            }
+            if !is_told && (item["kind"] == "Allocation" || !item["claim"].is_null()) {
                 is_told = true;
                 each(0, Said::Remark(ALLOCATIONS_SAY_LESS.to_owned()));
             }
-            said(item, reading, |said| each(line + feeds, said))
-        });
-        return outcome.map_err(|error| Failure::File(format!("{name} is not JSON: {error}")));
+            said(item, reading, |said| each(line, said))
+        };
+        if is_json {
+            json::rows(source, take)
+                .map_err(|error| Failure::File(format!("{name} is not JSON: {error}")))?;
+        } else {
+            let mut text = String::new();
+            source.read_to_string(&mut text).map_err(wrong)?;
+            let found = documents::of_text(&text)
+                .map_err(|error| Failure::File(format!("{name} {error}")))?;
+            // The YAML reader does not report where a document begins.
+            found.into_iter().all(|found| take(0, found.value));
+        }
+        grid::within_limit(objects.len()).map_err(wrong)?;
+        return Ok(objects.into_grids());
     }
-    if is_yaml || reading.from.is_some() {
-        let mut text = String::new();
-        source
-            .read_to_string(&mut text)
-            .map_err(|error| unreadable(path, error))?;
-        let found =
-            documents::of_text(&text).map_err(|error| Failure::File(format!("{name} {error}")))?;
-        for found in found {
-            // Where a document of YAML begins its reader does not tell.
-            if !said(found.value, reading, |said| each(0, said)) {
-                break;
+    match formats::recognize(head) {
+        Some(adapter) => adapter(&name, &mut source).map_err(wrong),
+        None => table(path, source, reading, each),
+    }
+}
+
+fn table(
+    path: &Path,
+    source: impl Read,
+    reading: &Reading,
+    each: Each<'_>,
+) -> Result<Vec<Grid>, Failure> {
+    let (name, stated): (Arc<str>, _) = (text::named(path).into(), &reading.columns);
+    let wrong = |error| unreadable(path, error);
+    let mut rows = Table::new(source, |head| headings::score(head, stated)).map_err(wrong)?;
+    let head: io::Result<Vec<Row>> = rows.by_ref().take(HEAD_ROWS).collect();
+    let head = head.map_err(wrong)?;
+    let start = headings::find(&head, stated);
+    let first = head.first().map(|row| row.cells.join(", "));
+    let first = first.unwrap_or_else(|| "nothing".to_owned());
+    match start {
+        Some(Start::Headings(at)) if own::is_streamed(&head[at].cells) => {
+            let columns = own::Columns::of(&head[at].cells, stated);
+            let columns = columns.map_err(|why| Failure::File(format!("{name}: {why}")))?;
+            for row in head[..at]
+                .iter()
+                .filter(|row| headings::is_data(&row.cells))
+            {
+                each(row.line, Said::Skipped(super::sheet::OUTSIDE.to_owned()));
             }
-        }
-        return Ok(());
-    }
-    // The delimiter may be a tab, and a first cell empty.
-    let source = io::Cursor::new(above).chain(source);
-    let table = Table::find(source, |cells| headings::seen(cells, &reading.columns));
-    let table = table.map_err(|error| unreadable(path, error))?;
-    for row in table.iter().flat_map(|table| &table.above) {
-        let why = "it stands above the headings".to_owned();
-        each(row.line, Said::Skipped(why));
-    }
-    match table {
-        Ok(table) if own::is_own(&table.headings.cells) => {
-            own::read(path, table, &reading.columns, &reading.tenant, each)
-        }
-        Ok(table) => sheet::read(path, table, &reading.columns, each),
-        Err(first) => {
-            let cells = first.map_or_else(|| "nothing".to_owned(), |row| row.cells.join(", "));
-            if has_ending(path, &["json", "jsonl"]) {
-                return Err(Failure::File(format!(
-                    "{name} is not JSON: it begins with {cells}"
-                )));
+            if let Some(remark) = columns.remark() {
+                each(0, Said::Remark(remark.to_owned()));
             }
-            Err(Failure::File(format!(
-                "{name} has no known column of addresses. It begins with {cells}. Known headings are cidr, IP address, subnet and the like; --column 'HEADING=cidr' names another"
-            )))
+            for row in head[at + 1..].iter().cloned().map(Ok).chain(rows) {
+                let row = row.map_err(wrong)?;
+                // Files that were joined repeat their headings.
+                if row.cells != head[at].cells
+                    && !each(row.line, columns.read(&row, &reading.tenant))
+                {
+                    break;
+                }
+            }
+            Ok(Vec::new())
         }
+        Some(_) => {
+            let rows = head.into_iter().map(Ok).chain(rows);
+            grid::divide(&name, start, rows, stated).map_err(wrong)
+        }
+        None if has_ending(path, &["json", "jsonl"]) => Err(Failure::File(format!(
+            "{name} is not JSON: it begins with {first}"
+        ))),
+        None => Err(Failure::File(format!(
+            "{name} has no column of addresses. It begins with {first}. --column 'HEADING=cidr' names one"
+        ))),
     }
 }
 
@@ -325,6 +402,8 @@ mod tests {
             tenant: Name::new("acme").unwrap(),
             columns: Vec::new(),
             encoding: None,
+            sheets: Vec::new(),
+            bytes: Arc::default(),
         };
         let outcome = one(
             Path::new("f"),
@@ -332,9 +411,7 @@ mod tests {
             &reading,
             &mut |line, said| {
                 told.push(match said {
-                    Said::Claim(fields) | Said::Host(fields) => {
-                        format!("{line} {}", Value::from(fields))
-                    }
+                    Said::Claim(fields) => format!("{line} {}", Value::from(fields)),
                     Said::Pool(fields) => format!("{line} pool {}", Value::from(fields)),
                     Said::Remark(text) => format!("{line} remark: {text}"),
                     Said::Skipped(why) | Said::OfOtherKind(why) => {
@@ -379,8 +456,8 @@ mod tests {
             error: f has no known column of addresses. It begins with name, cdir. Known headings are cidr, IP address, subnet and the like; --column 'HEADING=cidr' names another
             error: f has no known column of addresses. It begins with name, pool. Known headings are cidr, IP address, subnet and the like; --column 'HEADING=cidr' names another"#]].assert_eq(&format!("{}\n{}", read("name,cdir\n"), read("name,pool\n")));
         assert_eq!(
-            read("\u{feff}\n\nname,cidr\na,10.0.0.1\n"),
-            r#"4 {"cidr":"10.0.0.1/32","name":"a"}"#
+            read("\u{feff}\n\nname,cidr,pool\na,10.0.0.1,p\n"),
+            r#"4 {"cidr":"10.0.0.1/32","name":"a","pool":"p"}"#
         );
         assert_eq!(
             read("\n{\"cidr\":\"10.0.0.1\"}\n"),
@@ -399,7 +476,7 @@ mod tests {
         expect![[r#"
             2 {"cidr":"10.0.0.80/28","name":"pool"}
             3 wrong: 10.0.0.7-10.0.0.9 is no single block: write a row for each of 10.0.0.7/32, 10.0.0.8/31"#]].assert_eq(&read(
-            "name,cidr\npool,10.0.0.80-95\nodd,10.0.0.7-10.0.0.9\n",
+            "name,cidr,pool\npool,10.0.0.80-95,\nodd,10.0.0.7-10.0.0.9,\n",
         ));
     }
 

@@ -1,0 +1,268 @@
+//! Tables in which an address in use is easy to miss.
+
+use anyhow::Result;
+
+use super::Node;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn infoblox_rows_are_read_by_the_headings_of_their_kind() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.70.0.0/16")?;
+    site.import("infoblox-stacked-headers.csv")?;
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 20 100-199");
+    site.import("infoblox-stacked-ranges.csv")?;
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199");
+
+    let site = node.site()?;
+    site.import("infoblox-stacked-headers.csv infoblox-stacked-ranges.csv")?;
+    assert_eq!(site.pools()?, ["10.70.0.0/24"]);
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199 255");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn routers_are_gateways_and_a_loopback_network_is_claimed() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.site()?;
+    site.import("infoblox-routers.csv")?;
+    assert_eq!(
+        site.pools()?,
+        ["10.71.0.0/24 via 10.71.0.1", "10.71.255.7/32"]
+    );
+    assert_eq!(site.taken_in([10, 71, 255])?, "7");
+
+    let site = node.lan("10.71.0.0/24")?;
+    site.import("infoblox-routers.csv")?
+        .says("pool lan has no gateway");
+    assert_eq!(site.taken_in([10, 71, 0])?, "0-1 255");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn available_cloud_subnets_are_pools_and_skipping_every_row_fails() -> Result<()> {
+    let node = Node::start().await?;
+    for flags in ["", " --column CidrBlock=cidr"] {
+        let site = node.site()?;
+        site.import(&format!("cloud-subnets-available.csv{flags}"))?;
+        assert_eq!(site.pools()?, ["10.72.0.0/24", "10.72.1.0/24"]);
+    }
+    let site = node.lan("10.72.0.0/24")?;
+    site.write(
+        "free.csv",
+        "IP,Status\n10.72.0.5,available\n10.72.0.6,available\n",
+    )?;
+    let outcome = site.run("import free.csv")?;
+    assert_eq!(outcome.code, 1);
+    outcome.says("2 rows skipped: its state is available");
+    outcome.says("every row was skipped");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn phpipam_has_its_state_subnet_and_gateway_in_columns() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.78.0.0/24")?;
+    site.import("phpipam-addresses.csv")?;
+    assert_eq!(site.taken_in([10, 78, 0])?, "0-1 5-6 255");
+
+    let site = node.site()?;
+    site.import("phpipam-addresses.csv")?;
+    assert_eq!(site.pools()?, ["10.78.0.0/24 via 10.78.0.1"]);
+    assert_eq!(site.taken_in([10, 78, 0])?, "0-1 5-6 255");
+
+    let site = node.site()?;
+    let outcome = site.import("phpipam-subnets.csv")?;
+    assert_eq!(outcome.counts(), [3, 2, 0, 0, 0, 1, 0]);
+    outcome.says("1 row skipped: it has no address");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_range_is_claimed_around_its_hosts_in_any_order() -> Result<()> {
+    let node = Node::start().await?;
+    let orders: [&[&str]; 4] = [
+        &["netbox-in-range.csv netbox-ranges.csv"],
+        &["netbox-ranges.csv netbox-in-range.csv"],
+        &["netbox-in-range.csv", "netbox-ranges.csv"],
+        &[
+            "netbox-ranges.csv",
+            "netbox-in-range.csv",
+            "netbox-ranges.csv",
+        ],
+    ];
+    for commands in orders {
+        let site = node.lan("10.76.0.0/24")?;
+        for files in commands {
+            site.import(files)?;
+        }
+        assert_eq!(
+            site.taken_in([10, 76, 0])?,
+            "0-1 9-13 100-199 255",
+            "{commands:?}"
+        );
+        assert!(
+            site.hosts()?
+                .contains(&"printer.example.org 10.76.0.120/24".to_owned())
+        );
+    }
+    // Several hosts split the same block of a range that has a name.
+    let site = node.lan("10.70.0.0/24")?;
+    site.import("infoblox-stacked-ranges.csv")?;
+    site.write(
+        "in.csv",
+        "IP,Hostname\n10.70.0.101,a\n10.70.0.100,b\n10.70.0.130,c\n10.70.0.140,d\n",
+    )?;
+    assert_eq!(site.import("in.csv")?.counts(), [4, 4, 0, 0, 0, 0, 0]);
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199 255");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_block_that_somebody_claimed_is_never_split() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.76.0.0/24")?;
+    site.ok("claim create pods --pool lan --cidr 10.76.0.112/28")?;
+    let outcome = site.run("import netbox-in-range.csv")?;
+    assert_eq!(outcome.code, 5, "{outcome:?}");
+    site.ok("claim show pods")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_row_counts_once_however_many_blocks_it_has() -> Result<()> {
+    let node = Node::start().await?;
+    let outcome = node.lan("10.76.0.0/24")?.import("netbox-ranges.csv")?;
+    assert_eq!(outcome.counts(), [1, 1, 0, 0, 0, 0, 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_with_a_mask_makes_its_pool() -> Result<()> {
+    let node = Node::start().await?;
+    for site in [node.lan("10.63.0.0/16")?, node.site()?] {
+        site.import("hosts-with-mask.csv")?;
+        assert_eq!(
+            site.hosts()?,
+            [
+                "import-10.63.1.1-32 10.63.1.1/30",
+                "import-10.63.1.2-32 10.63.1.2/30"
+            ]
+        );
+    }
+    // The pool around it reserves an address of this subnet, so its host goes there.
+    let site = node.lan("10.63.0.0/16")?;
+    site.write(
+        "edge.csv",
+        "IP,Host,Gateway\n10.63.0.9/24,a,10.63.0.1\n10.63.7.0/31,b,\n",
+    )?;
+    site.import("edge.csv")?
+        .says("pool net-10.63.0.0-24 is not created");
+    assert_eq!(site.taken_in([10, 63, 0])?, "0-1 9");
+    assert_eq!(site.taken_in([10, 63, 7])?, "0");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_rows_of_one_object_are_reported_with_the_columns_that_differ() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.79.0.0/24")?;
+    for _ in 0..2 {
+        let outcome = site.import("firewall-reservations.csv")?;
+        outcome.says("10.79.0.50 is in lines 2 and 3, which differ in hw_address, description");
+    }
+    site.write(
+        "twice.csv",
+        "Subnet,Customer\n10.80.0.0/24,a\n10.80.0.0/24,b\n",
+    )?;
+    site.import("twice.csv")?
+        .says("10.80.0.0/24 is in lines 2 and 3, which differ in Customer");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn columns_of_addresses_are_found_by_their_content() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.site()?;
+    site.import("netbox-german.csv")?;
+    assert_eq!(site.pools()?, ["10.75.0.0/24"]);
+    site.import("netbox-french.csv")?;
+    assert_eq!(
+        site.hosts()?,
+        [
+            "import-10.75.0.6-32 10.75.0.6/24",
+            "srv.example.org 10.75.0.5/24"
+        ]
+    );
+
+    let site = node.site()?;
+    site.import("dual-stack-hosts.csv")?;
+    assert_eq!(
+        site.hosts()?,
+        ["web 10.79.0.80/24", "web-fd00:1::80 fd00:1::80/64"]
+    );
+
+    let site = node.site()?;
+    site.import("netbox-bullets.csv")?;
+    assert_eq!(site.pools()?, ["10.74.0.0/20", "10.74.1.0/24"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn blocks_in_no_pool_are_pools_and_others_are_claims() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.site()?;
+    site.import("vpcs.csv")?;
+    assert_eq!(site.pools()?, ["10.61.0.0/16", "10.62.0.0/16"]);
+    assert!(site.export("claims")?.is_empty());
+
+    let site = node.lan("10.0.0.0/8")?;
+    site.import("vpcs.csv")?;
+    assert_eq!((site.pools()?.len(), site.export("claims")?.len()), (1, 2));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_columns_of_comments_are_one_description() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.site()?;
+    site.import("sheet-two-comments.csv")?;
+    assert_eq!(
+        site.export("claims")?[0]["description"],
+        "by the window\nchecked"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_that_would_stay_free_stops_the_import_until_a_flag_settles_it() -> Result<()> {
+    let node = Node::start().await?;
+    let text = "Subnet,Desde,Hasta,DNS1\n10.1.0.0/24,10.1.0.100,10.1.0.150,10.1.0.53\n";
+    for (flags, taken) in [
+        ("--column Desde=first --column Hasta=last", "0 100-150 255"),
+        (
+            "--column Desde=gateway --column Hasta=reserved",
+            "0 100 150 255",
+        ),
+        ("--column Desde=ignore --column Hasta=ignore", "0 255"),
+    ] {
+        let site = node.site()?;
+        site.write("plan.csv", text)?;
+        let outcome = site.run("import vpcs.csv plan.csv")?;
+        assert_eq!((outcome.code, site.pools()?.len()), (1, 0));
+        outcome.says("plan.csv, line 2: column \"Desde\" has 10.1.0.100");
+        outcome.says("--column 'Hasta=reserved'");
+        site.import(&format!("plan.csv {flags}"))?
+            .says("\"DNS1\" has 10.1.0.53, which stays free");
+        assert_eq!(site.taken_in([10, 1, 0])?, taken);
+    }
+    // With ipamd's own headings too, unless the address is allocated.
+    let site = node.lan("10.1.0.0/24")?;
+    site.write("own.csv", "name,cidr,pool,ilo\nweb,10.1.0.5,lan,10.1.0.6\n")?;
+    assert_eq!(
+        (site.run("import own.csv")?.code, site.hosts()?.len()),
+        (1, 0)
+    );
+    site.ok("claim create ilo --pool lan --cidr 10.1.0.6/32")?;
+    site.import("own.csv")?;
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! Files that are not CSV tables.
+
+use anyhow::Result;
+
+use super::Node;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_lease_files_of_kea_are_one_log() -> Result<()> {
+    let node = Node::start().await?;
+    for files in [
+        "kea-leases4.csv.2 kea-leases4.csv",
+        "kea-leases4.csv kea-leases4.csv.2",
+        "kea-leases4.csv",
+    ] {
+        let site = node.lan("10.79.0.0/24")?;
+        site.import(files)?
+            .says("2 rows skipped: a later line has the same lease");
+        assert_eq!(
+            site.hosts()?,
+            ["laptop-c 10.79.0.11/24", "phone 10.79.0.12/24"],
+            "{files}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.79.0.0/24")?;
+    site.write(
+        "etc-hosts",
+        "127.0.0.1\tlocalhost\n::1 localhost\nff02::1 ip6-allnodes\n",
+    )?;
+    site.import("dhcpd.leases dnsmasq.leases hosts etc-hosts")?
+        .says("3 rows skipped: it is a loopback");
+    assert_eq!(
+        site.hosts()?,
+        [
+            "nas 10.79.0.61/24",
+            "scanner 10.79.0.62/24",
+            "tablet 10.79.0.60/24"
+        ]
+    );
+
+    let site = node.lan("10.79.0.0/24")?;
+    site.ok("pool create six --cidr fd00::/48")?;
+    site.import("dhcpd-log.leases")?;
+    assert_eq!(site.taken_in([10, 79, 0])?, "0 2 5 7 255");
+    let claims = site.export("claims")?;
+    let blocks: Vec<_> = claims.iter().map(|claim| &claim["cidr"]).collect();
+    assert!(
+        blocks.contains(&&"fd00::9/128".into()) && blocks.contains(&&"fd00:0:0:100::/56".into())
+    );
+
+    site.write("cut.leases", "lease 10.79.0.9 {\n  binding state active;\n")?;
+    site.run("import cut.leases")?
+        .says("line 1 opens a block that is never closed");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lists_from_the_clis_of_clouds_are_tables() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.site()?;
+    site.import("describe-subnets.json describe-instances.json")?;
+    assert_eq!(site.pools()?, ["10.72.0.0/24"]);
+    assert_eq!(site.taken_in([10, 72, 0])?, "0 10-11 255");
+    assert!(site.hosts()?.contains(&"web 10.72.0.10/24".to_owned()));
+
+    let site = node.site()?;
+    site.import("az-vnet-list.json gcloud-subnets-list.json")?;
+    let expected = [
+        "10.73.0.0/16",
+        "10.73.1.0/24",
+        "10.73.2.0/24",
+        "10.74.0.0/20 via 10.74.0.1",
+        "10.75.0.0/16",
+    ];
+    assert_eq!(site.pools()?, expected);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_sheet_of_a_workbook_is_read_or_the_one_that_is_named() -> Result<()> {
+    let node = Node::start().await?;
+    for file in ["plan.xlsx", "plan.ods", "plan.xls"] {
+        let site = node.site()?;
+        site.run(&format!("import {file} --sheet Nope"))?
+            .says("Its sheets are About, Networks, Hosts");
+        site.import(&format!("{file} --sheet networks"))?;
+        assert_eq!(site.taken_in([10, 30, 0])?, "0-1 100-199 255", "{file}");
+
+        let site = node.site()?;
+        site.import(file)?
+            .says("sheet About has no column of addresses");
+        assert_eq!(site.pools()?, ["10.30.0.0/24 via 10.30.0.1"]);
+        assert_eq!(site.taken_in([10, 30, 0])?, "0-1 10-11 100-199 255");
+        assert_eq!(site.export("pools")?[0]["labels"]["vlan"], "30");
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! Random address plans, written as tables with known and unknown headings. Either the import stops and changes nothing, or no
+//! address that the plan uses can be claimed.
+
+use std::net::Ipv4Addr;
+
+use anyhow::{Result, ensure};
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{Rng, SeedableRng};
+
+use super::Node;
+
+/// `IPAM_TESTS_PLANS` sets another number.
+const PLANS: u64 = 60;
+
+/// The kinds of column, each with headings that are known or suggest its meaning.
+const HEADINGS: [&[&str]; 11] = [
+    &["Subnet", "Network", "Prefix"],
+    &["Gateway", "Default GW", "routers"],
+    &["DHCP range", "Reserved"],
+    &["DHCP start", "Start IP"],
+    &["DHCP end", "End IP"],
+    &["IP Address", "IP", "Mgmt IP"],
+    &["iLO", "IPv4"],
+    &["Hostname", "Name"],
+    &["Status", "Tag"],
+    &["Comment", "Notes"],
+    &["No", "Checked"],
+];
+const NETWORK: usize = 0;
+const GATEWAY: usize = 1;
+const RANGE: usize = 2;
+const FIRST: usize = 3;
+const LAST: usize = 4;
+const ADDRESS: usize = 5;
+const SECOND: usize = 6;
+const NAME: usize = 7;
+const STATE: usize = 8;
+const COMMENT: usize = 9;
+const FILLER: usize = 10;
+
+type Row = [String; HEADINGS.len()];
+
+struct Plan {
+    files: Vec<String>,
+    used: Vec<u32>,
+}
+
+fn plan(random: &mut StdRng) -> Plan {
+    let (mut networks, mut hosts, mut used) = (Vec::new(), Vec::new(), Vec::new());
+    let [
+        has_gateways,
+        has_ranges,
+        has_pairs,
+        has_masks,
+        repeats_network,
+    ] = [0.7, 0.6, 0.5, 0.3, 0.3].map(|chance| random.random_bool(chance));
+    let [has_seconds, has_mentions] = [0.2, 0.1].map(|chance| random.random_bool(chance));
+    for third in 0..random.random_range(1..4) {
+        let text = |last: u8| Ipv4Addr::new(10, 9, third, last).to_string();
+        let mut using = |last: u8| {
+            used.push(Ipv4Addr::new(10, 9, third, last).to_bits());
+            text(last)
+        };
+        let mut row = Row::default();
+        row[NETWORK] = format!("{}/24", text(0));
+        row[NAME] = format!("lan{third}");
+        if has_gateways {
+            row[GATEWAY] = using(*[1, 254].choose(random).unwrap_or(&1));
+        }
+        if has_ranges {
+            let (first, last) = (random.random_range(2..120), random.random_range(120..254));
+            (first..=last).for_each(|one| drop(using(one)));
+            if has_pairs {
+                (row[FIRST], row[LAST]) = (text(first), text(last));
+            } else {
+                row[RANGE] = format!("{} - {}", text(first), text(last));
+            }
+        }
+        let mut lasts: Vec<u8> = (2..254).collect();
+        lasts.shuffle(random);
+        for three in lasts.chunks(3).take(random.random_range(0..7)) {
+            let mut host = Row::default();
+            let is_used = random.random_bool(0.8);
+            let address = if is_used {
+                using(three[0])
+            } else {
+                text(three[0])
+            };
+            host[ADDRESS] = if has_masks { address + "/24" } else { address };
+            if repeats_network {
+                host[NETWORK].clone_from(&row[NETWORK]);
+            }
+            match (is_used, random.random_range(0..4)) {
+                (false, 0) => {}
+                (false, _) => "free".clone_into(&mut host[STATE]),
+                (true, 0) => "Reserved".clone_into(&mut host[STATE]),
+                (true, _) => host[NAME] = format!("host{}", three[0] % 16),
+            }
+            if is_used && has_seconds && random.random_bool(0.7) {
+                host[SECOND] = using(three[1]);
+            }
+            if is_used && has_mentions && random.random_bool(0.5) {
+                host[COMMENT] = format!("also answers on {}.", using(three[2]));
+            }
+            hosts.push(host);
+        }
+        networks.push(row);
+    }
+    let files = match random.random_range(0..3) {
+        _ if hosts.is_empty() => vec![table(random, networks)],
+        0 => vec![table(random, [networks, hosts].concat())],
+        1 => vec![table(random, networks) + "\n" + &table(random, hosts)],
+        _ => vec![table(random, hosts), table(random, networks)],
+    };
+    Plan { files, used }
+}
+
+fn table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
+    rows.shuffle(random);
+    for (number, row) in rows.iter_mut().enumerate() {
+        row[FILLER] = (number + 1).to_string();
+    }
+    let mut columns: Vec<usize> = (0..HEADINGS.len()).collect();
+    columns.retain(|column| {
+        rows.iter().any(|row| !row[*column].is_empty()) || random.random_bool(0.2)
+    });
+    columns.shuffle(random);
+    let unknown = *[0.0, 0.2, 0.5, 1.0].choose(random).unwrap_or(&0.0);
+    let headings = columns
+        .iter()
+        .map(|column| match HEADINGS[*column].choose(random) {
+            Some(known) if !random.random_bool(unknown) => (*known).to_owned(),
+            _ => (0..6).map(|_| random.random_range('q'..='z')).collect(),
+        });
+    let mut lines = vec![headings.collect::<Vec<_>>().join(";")];
+    for row in rows {
+        let filler = ["", "Second floor", "checked in May;;"];
+        lines.extend(
+            filler
+                .choose(random)
+                .filter(|_| random.random_bool(0.15))
+                .map(|line| (*line).to_owned()),
+        );
+        let cells: Vec<&str> = columns.iter().map(|column| row[*column].as_str()).collect();
+        lines.push(cells.join(";"));
+    }
+    if random.random_bool(0.3) {
+        lines.insert(0, "Address plan".to_owned());
+    }
+    lines.join("\n") + "\n"
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_stops_or_leaves_no_used_address_free() -> Result<()> {
+    let node = Node::start().await?;
+    let plans = std::env::var("IPAM_TESTS_PLANS").map_or(Ok(PLANS), |count| count.parse())?;
+    let mut imported = 0;
+    for seed in 0..plans {
+        let mut random = StdRng::seed_from_u64(seed);
+        let Plan { files, used } = plan(&mut random);
+        // With a pool around all networks, whatever is not taken can be claimed.
+        let site = node.lan("10.0.0.0/8")?;
+        let before = site.taken()?;
+        let mut line = "import".to_owned();
+        for (number, text) in files.iter().enumerate() {
+            site.write(&format!("{number}.csv"), text)?;
+            line = format!("{line} {number}.csv");
+        }
+        let outcome = site.run(&line)?;
+        let (taken, shown) = (site.taken()?, files.join("\n"));
+        if outcome.code != 0 && taken == before && site.pools()?.len() == 1 {
+            continue;
+        }
+        let is_free = |address: &&u32| {
+            !taken
+                .iter()
+                .any(|(first, last)| (first..=last).contains(address))
+        };
+        let free = used.iter().find(is_free).copied().map(Ipv4Addr::from_bits);
+        ensure!(
+            free.is_none(),
+            "seed {seed}: {free:?} is free after\n{shown}\n{}",
+            outcome.stderr
+        );
+        imported += 1;
+    }
+    ensure!(
+        imported * 3 > plans,
+        "only {imported} of {plans} plans were imported"
+    );
+    Ok(())
+}

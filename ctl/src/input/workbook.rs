@@ -1,0 +1,109 @@
+//! Excel and OpenDocument workbooks, sheet by sheet, as rows of text.
+
+use std::io::{self, Cursor, Read};
+
+use calamine::{Data, DataRef, Reader, Sheets, open_workbook_auto_from_rs};
+
+use super::table::Row;
+
+/// The largest file: it is held in memory.
+const BYTES_MAX: u64 = 256 << 20;
+/// The most text in a sheet, which may be compressed a thousand times.
+const TEXT_BYTES_MAX: usize = 1 << 30;
+
+/// Whether a file that begins so is a ZIP archive or a compound file, as all workbooks are.
+pub(crate) fn begins(head: &[u8]) -> bool {
+    head.starts_with(b"PK\x03\x04") || head.starts_with(b"\xd0\xcf\x11\xe0")
+}
+
+/// An open workbook.
+pub(crate) struct Workbook(Sheets<Cursor<std::sync::Arc<[u8]>>>);
+
+/// The rows of a sheet so far.
+#[derive(Debug, Default)]
+struct Collected {
+    rows: Vec<Row>,
+    bytes: usize,
+}
+
+impl Workbook {
+    pub(crate) fn open(source: impl Read) -> io::Result<Self> {
+        let mut bytes = Vec::new();
+        if source.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
+            return Err(invalid("it is larger than 256 MiB: save its sheets as CSV"));
+        }
+        let sheets = open_workbook_auto_from_rs(Cursor::new(bytes.into())).map_err(|_| {
+            invalid("it is not a readable workbook: it is damaged, has a password, or is another kind of archive")
+        })?;
+        Ok(Self(sheets))
+    }
+
+    /// The names of the sheets that have cells, hidden ones included.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let sheets = self.0.sheets_metadata().iter();
+        let sheets = sheets.filter(|sheet| sheet.typ == calamine::SheetType::WorkSheet);
+        sheets.map(|sheet| sheet.name.clone()).collect()
+    }
+
+    /// The rows of a sheet that are not blank. A formula gives the result that was saved with it.
+    pub(crate) fn rows(&mut self, name: &str) -> io::Result<Vec<Row>> {
+        let mut collected = Collected::default();
+        // A range has room for every cell up to the last one, which may be far from all others.
+        if let Sheets::Xlsx(book) = &mut self.0 {
+            let mut cells = book.worksheet_cells_reader(name).map_err(invalid)?;
+            let (mut has_formulas, mut has_results) = (false, false);
+            while let Some(cell) = cells.next_cell_with_formula().map_err(invalid)? {
+                has_formulas |= cell.formula.is_some();
+                has_results |= cell.formula.is_some() && cell.value != DataRef::Empty;
+                let (row, column) = cell.pos;
+                collected.add(row.into(), column as usize, &cell.value.into())?;
+            }
+            if has_formulas && !has_results {
+                return Err(invalid(
+                    "its formulas were saved without results: open it in a spreadsheet program and save it",
+                ));
+            }
+        } else {
+            let range = self.0.worksheet_range(name).map_err(invalid)?;
+            let (top, left) = range.start().unwrap_or_default();
+            for (row, column, value) in range.used_cells() {
+                collected.add(u64::from(top) + row as u64, left as usize + column, value)?;
+            }
+        }
+        Ok(collected.rows)
+    }
+}
+
+impl Collected {
+    /// Rows and columns count from 0.
+    fn add(&mut self, row: u64, column: usize, value: &Data) -> io::Result<()> {
+        let text = match value {
+            Data::DateTime(time) if !time.is_duration() => {
+                let (year, month, day, ..) = time.to_ymd_hms_milli();
+                format!("{year}-{month:02}-{day:02}")
+            }
+            other => other.to_string().trim().to_owned(),
+        };
+        if text.is_empty() {
+            return Ok(());
+        }
+        let line = row + 1;
+        if self.rows.last().is_none_or(|last| last.line != line) {
+            let cells = Vec::new();
+            self.rows.push(Row { line, cells });
+        }
+        let cells = &mut self.rows.last_mut().expect("a row was added").cells;
+        let missing = (column + 1).saturating_sub(cells.len());
+        self.bytes += text.len() + missing * size_of::<String>();
+        if self.bytes > TEXT_BYTES_MAX {
+            return Err(invalid("it has more than 1 GiB of cells: split it"));
+        }
+        cells.resize(cells.len() + missing, String::new());
+        cells[column] = text;
+        Ok(())
+    }
+}
+
+fn invalid(reason: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}

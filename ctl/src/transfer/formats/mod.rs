@@ -1,0 +1,56 @@
+//! Adapters that turn other systems' files into tables. They decide nothing about addresses.
+
+mod dhcpd;
+pub(super) mod kea;
+mod lines;
+pub(super) mod objects;
+
+use std::io::{self, BufRead};
+use std::sync::Arc;
+
+use super::grid::Grid;
+
+/// The headings of leases. `expire` is in seconds since 1970, and makes the table a log.
+const LEASES: [&str; 5] = ["address", "hostname", "hwaddr", "state", "expire"];
+
+/// Reads a file of one format.
+pub(super) type Adapter = fn(&Arc<str>, &mut dyn BufRead) -> io::Result<Vec<Grid>>;
+
+/// The adapter for a text file that is no table, by its beginning.
+pub(super) fn recognize(head: &str) -> Option<Adapter> {
+    if dhcpd::begins(head) {
+        Some(dhcpd::read)
+    } else if lines::begins_dnsmasq(head) {
+        Some(lines::read_dnsmasq)
+    } else if lines::begins_hosts(head) {
+        Some(lines::read_hosts)
+    } else {
+        None
+    }
+}
+
+/// Calls `each` with the number and the text of every line, whatever ends it.
+fn each_line(
+    source: &mut dyn BufRead,
+    mut each: impl FnMut(u64, &str) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut number = 0;
+    for text in source.lines() {
+        for line in text?.trim_end_matches('\r').split('\r') {
+            number += 1;
+            each(number, line)?;
+        }
+    }
+    Ok(())
+}
+
+/// The lines of a file's beginning, without comments and blank lines.
+fn first_lines(head: &str) -> impl Iterator<Item = &str> {
+    let lines = head.split(['\n', '\r']);
+    let lines = lines.map(|line| line.split('#').next().unwrap_or_default().trim());
+    lines.filter(|line| !line.is_empty()).take(20)
+}
+
+fn wrong(line: u64, what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {what}"))
+}

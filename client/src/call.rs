@@ -112,7 +112,7 @@ impl Shared {
         builder.send().await
     }
 
-    async fn attempt(
+    pub(crate) async fn attempt(
         &self,
         base: &str,
         request: &Request,

@@ -39,15 +39,11 @@ impl Client {
             pause_until(at.min(deadline)).await;
             let sent = shared.open(index, opening.request, opening.last_event_id);
             let opened = opened(sent, opening.media_type);
-            let (mut waited, patience) = (
-                opening.attempt_timeout,
-                self.deadline.min(shared.attempt_timeout()),
-            );
+            let patience = self.deadline.min(shared.attempt_timeout());
             let opened = tokio::select! {
                 opened = timeout(opening.attempt_timeout, opened) => opened.ok(),
-                () = self.falls_silent(index, patience), if opening.attempt_timeout > patience => {
-                    waited = patience;
-                    None
+                failed = self.falls_silent(index, patience), if opening.attempt_timeout > patience => {
+                    Some(Opened::Other(failed))
                 }
             };
             let verdict = match opened {
@@ -77,20 +73,28 @@ impl Client {
             };
             schedule.failed(index, again.wait, Instant::now());
             if schedule.next().1 >= deadline {
-                return Err(last_word.told(endpoint, again.cause, waited));
+                return Err(last_word.told(endpoint, again.cause, opening.attempt_timeout));
             }
             last_word.heard(endpoint, again.cause);
         }
     }
 
-    /// Returns once an endpoint has not answered a health check for so long. This tells a hung node from a busy one.
-    async fn falls_silent(&self, index: usize, patience: Duration) {
-        let request = Request::get("/healthz".to_owned());
-        let check = || async {
-            sleep(patience / 2).await;
-            self.shared.open(index, &request, None).await
-        };
-        while let Ok(Ok(_)) = timeout(patience, check()).await {}
+    /// Checks an endpoint's health until it does not answer, and returns that attempt. This tells a hung node from a busy one.
+    async fn falls_silent(&self, index: usize, patience: Duration) -> Attempt {
+        let (endpoint, request) = (
+            self.shared.endpoint(index),
+            Request::get("/healthz".to_owned()),
+        );
+        loop {
+            sleep(patience / 4).await;
+            let (attempt, _) = self
+                .shared
+                .attempt(endpoint, &request, patience * 3 / 4)
+                .await;
+            if !matches!(attempt, Attempt::Answered { .. }) {
+                return attempt;
+            }
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! `cluster …`
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
@@ -50,14 +51,14 @@ pub(crate) enum ClusterCommand {
     /// Switch on the newest state version, after all nodes were upgraded; there is no way back
     Upgrade {
         #[command(flatten)]
-        dry_run: DryRun,
+        destroy: Destroy,
     },
     /// Set the cluster's time back to that of the hosts' clocks, and redate the history
     CorrectTime {
         #[command(flatten)]
         destroy: Destroy,
     },
-    /// Rebuild the damaged state of a member from the leader's
+    /// Rebuild the damaged state of a member from the leader's, and keep its previous state as a backup file
     Rebuild {
         /// Its id
         id: u64,
@@ -112,7 +113,14 @@ pub(crate) struct MemberReplace {
 /// How long a command waits for a node.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Patience {
-    /// How long to wait for the node
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    pub(crate) wait: u64,
+    /// How long to wait for the node [default: 600; `add` waits for an unknown host name only with this flag]
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) wait: Option<u64>,
+}
+
+impl Patience {
+    /// The flag's value, or its default.
+    pub(crate) fn longest(self) -> Duration {
+        Duration::from_secs(self.wait.unwrap_or(600))
+    }
 }

@@ -7,9 +7,12 @@ mod members;
 mod readiness;
 mod status;
 
+use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use crate::args::{ClusterCommand, DryRun};
+use api::views::Cluster;
+
+use crate::args::{ClusterCommand, Destroy, DryRun};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -42,7 +45,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             tell(id, "removed", "", destroy.dry_run);
             show(context, &cluster)
         }
-        ClusterCommand::Upgrade { dry_run } => upgrade(context, dry_run).await,
+        ClusterCommand::Upgrade { destroy } => upgrade(context, destroy).await,
         ClusterCommand::CorrectTime { destroy } => correct_time::run(context, destroy).await,
         ClusterCommand::Rebuild { id, dry_run } => rebuild(context, id, dry_run).await,
         ClusterCommand::Settings(command) => super::settings::run(context, command).await,
@@ -59,14 +62,21 @@ fn tell(id: u64, done: &str, hint: &str, dry_run: DryRun) {
     });
 }
 
-async fn upgrade(context: &Context, dry_run: DryRun) -> Result<(), Failure> {
+async fn upgrade(context: &Context, destroy: Destroy) -> Result<(), Failure> {
+    let dry_run = destroy.dry_run;
     let before = context.client.cluster_show().await?.body.state_version;
+    // Scripts written for 0.2.0 run this command without --yes.
+    if !destroy.is_confirmed() && io::stdin().is_terminal() {
+        // The cluster's refusal comes before the question.
+        let trial = context.writer(DryRun { dry_run: true });
+        let newest = newest_known(&trial.cluster_upgrade().await?.body);
+        let what = format!(
+            "state version {newest} will be activated; afterwards no node can go back to an older release"
+        );
+        confirm(&what, &newest.to_string(), before == Some(newest)).await?;
+    }
     let cluster = context.writer(dry_run).cluster_upgrade().await?.body;
-    let newest = cluster
-        .members
-        .iter()
-        .filter_map(|member| member.knows_state_version);
-    let newest = newest.max().or(cluster.state_version).unwrap_or_default();
+    let newest = newest_known(&cluster);
     output::note(&if before == Some(newest) {
         format!("state version {newest} is already active")
     } else if dry_run.dry_run {
@@ -75,6 +85,12 @@ async fn upgrade(context: &Context, dry_run: DryRun) -> Result<(), Failure> {
         format!("state version {newest} is active")
     });
     show(context, &cluster)
+}
+
+fn newest_known(cluster: &Cluster) -> u32 {
+    let members = cluster.members.iter();
+    let known = members.filter_map(|member| member.knows_state_version);
+    known.max().or(cluster.state_version).unwrap_or_default()
 }
 
 /// Pause between two questions whether a state is there.
@@ -94,6 +110,8 @@ async fn rebuild(context: &Context, id: u64, dry_run: DryRun) -> Result<(), Fail
         tokio::time::sleep(REBUILT_YET).await;
         rebuild = writer.member_rebuild(id).await?.body;
     }
-    output::note(&format!("the state of member {id} was rebuilt"));
+    output::note(&format!(
+        "the state of member {id} was rebuilt; its previous state is in its data directory as before-rebuild-*.backup, unless it runs 0.2.0"
+    ));
     Ok(())
 }

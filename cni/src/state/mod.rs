@@ -148,7 +148,7 @@ impl NetworkState {
             match flock(&file, how) {
                 Ok(()) => return Some(file),
                 Err(rustix::io::Errno::WOULDBLOCK) if Instant::now() < end => {
-                    sleep(LOCK_POLL).await
+                    sleep(LOCK_POLL).await;
                 }
                 Err(_) => return None,
             }

@@ -251,8 +251,8 @@ pub(super) fn find(head: &[Row], stated: &[(String, String)]) -> Option<Start> {
         fullest.filter(|at| filled(*at) > 1 || filled(*first) == 1)
     });
     match (known, guessed) {
-        // One known word may be a title, or a cell of the table.
-        (Some(known), Some(guessed)) if counts[known] == 1 && filled(guessed) > 1 => {
+        // A known word may be a title or a cell, and a table with unknown headings may come first.
+        (Some(known), Some(guessed)) if filled(guessed) > 1 + usize::from(counts[known] > 1) => {
             let is_inside = data.iter().filter(|at| **at < known).count() > 2;
             let is_title = filled(known) == 1 && known < guessed;
             let at = if is_inside || is_title {
@@ -279,8 +279,15 @@ pub(super) fn score(head: &[Row], stated: &[(String, String)]) -> (usize, usize)
 
 /// Headings between the rows: of another table, or repeated on each page.
 pub(super) fn stand_again(cells: &[String], stated: &[(String, String)]) -> bool {
-    let known = known(cells, stated);
-    known > 1 && known * 2 > filled(cells)
+    if is_data(cells) {
+        return false;
+    }
+    let known = match known(cells, stated) {
+        // Without one for addresses, it takes more to be sure.
+        0 => Some(cells.iter().filter_map(|cell| meaning(cell)).count()).filter(|count| *count > 2),
+        known => Some(known),
+    };
+    known.is_some_and(|known| known > 1 && known * 2 > filled(cells))
 }
 
 /// Some cell is an address.

@@ -17,7 +17,7 @@ use crate::progress::Progress;
 /// Messages of one kind that are shown on stderr.
 const TOLD_MAX: u64 = 20;
 /// Different reasons for skipping rows that are counted.
-const REASONS_MAX: usize = 200;
+const REASONS_MAX: usize = 30;
 
 /// What became of a row. One with several blocks counts once, as the last of these that any block is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -340,6 +340,12 @@ impl Table {
                 Meaning::Label(key) => !columns.tells_who || !has(OF_NETWORKS, key),
                 Meaning::Network => index == own.column,
                 Meaning::Gateway => is_yes(cell),
+                // A note beside the address.
+                Meaning::Address => cell.contains(' ') && cell.contains(char::is_alphabetic),
+                // Such as `Assigned`.
+                Meaning::Nothing if column.basis == Basis::Heading => {
+                    cell.chars().all(char::is_alphabetic) && !is_no(cell) && !is_free(cell)
+                }
                 Meaning::Unknown | Meaning::Other if !columns.tells_who => true,
                 Meaning::Unknown | Meaning::Other if is_free(cell) || is_no(cell) => false,
                 Meaning::Unknown | Meaning::Other => {

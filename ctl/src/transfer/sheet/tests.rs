@@ -308,3 +308,53 @@ fn exports_of_other_systems() {
             4 skipped: its state is Expired"#]],
     );
 }
+
+#[test]
+fn content_overrules_a_heading() {
+    check(
+        "Name,SVI,Subnet,DNS\nlan,10.0.0.1,255.255.255.0,10.0.0.53\n",
+        &expect![[""]],
+    );
+    check(
+        "header-ipv6network,address*,cidr*\nipv6network,fd00::,64\n",
+        &expect![[""]],
+    );
+    check("10.0.0.0/24;lab\n10.0.0.5;web\n", &expect![[""]]);
+}
+
+#[test]
+fn a_table_with_unknown_headings_may_come_before_another() {
+    check(
+        "Link,Block,Size\na,10.0.0.0,/30\nb,10.0.0.4,/30\nc,10.0.0.8,/30\nIP,Host\n10.0.0.1,r1\n",
+        &expect![[""]],
+    );
+}
+
+#[test]
+fn the_bounds_of_a_network_are_not_in_use_and_its_dhcp_range_is() {
+    check(
+        "Subnet,Gateway,Range,DHCP\n10.0.0.0/24,.1,10.0.0.2-10.0.0.254,.128-.191\n",
+        &expect![[""]],
+    );
+    check(
+        "ScopeId,SubnetMask,Name,StartRange,EndRange\n10.0.0.0,255.255.255.252,p2p,10.0.0.1,10.0.0.2\n",
+        &expect![[""]],
+    );
+}
+
+#[test]
+fn an_address_that_nothing_accounts_for_stops_the_import() {
+    // In another pool it is the host's; in the same one it may be the end of a range.
+    check(
+        "IP,Host,OOB\n10.0.0.0/24,,\n10.0.1.0/24,,\n10.0.0.5,a,10.0.1.5\n10.0.0.6,b,10.0.0.60\n",
+        &expect![[""]],
+    );
+    check(
+        "Router: 10.0.0.1\nSubnet,Note\n10.0.0.0/24,DHCP from 10.0.0.100\n",
+        &expect![[""]],
+    );
+    check(
+        "IP,Host\n10.0.0.0/24,lan\n\"10.0.0.5, 6\",a\n",
+        &expect![[""]],
+    );
+}

@@ -140,7 +140,7 @@ impl Site {
         let mut blocks = Vec::new();
         for allocation in self.export("allocations")? {
             let block: allocator::prefix::Prefix =
-                allocation["cidr"].as_str().unwrap_or_default().parse()?;
+                serde_json::from_value::<api::scalar::Cidr>(allocation["cidr"].clone())?.0;
             if let (std::net::IpAddr::V4(first), std::net::IpAddr::V4(last)) =
                 (block.first(), block.last())
                 && allocation["purpose"] != "Child"

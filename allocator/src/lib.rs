@@ -31,6 +31,6 @@ mod words;
 
 pub use state::{State, search};
 pub use words::{
-    access, answer, cascade, command, count, edit, filter, handout, history, life, name, owners,
-    prefix, reconcile, recovery, settings, view, watch,
+    access, answer, cascade, command, count, edit, filter, handout, history, life, memory, name,
+    owners, prefix, reconcile, recovery, settings, view, watch,
 };

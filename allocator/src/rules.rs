@@ -5,7 +5,7 @@
 //! | 1 | The first released one. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim may state that it is no reservation. Any command may depend on a revision. The state knows since when a version counts. |
 //! | 3 | Access control: `Command::PassCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::WallTimeIsCorrected`. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
 //!
 //! A version is switched on by an entry of the log, so that every node changes over at the same command, and a log that is
 //! applied again is decided as it was then. Until that entry nothing that is stored or sent differs from the version before.
@@ -36,6 +36,8 @@ pub(crate) enum Rule {
     /// Wall time that ran ahead is set back, and the history is redated. Before, it stood still until the clocks caught up,
     /// and a wrong date purged tokens that had not expired.
     WallTimeIsCorrected,
+    /// The bound on the bytes of history counts their memory. Before, it counted a little more than half of it.
+    HistoryCountsMemory,
 }
 
 impl Rule {
@@ -43,7 +45,7 @@ impl Rule {
     pub(crate) const fn since(self) -> u32 {
         match self {
             Self::OpenFieldsMatch | Self::GatewaysStay | Self::RefusalsTellWhatWas => 2,
-            Self::WallTimeIsCorrected => 4,
+            Self::WallTimeIsCorrected | Self::HistoryCountsMemory => 4,
         }
     }
 }
@@ -65,6 +67,7 @@ impl Command {
             | Self::PoolOpen { .. }
             | Self::RecoveryReport(_)
             | Self::TimeCorrect
+            | Self::MemoryBudget { .. }
             | Self::RecoveryEnd => 4,
             Self::PoolEdit(edit) => edit
                 .changes

@@ -46,6 +46,8 @@ struct Member {
     log: PathBuf,
     /// Another daemon than the one that was built here.
     program: Option<PathBuf>,
+    /// A command that starts the daemon, with its arguments; may be empty.
+    launcher: Vec<String>,
     process: Option<Process>,
 }
 
@@ -79,6 +81,7 @@ impl TestCluster {
                     data: home.join(format!("node-{id}")),
                     log: folder.path().join(format!("node-{id}.log")),
                     program: None,
+                    launcher: Vec::new(),
                     process: None,
                 }
             })
@@ -125,6 +128,11 @@ impl TestCluster {
     /// Node `id` runs this daemon from its next start on; the one that was built here where `None`.
     pub fn run_by(&mut self, id: u64, program: Option<PathBuf>) {
         self.node_mut(id).program = program;
+    }
+
+    /// From its next start on, node `id` runs under a command that executes it, such as `prlimit` or `env`.
+    pub fn run_under(&mut self, id: u64, launcher: Vec<String>) {
+        self.node_mut(id).launcher = launcher;
     }
 
     /// The ids, ascending.
@@ -188,7 +196,14 @@ impl TestCluster {
             .collect();
         let program = self.node(id).program.clone();
         let program = program.map_or_else(binary::ipamd, Ok)?;
-        let mut command = Command::new(program);
+        let mut command = match self.node(id).launcher.split_first() {
+            None => Command::new(program),
+            Some((launcher, arguments)) => {
+                let mut command = Command::new(launcher);
+                command.args(arguments).arg(program);
+                command
+            }
+        };
         command
             .arg("serve")
             .args(["--node-id", &id.to_string()])

@@ -121,7 +121,7 @@ async fn serve_until(
         None => Arc::new(TokioNet),
         Some(door) => Arc::new(SecureNet::new(door)),
     };
-    let limit = Limit::find(None);
+    let limit = Limit::find(settings.memory_limit_bytes);
     let shares = Shares::of(limit.bytes);
     tracing::info!(
         limit = %ByteSize(limit.bytes),
@@ -171,6 +171,7 @@ async fn serve_until(
     };
     tokio::select! {
         () = http::run(listener, clients, server, stopping) => {}
+        () = replica.watch_memory(settings.memory_limit_bytes) => {}
         fatal = replica.fatal() => return Err(ServeError::Fatal(fatal)),
     }
     if tokio::time::timeout(REPLICA_STOP_TIMEOUT, replica.stop())

@@ -47,6 +47,11 @@ impl PackedLabels {
             .map(|(_, value)| value)
     }
 
+    /// How many labels there are.
+    pub(crate) fn len(&self) -> usize {
+        self.ends.len() >> 1_u32
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.text.len()
     }

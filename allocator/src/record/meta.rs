@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clock, Correction};
 use crate::rules;
-use crate::words::{Activated, EventId, Restore, Settings};
+use crate::words::{Activated, EventId, MemoryBudget, Restore, Settings};
 
 /// What there is once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +45,9 @@ pub(crate) struct Meta {
     /// The latest corrections of wall time, oldest first.
     #[serde(with = "crate::since::v4")]
     pub(crate) corrections: Vec<Correction>,
+    /// The memory that each voter has for the state, by node.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) memory_budgets: Vec<MemoryBudget>,
 }
 
 /// How far back events reach: whichever is passed first.
@@ -80,6 +83,7 @@ impl Meta {
             access_since: None,
             restores: Vec::new(),
             recovering: false,
+            memory_budgets: Vec::new(),
             corrections: Vec::new(),
         }
     }

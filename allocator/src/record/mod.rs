@@ -6,6 +6,7 @@
 
 mod ended;
 mod event;
+mod footprint;
 mod hold;
 mod labels;
 mod life;
@@ -17,6 +18,7 @@ mod tenant;
 
 pub(crate) use ended::{Ended, EndedHolder};
 pub(crate) use event::{EVENT_WEIGHT, Event, TextId, low_half};
+pub(crate) use footprint::Footprint;
 pub(crate) use hold::{Asked, Claim, Extras, Hold, Holder};
 pub(crate) use labels::PackedLabels;
 pub(crate) use life::{Kept, Lease, Life, Past, ms};

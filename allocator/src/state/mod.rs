@@ -28,6 +28,7 @@
 //!     reserved. The holders that its policy would not have allowed are counted.
 //! 16. A suspect has its scope, a scope its tenant; neither was seen after now.
 //! 17. What a pool hands to its holders is within the bounds of [`crate::handout`].
+//! 18. The memory counts are the sums over all records.
 
 mod access;
 mod audit;
@@ -35,6 +36,7 @@ mod bulk;
 mod claims;
 mod find;
 mod layout;
+mod memory;
 mod past;
 mod pools;
 mod reads;
@@ -60,8 +62,10 @@ use crate::words::{
     Stamp, Swept,
 };
 
+use memory::Alarm;
 use refusals::revision_check;
 use store::index::Index;
+use store::memory::MemoryCounts;
 use store::tables::Tables;
 use store::texts::TextIndex;
 use store::{Undo, Who};
@@ -85,6 +89,9 @@ pub struct State {
     /// The digest without the counters.
     sum: u128,
     digester: Digester,
+    memory: MemoryCounts,
+    /// The memory alarm, for the command at hand.
+    alarm: Option<Alarm>,
     /// Epoch of what changes now.
     epoch: u64,
     /// What is being done may have to be taken back,
@@ -119,6 +126,8 @@ impl State {
             texts: TextIndex::default(),
             sum: 0,
             digester: Digester::default(),
+            memory: MemoryCounts::default(),
+            alarm: None,
             epoch: LOADED.saturating_add(1),
             attempting: false,
             journal: Vec::new(),
@@ -138,14 +147,16 @@ impl State {
     /// Applies the next command of the entry.
     pub fn command_apply(&mut self, envelope: &Envelope) -> Answer {
         let before = self.tables.events.end();
-        let answer = self.command_do(envelope);
+        let bytes_before = self.memory_use().total_bytes();
+        let answer = self.command_do(envelope, self.memory_alarm());
         // A command pays for the events that it adds, and for as many of those that are behind.
         let added = self.tables.events.end().saturating_sub(before);
         self.events_drop(added.saturating_mul(2));
+        self.history_yield(bytes_before);
         answer
     }
 
-    fn command_do(&mut self, envelope: &Envelope) -> Answer {
+    fn command_do(&mut self, envelope: &Envelope, alarm: Option<Alarm>) -> Answer {
         let who = Who {
             actor: &envelope.actor,
             source: &envelope.source,
@@ -153,10 +164,17 @@ impl State {
         self.revision_open = false;
         self.swept = Swept::default();
         self.swept_in_vain = 0;
+        self.alarm = alarm;
         if let Err(refused) = self.admit(&envelope.command, envelope.pass.as_ref()) {
             return self.answer(Err(refused));
         }
-        let result = match &envelope.command {
+        let growth = self.growth_of(&envelope.command);
+        let result = self.within_memory(growth, |state| state.dispatch(who, &envelope.command));
+        self.answer(result)
+    }
+
+    fn dispatch(&mut self, who: Who<'_>, command: &Command) -> Result<Outcome, Rejection> {
+        match command {
             Command::Tick => Ok(Outcome::Done),
             Command::Form { cluster_id } => self.form(*cluster_id),
             Command::ActivateVersion { version } => self.version_activate(*version),
@@ -203,8 +221,8 @@ impl State {
             Command::RecoveryReport(report) => self.recovery_report(report),
             Command::TimeCorrect => Ok(self.time_correct()),
             Command::RecoveryEnd => Ok(self.recovery_end(who)),
-        };
-        self.answer(result)
+            Command::MemoryBudget { node, bytes } => Ok(self.memory_budget_set(*node, *bytes)),
+        }
     }
 
     /// Ends the entry: drops some events that have passed their bounds, so that they go although
@@ -228,7 +246,7 @@ impl State {
     /// The exact answer that the command would get now. Nothing changes.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
         let savepoint = self.savepoint();
-        let answer = self.command_do(envelope);
+        let answer = self.command_do(envelope, self.memory_alarm());
         self.savepoint_restore(&savepoint);
         answer
     }

@@ -374,6 +374,13 @@ pub enum Rejection {
         /// The pool.
         pool: Name,
     },
+    /// The memory alarm is on, and the command would grow the state.
+    MemoryFull {
+        /// The memory of the state.
+        used_bytes: u64,
+        /// The memory at which the alarm begins.
+        limit_bytes: u64,
+    },
 }
 
 /// What operations of one atomic batch cannot have together. Facts are those of the state before the batch.

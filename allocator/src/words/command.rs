@@ -218,6 +218,13 @@ pub enum Command {
     RecoveryEnd,
     /// Sets wall time back to the stamp of this entry, if it is ahead, and redates the history.
     TimeCorrect,
+    /// Records how much memory a voter has for the state. The smallest budget decides when the memory alarm begins.
+    MemoryBudget {
+        /// The voter.
+        node: u64,
+        /// Its budget; `None` for a node that is no longer a voter.
+        bytes: Option<u64>,
+    },
 }
 
 impl Command {

@@ -14,6 +14,7 @@ impl Command {
             | Self::Expire { .. }
             | Self::AccessBegin { .. }
             | Self::AccessRecover { .. }
+            | Self::MemoryBudget { .. }
             | Self::PassesUsed { .. } => return None,
             Self::ClaimCreate(_)
             | Self::ClaimEdit(_)
@@ -57,6 +58,7 @@ impl Command {
             | Self::AccessBegin { .. }
             | Self::AccessRecover { .. }
             | Self::PassesUsed { .. }
+            | Self::MemoryBudget { .. }
             | Self::TenantCreate(_)
             | Self::TenantDelete { .. }
             | Self::TenantEdit(_)

@@ -12,6 +12,7 @@ pub mod filter;
 pub mod handout;
 pub mod history;
 pub mod life;
+pub mod memory;
 pub mod name;
 pub mod owners;
 pub(crate) mod pool;
@@ -26,6 +27,6 @@ pub mod watch;
 
 pub(crate) use self::{
     access::*, answer::*, cascade::*, claim::*, command::*, count::*, edit::*, filter::*,
-    handout::*, history::*, life::*, name::*, owners::*, pool::*, prefix::*, reconcile::*,
-    recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
+    handout::*, history::*, life::*, memory::*, name::*, owners::*, pool::*, prefix::*,
+    reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
 };

@@ -37,6 +37,8 @@ mod lists;
 #[cfg(test)]
 mod map;
 #[cfg(test)]
+mod memory;
+#[cfg(test)]
 mod model;
 #[cfg(test)]
 mod node_blocks;

@@ -155,6 +155,8 @@ catalogue! {
         "The write was handed to the log, but its outcome was not known before the deadline: it may yet happen. If `retryable` is true, send the same request with the same name and get the same answer; else look first what came of it.";
     PoolExhausted "pool_exhausted" 507 false "No free block of that length"
         "`prefixLength` was asked for; `free` addresses are left in all, the largest free block is a `/largestFreePrefixLength`. Ask for a smaller block, use another pool, or give this one another CIDR.";
+    MemoryFull "memory_full" 507 false "The cluster's memory is full"
+        "The state takes `usedBytes`, and the voter with the least memory has room for `limitBytes`. Nothing was done. Reads, repeated claims, renewals, releases and deletions still work. Release claims or give the nodes more memory; the alarm then ends by itself.";
 }
 
 impl Code {
@@ -220,7 +222,7 @@ mod tests {
             429 too_busy
             503 no_leader stale
             504 outcome_unknown
-            507 pool_exhausted
+            507 pool_exhausted memory_full
         ";
         for line in expected.trim().lines() {
             let (status, names) = line.trim().split_once(' ').unwrap();

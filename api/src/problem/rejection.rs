@@ -284,6 +284,13 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             problem!(TooManySuspects, "{count} blocks would be released; you allow at most {limit}.";
                 "count": count, "limit": limit)
         }
+        Rejection::MemoryFull {
+            used_bytes,
+            limit_bytes,
+        } => {
+            problem!(MemoryFull, "The cluster's memory is full, so nothing can be added or enlarged. Release claims, or ask the operator for more memory.";
+                "usedBytes": used_bytes, "limitBytes": limit_bytes)
+        }
         Rejection::TooMany { what, count, limit } => {
             problem!(TooMany, "There would be {count} {what}; at most {limit} are allowed.";
                 "what": what, "count": count, "limit": limit)

@@ -80,7 +80,7 @@ operations! {
         "Creates a tenant."
         201 Tenant "The tenant was created."
         200 Tenant "The same tenant existed already."
-        fails AlreadyExists;
+        fails AlreadyExists MemoryFull;
     tenant_list Get "/v1/tenants" needs Pass takes [TENANT_FILTERS PAGING READING]
         "Lists the tenants by name."
         200 [Tenant] "A page of the list.";
@@ -91,7 +91,7 @@ operations! {
     tenant_edit Patch "/v1/tenants/{tenant}" body TenantPatch needs Administer takes [DRY_RUN IF_REVISION]
         "Edits a tenant. What it holds above a new limit stays."
         200 Tenant "The tenant after the edit."
-        fails TenantNotFound RevisionMismatch VersionRefused;
+        fails TenantNotFound RevisionMismatch VersionRefused MemoryFull;
     tenant_delete Delete "/v1/tenants/{tenant}" needs Administer takes [DRY_RUN IF_REVISION]
         "Deletes a tenant that has neither pools nor claims."
         200 Tenant "The tenant was deleted; the answer shows its last state."
@@ -103,7 +103,7 @@ operations! {
         201 Pool "The pool was created."
         200 Pool "The same pool existed already."
         fails QuotaExceeded TenantNotFound PoolNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
-            PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted;
+            PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Look takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."
         200 [Pool] "A page of the list."
@@ -119,7 +119,7 @@ operations! {
         "Edits a pool: its policy and its CIDRs. Existing claims keep their blocks."
         200 Pool "The pool after the edit."
         fails TenantNotFound PoolNotFound CidrOverlap PoolInUse TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
-            NotPrivate;
+            NotPrivate MemoryFull;
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
         200 PoolDeletion "The pool was deleted; the answer shows its last state. With `cascade`: what was released and what is left."
@@ -143,7 +143,7 @@ operations! {
         201 Claim "The claim got a block."
         200 Claim "The same claim existed already; the answer shows its block."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimMismatch AddressTaken PoolDraining PoolClosed
-            PrefixLengthOutOfBounds FamilyMismatch PoolExhausted;
+            PrefixLengthOutOfBounds FamilyMismatch PoolExhausted MemoryFull;
     claim_list Get "/v1/tenants/{tenant}/claims" needs Look takes [CLAIM_FILTERS PAGING READING]
         "Lists a tenant's claims by name."
         200 [Claim] "A page of the list."
@@ -158,7 +158,7 @@ operations! {
     claim_edit Patch "/v1/tenants/{tenant}/claims/{claim}" body ClaimPatch needs Hold takes [DRY_RUN IF_REVISION]
         "Edits a claim: its lease, grace, labels and description. Its block stays."
         200 Claim "The claim after the edit."
-        fails TenantNotFound PoolClosed ClaimNotFound RevisionMismatch VersionRefused;
+        fails TenantNotFound PoolClosed ClaimNotFound RevisionMismatch VersionRefused MemoryFull;
     claim_release Delete "/v1/tenants/{tenant}/claims/{claim}" needs Hold takes [DRY_RUN IF_REVISION GENERATION]
         "Releases a claim and its block."
         200 Claim "The claim was released, now or before; the answer shows its last state."
@@ -175,7 +175,7 @@ operations! {
         "Creates and releases up to 1,000 claims: all or none in one write, or each on its own."
         200 BatchAnswer "One result for each operation. A refused atomic batch answers with status and code of the first refused operation, `failedIndex` and `results`."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimNotFound ClaimMismatch AddressTaken PoolDraining PoolClosed
-            GenerationStale PrefixLengthOutOfBounds FamilyMismatch NotApplied PoolExhausted;
+            GenerationStale PrefixLengthOutOfBounds FamilyMismatch NotApplied PoolExhausted MemoryFull;
 }
 "Allocations" {
     allocation_list Get "/v1/tenants/{tenant}/allocations" needs Look takes [ALLOCATION_FILTERS PAGING READING]
@@ -209,7 +209,7 @@ operations! {
     owners_reconcile Post "/v1/tenants/{tenant}/owners/reconcile" body OwnersReconcile needs Hold takes [DRY_RUN]
         "Declares which owners still exist. An owner that was missing often and long enough loses all its blocks in the scope."
         200 Reconciled "Which owners are suspects, what was released, and which owners hold nothing."
-        fails TenantNotFound TooMany TooManySuspects EpochStale;
+        fails TenantNotFound TooMany TooManySuspects EpochStale MemoryFull;
 }
 "Search" {
     object_search Get "/v1/tenants/{tenant}/search" needs Look takes [WORDS PAGING READING]
@@ -247,7 +247,7 @@ operations! {
     token_create Post "/v1/tokens" body TokenCreate needs Administer takes [DRY_RUN]
         "Creates a token. Only this answer shows the secret."
         201 Token "The token was created; `token` is the secret."
-        fails TenantNotFound AlreadyExists TooMany VersionRefused;
+        fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     token_list Get "/v1/tokens" needs Administer takes [PAGING READING]
         "Lists the tokens by name, without their secrets."
         200 [Token] "A page of the list.";
@@ -259,7 +259,7 @@ operations! {
         "Gives roles to a subject or group of another issuer, or to a client's certificate."
         201 Binding "The binding was created."
         200 Binding "The same binding existed already."
-        fails TenantNotFound AlreadyExists TooMany VersionRefused;
+        fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     binding_list Get "/v1/bindings" needs Administer takes [PAGING READING]
         "Lists the bindings by name."
         200 [Binding] "A page of the list.";
@@ -337,7 +337,7 @@ operations! {
     recovery_report Post "/v1/tenants/{tenant}/recovery/reports" body RecoveryReport needs Hold takes [DRY_RUN]
         "Reports that a host has recovered the addresses that it uses."
         200 HostReport "The report was recorded."
-        fails TenantNotFound TooMany VersionRefused;
+        fails TenantNotFound TooMany VersionRefused MemoryFull;
     pool_open Post "/v1/tenants/{tenant}/pools/{pool}/open" needs Manage takes [DRY_RUN]
         "Opens a closed pool, and the blocks that hosts have of it. A pool that was draining before the restore keeps draining."
         200 Pool "The pool is open."

@@ -19,6 +19,7 @@ mod identities;
 mod import;
 mod issuers;
 mod members;
+mod memory;
 mod neighbours;
 mod operations;
 mod pools;

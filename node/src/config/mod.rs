@@ -26,6 +26,7 @@ pub use switches::ServeSwitches;
 use self::place::{Place, host_name};
 use crate::http::{Issuer, Limits};
 use crate::logging::LogFormat;
+use crate::memory::{self, ByteSize};
 use crate::tls::Files;
 
 /// Our own lines: the consensus library tells some forty times a second that a member is away. sled does not sync the file with its
@@ -76,6 +77,8 @@ pub struct Settings {
     pub stop_wait: Duration,
     /// Bounds of the HTTP server.
     pub limits: Limits,
+    /// The memory limit that the operator has set.
+    pub memory_limit_bytes: Option<u64>,
     /// Process whose end ends this one: set by `ipamd dev` for its children.
     pub exit_with_parent: Option<u32>,
 }
@@ -259,6 +262,7 @@ impl Settings {
                 test_clock,
                 ..bounds
             },
+            memory_limit_bytes: memory_limit(told.memory_limit)?,
             exit_with_parent: told.exit_with_parent,
         })
     }
@@ -284,6 +288,15 @@ fn certificates(told: &ServeSwitches) -> Result<(Option<Files>, Option<Files>), 
         return Err(missing("peer-ca"));
     }
     Ok((tls.map_err(missing)?, peers))
+}
+
+fn memory_limit(size: Option<ByteSize>) -> Result<Option<u64>, ConfigError> {
+    match size {
+        Some(size) if size.0 < memory::LIMIT_BYTES_MIN => {
+            Err(out_of_bounds("memory-limit", &size, "32MiB or more"))
+        }
+        size => Ok(size.map(|size| size.0)),
+    }
 }
 
 fn stop_wait(ms: Option<u64>) -> Result<Duration, ConfigError> {

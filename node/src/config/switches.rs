@@ -8,6 +8,7 @@ use clap::builder::BoolishValueParser;
 use super::{ConfigError, HeadlessService, Members, Profile};
 use crate::http::Issuer;
 use crate::logging::LogFormat;
+use crate::memory::ByteSize;
 use crate::text_file;
 
 /// What the operator said; `None` where nothing was.
@@ -127,6 +128,10 @@ pub struct ServeSwitches {
     /// Watches open at once; more are answered 429 [default: 10000]
     #[arg(long, env = "IPAMD_WATCHES_MAX", value_name = "COUNT")]
     pub watches_max: Option<usize>,
+    /// Memory that this process may use, such as 1GiB; the cluster refuses growth well before it runs out [default, and at
+    /// most: the smallest of the cgroup's limit, the resource limits and physical memory]
+    #[arg(long, env = "IPAMD_MEMORY_LIMIT", value_name = "SIZE")]
+    pub memory_limit: Option<ByteSize>,
     /// Stop when the process with this id, the parent, ends
     #[arg(long, hide = true, value_name = "PID")]
     #[serde(skip)]
@@ -190,6 +195,7 @@ impl ServeSwitches {
             token_rate_max,
             connections_max,
             watches_max,
+            memory_limit,
             exit_with_parent,
         } = other;
         Self {
@@ -225,6 +231,7 @@ impl ServeSwitches {
             token_rate_max: self.token_rate_max.or(token_rate_max),
             connections_max: self.connections_max.or(connections_max),
             watches_max: self.watches_max.or(watches_max),
+            memory_limit: self.memory_limit.or(memory_limit),
             exit_with_parent: self.exit_with_parent.or(exit_with_parent),
         }
     }

@@ -181,6 +181,13 @@ impl Call {
             .unwrap_or_else(|_| Err(Problem::request_timeout()))
     }
 
+    /// The room that its body has among the requests in progress. To be asked before the body is read.
+    pub(super) fn body_room_bytes(&mut self, limits: &Limits) -> usize {
+        let body = self.body.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let announced = body.size_hint().upper().and_then(|it| it.try_into().ok());
+        announced.unwrap_or(usize::MAX).min(limits.body_bytes_max)
+    }
+
     fn take_body(&mut self) -> Body {
         std::mem::take(self.body.get_mut().unwrap_or_else(PoisonError::into_inner))
     }

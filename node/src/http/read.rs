@@ -81,7 +81,7 @@ pub(super) async fn read_page<T, K>(
     wanted: Wanted<K>,
     look: impl Fn(&State, Option<&K>, usize) -> Result<Page<T, K>, Rejection>,
 ) -> Result<(Page<T, K>, Stamp), Failure> {
-    let limit = page_size(wanted.limit);
+    let limit = page_size(wanted.limit).min(items_that_fit(server).max(wanted.step));
     let step = limit.min(wanted.step);
     let (mut page, stamp) = read(server, call, reading, viewer, |state| {
         look(state, wanted.after.as_ref(), step)
@@ -103,6 +103,15 @@ pub(super) async fn read_page<T, K>(
         page.next = more.next;
     }
     Ok((page, stamp))
+}
+
+/// While memory is tight, a page of large objects ends early: it is in memory twice, as views and as JSON.
+fn items_that_fit(server: &Server) -> usize {
+    let Some(used) = server.replica().memory_if_tight() else {
+        return usize::MAX;
+    };
+    let item_bytes = used.objects_bytes / used.objects.max(1);
+    server.limits().bodies_bytes_max / page_size(item_bytes).max(1)
 }
 
 /// Waits until what is known here is as fresh as the caller wants it.

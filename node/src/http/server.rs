@@ -161,6 +161,21 @@ impl Server {
         self.0.bodies.try_acquire_many(bytes).ok()
     }
 
+    /// More room for a request that has room for its body already, so that it has `bytes` in all, or all there is.
+    pub(super) fn answer_room(
+        &self,
+        body_bytes: usize,
+        bytes: usize,
+    ) -> Option<SemaphorePermit<'_>> {
+        let more = bytes
+            .min(self.0.limits.bodies_bytes_max)
+            .saturating_sub(body_bytes);
+        self.0
+            .bodies
+            .try_acquire_many(u32::try_from(more).ok()?)
+            .ok()
+    }
+
     /// An id for a request that brought none.
     pub(super) fn request_id(&self) -> RequestId {
         let number = self.0.request_id_next.fetch_add(1, Ordering::Relaxed);

@@ -13,6 +13,7 @@ pub(crate) mod history;
 pub(crate) mod http;
 pub(crate) mod issuers;
 pub(crate) mod life;
+pub(crate) mod memory;
 mod pools;
 mod raft;
 mod scrape;
@@ -90,6 +91,7 @@ fn install() -> Result<PrometheusHandle, MetricsError> {
 pub(crate) fn describe() {
     allocations::describe();
     life::describe();
+    memory::describe();
     history::describe();
     http::describe();
     issuers::describe();

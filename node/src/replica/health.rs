@@ -88,6 +88,7 @@ impl Inner {
             health.warnings.extend(hold.control.warnings());
         }
         health.warnings.extend(self.time_warning());
+        health.warnings.extend(self.memory_warnings());
         if let Some(reason) = self.leaves.waits_for() {
             let warning = format!("this node was told to stop and waits for its turn: {reason}");
             health.warnings.push(warning);

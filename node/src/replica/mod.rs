@@ -19,6 +19,7 @@ mod health;
 mod lead;
 mod leave;
 mod member_change;
+mod memory;
 mod observer;
 mod options;
 mod own_runtime;
@@ -64,6 +65,7 @@ pub use status::{
 use self::crowd::Crowds;
 use self::freshness::Freshness;
 use self::leave::Leaves;
+use self::memory::MemoryWatch;
 use self::own_runtime::OwnRuntime;
 use self::rebuild::Rebuild;
 use self::rounds::Rounds;
@@ -103,6 +105,7 @@ struct Inner {
     crowds: Arc<Crowds>,
     check: StateCheck,
     rebuild: Rebuild,
+    memory: MemoryWatch,
     members: Arc<MemberChanges>,
     situation: watch::Receiver<Situation>,
     started: Instant,

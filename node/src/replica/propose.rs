@@ -26,6 +26,9 @@ impl Inner {
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
         let command = self.fitted(&mut envelope)?;
+        if let Some(refused) = self.memory_refusal(&envelope) {
+            return Ok(refused);
+        }
         drop(envelope);
         loop {
             self.refuse_if_stopping()?;
@@ -49,6 +52,9 @@ impl Inner {
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
         self.fitted(&mut envelope)?;
+        if let Some(refused) = self.memory_refusal(&envelope) {
+            return Ok(refused);
+        }
         loop {
             self.refuse_if_stopping()?;
             let result = match self.router.route() {

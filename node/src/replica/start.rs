@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use super::freshness::Freshness;
 use super::leave::Leaves;
+use super::memory::MemoryWatch;
 use super::observer::MetricsObserver;
 use super::own_runtime::OwnRuntime;
 use super::rebuild::Rebuild;
@@ -206,6 +207,7 @@ async fn start(
         crowds: Arc::default(),
         check: StateCheck::default(),
         rebuild: Rebuild::default(),
+        memory: MemoryWatch::default(),
         members: Arc::new(MemberChanges::default()),
         situation: situation_watch,
         started: Instant::now(),

@@ -172,10 +172,18 @@ impl AppliedState {
     /// # Panics
     /// Applying has panicked in the middle of a command; the process is on its way down.
     pub fn dry_run(&self, envelope: &Envelope) -> Answer {
+        self.try_out(|state| state.dry_run(envelope))
+    }
+
+    /// Runs a trial that leaves the state as it was.
+    ///
+    /// # Panics
+    /// Applying has panicked in the middle of a command; the process is on its way down.
+    pub fn try_out<R>(&self, trial: impl FnOnce(&mut State) -> R) -> R {
         let mut inner = self.inner.write();
         inner.assert_whole();
         inner.mid_command = true;
-        let answer = inner.state.dry_run(envelope);
+        let answer = trial(&mut inner.state);
         inner.mid_command = false;
         answer
     }

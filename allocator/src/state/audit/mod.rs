@@ -18,6 +18,7 @@ use crate::state::store::index::ended::EndedIndex;
 use crate::state::store::index::held::{Held, Step};
 use crate::state::store::index::passes::PassIndex;
 use crate::state::store::index::usage_change;
+use crate::state::store::memory::MemoryCounts;
 use crate::state::store::texts::{TextIndex, id_of};
 use crate::words::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, count, plus};
 
@@ -84,6 +85,9 @@ impl State {
         self.audit_suspects()?;
         self.audit_events()?;
         self.audit_texts()?;
+        check(self.memory == MemoryCounts::of(&self.tables), 18, || {
+            String::from("the memory counts are not the sums over the records")
+        })?;
         let sum = self.as_it_is().sum_of_records();
         check(self.sum == sum, 11, || {
             String::from("the digest is not the sum over the records")

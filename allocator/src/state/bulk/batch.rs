@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::rules::Rule;
 use crate::state::State;
+use crate::state::memory::Growth;
 use crate::state::refusals::{invalid, number_check};
 use crate::state::store::Who;
 use crate::words::{BATCH_OPERATIONS_MAX, Name, Operation, Outcome, Rejection, count};
@@ -62,7 +63,9 @@ impl State {
         operation: &Operation,
     ) -> Result<Outcome, Rejection> {
         match operation {
-            Operation::CreateClaim(spec) => self.claim_create(who, spec),
+            Operation::CreateClaim(spec) => self.within_memory(Growth::of_claim(spec), |state| {
+                state.claim_create(who, spec)
+            }),
             Operation::ReleaseClaim(release) => self.claim_release(who, release),
         }
     }

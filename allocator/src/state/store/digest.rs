@@ -3,8 +3,10 @@
 use serde::Serialize;
 
 use crate::digest::Digester;
-use crate::record::{Meta, table};
+use crate::record::{Footprint, Meta, table};
 use crate::state::State;
+
+use super::index::held::Step;
 
 impl State {
     /// Hash of the state: equal on all nodes that have applied the same entries.
@@ -23,13 +25,26 @@ impl State {
         }
     }
 
-    pub(crate) fn digest_add<T: Serialize>(&mut self, table: u8, index: u64, record: &T) {
+    /// Counts a record that is added, in the digest and in the memory.
+    pub(crate) fn digest_add<T: Serialize + Footprint>(
+        &mut self,
+        table: u8,
+        index: u64,
+        record: &T,
+    ) {
+        self.memory.change(table, record, Step::Comes);
         self.sum = self
             .sum
             .wrapping_add(self.digester.record(table, index, record));
     }
 
-    pub(crate) fn digest_subtract<T: Serialize>(&mut self, table: u8, index: u64, record: &T) {
+    pub(crate) fn digest_subtract<T: Serialize + Footprint>(
+        &mut self,
+        table: u8,
+        index: u64,
+        record: &T,
+    ) {
+        self.memory.change(table, record, Step::Goes);
         self.sum = self
             .sum
             .wrapping_sub(self.digester.record(table, index, record));

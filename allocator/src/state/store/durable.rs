@@ -13,6 +13,7 @@ use crate::state::State;
 use crate::state::store::index::ended::EndedIndex;
 
 use super::index::Index;
+use super::memory::MemoryCounts;
 use super::tables::{Contradiction, Tables};
 use super::texts::{TextIndex, id_of};
 
@@ -71,6 +72,7 @@ impl State {
         state.rings_bound(&meta)?;
         state.meta = meta;
         state.sum = state.as_it_is().sum_of_records();
+        state.memory = MemoryCounts::of(&state.tables);
         let found = state.digest();
         if found != written {
             return Err(LoadError::DigestMismatch { written, found });

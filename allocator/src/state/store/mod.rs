@@ -6,6 +6,7 @@ pub(super) mod durable;
 pub(super) mod index;
 pub(super) mod journal;
 pub(super) mod keys;
+pub(super) mod memory;
 pub(super) mod passes;
 mod redate;
 pub(super) mod suspects;
@@ -18,6 +19,7 @@ use crate::record::{
     Content, EVENT_WEIGHT, Ended, Event, Hold, HoldId, Pool, PoolId, Tenant, TenantId, TextId,
     low_half, table,
 };
+use crate::rules::Rule;
 use crate::words::{Answer, EventKind, Outcome, Prefix, Rejection, Strategy, Swept};
 
 use super::State;
@@ -316,8 +318,18 @@ impl State {
 
     /// What the history counts against the bound on bytes.
     pub(crate) fn events_bytes(&self) -> u64 {
+        if self.follows(Rule::HistoryCountsMemory) {
+            return self.memory.history_bytes;
+        }
         let events = self.tables.events.len().saturating_mul(EVENT_WEIGHT);
         events.saturating_add(self.index.ended.bytes)
+    }
+
+    /// The bound on bytes: the setting, or less if memory is short.
+    pub(crate) fn events_bytes_max(&self) -> u64 {
+        let budget = self.memory_budget();
+        let room = budget.map_or(u64::MAX, |it| it.history_bytes_max(self.memory.used()));
+        self.meta.bounds.bytes.min(room)
     }
 
     /// Drops the oldest event if it has passed a bound.
@@ -327,7 +339,7 @@ impl State {
         let bytes = self.events_bytes();
         let now_ms = self.meta.clock.now_ms();
         let age_ms = now_ms.saturating_sub(ring.get(number)?.now_ms);
-        if count <= bounds.count && bytes <= bounds.bytes && age_ms <= bounds.age_ms {
+        if count <= bounds.count && bytes <= self.events_bytes_max() && age_ms <= bounds.age_ms {
             return None;
         }
         let event = self.tables.events.pop_oldest(self.epoch)?;

@@ -117,6 +117,7 @@ pub(crate) fn line(rejection: &Rejection) -> String {
             )
         }
         Rejection::PassOver => String::from("pass_over"),
+        Rejection::MemoryFull { .. } => "memory_full".to_owned(),
         Rejection::PoolClosed { pool, .. } => format!("pool_closed {pool}"),
         Rejection::NotPermitted { role, .. } => format!("not_permitted {role}"),
     }

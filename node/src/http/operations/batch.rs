@@ -15,12 +15,19 @@ use crate::http::server::Server;
 use crate::http::tell::{count_refused, pool_of, tell};
 use crate::http::write::{Written, write};
 
+/// The answer to an operation takes about this much memory, however short the request was.
+const ANSWER_BYTES: usize = 512;
+
 pub(super) async fn batch_apply(server: &Server, mut call: Call) -> Answered {
     let tenant = call.path_name("tenant")?;
     let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let body_room = call.body_room_bytes(server.limits());
     let body = call.body(server.limits()).await?;
     let read = Batch::parse(&body, &tenant, server.random())?;
     let (command, refused) = read.split(server.stamp().revision)?;
+    drop(body);
+    let room = server.answer_room(body_room, answer_bytes(server, &command));
+    let _room = room.ok_or_else(Problem::too_busy)?;
     if dry_run {
         let written = write(server, &call, command, dry_run).await?;
         return answered(&written, written.document(Viewer::Tenant(&tenant)), refused);
@@ -51,6 +58,20 @@ pub(super) async fn batch_apply(server: &Server, mut call: Call) -> Answered {
         ),
     }
     answered(&written, replied, refused)
+}
+
+/// The size of a batch's answer. A short request can release or repeat a thousand large claims.
+fn answer_bytes(server: &Server, command: &Command) -> usize {
+    let Command::Batch { operations, .. } = command else {
+        return 0;
+    };
+    let replica = server.replica();
+    let existing = replica.memory_if_tight().map_or(0, |_| {
+        let applied = replica.applied();
+        applied.read(|state| state.batch_answer_bytes(operations))
+    });
+    let existing = usize::try_from(existing).unwrap_or(usize::MAX);
+    existing.max(operations.len() * ANSWER_BYTES)
 }
 
 /// The answer, with the operations that were not proposed where they were asked for.

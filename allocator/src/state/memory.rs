@@ -1,0 +1,222 @@
+//! The memory alarm: a full cluster refuses growth.
+//!
+//! Each voter writes its budget into the log, and the smallest one applies. The state counts its own memory, so every node
+//! raises and ends the alarm at the same command, whatever its allocator keeps and whoever leads.
+//!
+//! 1. The alarm is decided before each command and holds for all of it: the state exceeds its budget by one command at most.
+//! 2. During the alarm a command that may grow the objects is tried, and undone if it did.
+//! 3. History never causes the alarm: it is trimmed to what the objects leave.
+
+use alloc::vec::Vec;
+
+use crate::record::Footprint;
+use crate::rules::Rule;
+use crate::words::{
+    ClaimSpec, Command, Envelope, Guarded, MemoryBudget, MemoryUse, Operation, Outcome, Rejection,
+};
+
+use super::State;
+
+/// Whether a command may grow the state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Growth {
+    /// Always. It frees memory, adds little, or is needed to keep an allocation or the cluster.
+    Free,
+    /// Until the reserve is used up, too: recovery, and reconciliation, which needs suspects before it releases.
+    Reserve,
+    /// Until the alarm.
+    Ordinary,
+}
+
+/// The alarm, as it was when the current command began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Alarm {
+    used_bytes: u64,
+    limit_bytes: u64,
+}
+
+impl Alarm {
+    /// The reserve is a quarter on top of the limit. It comes out of the room that nodes keep for a snapshot.
+    fn refuses(self, growth: Growth) -> bool {
+        let reserve = self.limit_bytes >> 2_u32;
+        match growth {
+            Growth::Free => false,
+            Growth::Reserve => self.used_bytes >= self.limit_bytes.saturating_add(reserve),
+            Growth::Ordinary => true,
+        }
+    }
+}
+
+impl State {
+    /// The memory that the state takes.
+    pub fn memory_use(&self) -> MemoryUse {
+        self.memory.used()
+    }
+
+    /// The budgets that voters have reported, by node.
+    pub fn memory_budgets(&self) -> &[MemoryBudget] {
+        &self.meta.memory_budgets
+    }
+
+    /// The budget that applies: the smallest.
+    pub fn memory_budget(&self) -> Option<MemoryBudget> {
+        let budgets = self.memory_budgets().iter().copied();
+        budgets.min_by_key(|budget| budget.bytes)
+    }
+
+    /// The refusal that a command, or one operation of it, would get from an alarm at this limit. Nothing changes.
+    ///
+    /// Before state version 4 the log has no budgets, and a node that is full asks this before it proposes a command.
+    pub fn memory_refusal(
+        &mut self,
+        envelope: &Envelope,
+        used_bytes: u64,
+        limit_bytes: u64,
+    ) -> Option<Rejection> {
+        let alarm = Alarm {
+            used_bytes,
+            limit_bytes,
+        };
+        let savepoint = self.savepoint();
+        let result = self.command_do(envelope, Some(alarm)).result;
+        self.savepoint_restore(&savepoint);
+        let refusals = match result {
+            Ok(Outcome::Batch(results)) => results.into_iter().filter_map(Result::err).collect(),
+            Err(Rejection::BatchRefused { reasons, .. }) => reasons,
+            Err(refusal) => Vec::from([refusal]),
+            Ok(_) => Vec::new(),
+        };
+        let mut refusals = refusals.into_iter();
+        refusals.find(|refusal| matches!(refusal, Rejection::MemoryFull { .. }))
+    }
+
+    /// An upper estimate of the memory of the existing claims that a batch names. Its answer repeats them.
+    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+        let sizes = operations.iter().filter_map(|operation| {
+            let (tenant, name) = match operation {
+                Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
+                Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
+            };
+            let id = self.claim_find(self.tenant_find(tenant).ok()?, name)?;
+            Some(self.tables.hold(id).footprint())
+        });
+        sizes.fold(0, u64::saturating_add)
+    }
+
+    pub(super) fn memory_alarm(&self) -> Option<Alarm> {
+        let (budget, used) = (self.memory_budget()?, self.memory_use());
+        budget.is_full(used).then(|| Alarm {
+            used_bytes: used.objects_bytes,
+            limit_bytes: budget.objects_bytes_max(),
+        })
+    }
+
+    /// Like the clock, a budget opens no revision: clients see nothing of it.
+    pub(super) fn memory_budget_set(&mut self, node: u64, bytes: Option<u64>) -> Outcome {
+        let budgets = &mut self.meta.memory_budgets;
+        budgets.retain(|budget| budget.node != node);
+        budgets.extend(bytes.map(|bytes| MemoryBudget { node, bytes }));
+        budgets.sort_unstable_by_key(|budget| budget.node);
+        Outcome::Done
+    }
+
+    /// Makes a change, unless it grows the objects during the alarm.
+    pub(crate) fn within_memory(
+        &mut self,
+        growth: Growth,
+        change: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let Some(alarm) = self.alarm.filter(|alarm| alarm.refuses(growth)) else {
+            return change(self);
+        };
+        let before = self.memory.objects_bytes;
+        let savepoint = self.savepoint();
+        let result = change(self);
+        if self.memory.objects_bytes <= before {
+            self.savepoint_keep(&savepoint);
+            return result;
+        }
+        self.savepoint_restore(&savepoint);
+        Err(Rejection::MemoryFull {
+            used_bytes: alarm.used_bytes,
+            limit_bytes: alarm.limit_bytes,
+        })
+    }
+
+    /// Drops events that are past a bound until the state takes no more than it did before the command. A large claim
+    /// displaces hundreds of small events.
+    pub(super) fn history_yield(&mut self, total_bytes_before: u64) {
+        if !self.follows(Rule::HistoryCountsMemory) {
+            return;
+        }
+        while self.memory_use().total_bytes() > total_bytes_before {
+            let events = self.tables.events.len();
+            self.events_drop(1);
+            if self.tables.events.len() == events {
+                return;
+            }
+        }
+    }
+
+    /// A batch is judged operation by operation.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(super) fn growth_of(&self, command: &Command) -> Growth {
+        match command {
+            Command::ClaimCreate(spec) => Growth::of_claim(spec),
+            // A recovery creates the tenants and pools that the backup lacks.
+            Command::TenantCreate(_) | Command::PoolCreate(_) if self.is_recovering() => {
+                Growth::Reserve
+            }
+            Command::OwnersReconcile(_) | Command::PoolRecover(_) | Command::RecoveryReport(_) => {
+                Growth::Reserve
+            }
+            Command::TenantCreate(_)
+            | Command::TenantEdit(_)
+            | Command::PoolCreate(_)
+            | Command::PoolEdit(_)
+            | Command::ClaimEdit(_)
+            | Command::PassCreate(_)
+            | Command::IfRevision {
+                change: Guarded::TenantEdit(_) | Guarded::ClaimEdit(_),
+                ..
+            } => Growth::Ordinary,
+            Command::Tick
+            | Command::Form { .. }
+            | Command::ActivateVersion { .. }
+            | Command::TenantDelete { .. }
+            | Command::PoolDelete { .. }
+            | Command::PoolCascade(_)
+            | Command::ClaimRelease(_)
+            | Command::ClaimConfirm(_)
+            | Command::ClaimRenew(_)
+            | Command::AllocationReclaim(_)
+            | Command::OwnerRelease(_)
+            | Command::Expire { .. }
+            | Command::ClockAdvance { .. }
+            | Command::SettingsEdit(_)
+            | Command::Batch { .. }
+            | Command::IfRevision {
+                change: Guarded::TenantDelete(_) | Guarded::ClaimRelease(_),
+                ..
+            }
+            | Command::PassDelete { .. }
+            | Command::AccessBegin { .. }
+            | Command::AccessRecover { .. }
+            | Command::PassesUsed { .. }
+            | Command::PoolOpen { .. }
+            | Command::RecoveryEnd
+            | Command::TimeCorrect
+            | Command::MemoryBudget { .. } => Growth::Free,
+        }
+    }
+}
+
+impl Growth {
+    pub(crate) fn of_claim(spec: &ClaimSpec) -> Self {
+        if spec.recovery {
+            Self::Reserve
+        } else {
+            Self::Ordinary
+        }
+    }
+}

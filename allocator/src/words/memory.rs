@@ -1,0 +1,52 @@
+//! How much memory the state takes, and how much it may take.
+
+use serde::{Deserialize, Serialize};
+
+/// The memory that one voter has for the state: allocations and other objects, and history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemoryBudget {
+    /// The voter.
+    pub node: u64,
+    /// Its budget.
+    pub bytes: u64,
+}
+
+/// The memory of the state. It is computed from the records, so it is the same on every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemoryUse {
+    /// Bytes of everything but history.
+    pub objects_bytes: u64,
+    /// How many allocations, pools and other objects that is.
+    pub objects: u64,
+    /// Bytes of events and ended allocations.
+    pub history_bytes: u64,
+}
+
+impl MemoryBudget {
+    /// With this many bytes of objects, the alarm is on.
+    pub fn objects_bytes_max(self) -> u64 {
+        self.bytes.saturating_sub(self.history_bytes_min())
+    }
+
+    /// History gets what the objects leave, and always a sixteenth.
+    pub fn history_bytes_max(self, used: MemoryUse) -> u64 {
+        let left = self.bytes.saturating_sub(used.objects_bytes);
+        left.max(self.history_bytes_min())
+    }
+
+    /// Whether growth is refused.
+    pub fn is_full(self, used: MemoryUse) -> bool {
+        used.objects_bytes >= self.objects_bytes_max()
+    }
+
+    fn history_bytes_min(self) -> u64 {
+        self.bytes >> 4_u32
+    }
+}
+
+impl MemoryUse {
+    /// Objects and history.
+    pub fn total_bytes(self) -> u64 {
+        self.objects_bytes.saturating_add(self.history_bytes)
+    }
+}

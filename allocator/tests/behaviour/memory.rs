@@ -1,0 +1,233 @@
+//! The memory alarm.
+
+use allocator::access::{Bearer, Grant, PassSpec, Role, TokenHash};
+use allocator::state::RestoreOptions;
+
+use crate::prelude::*;
+use crate::reconcile::{given, live};
+
+/// Pool `p` with the claims `c0` to `c99`, and pool `kept` with a grace period and the lease `leased`.
+fn filled(mut harness: Harness) -> Harness {
+    harness.pool(root("p", "10.0.0.0/16"));
+    harness.pool(living(root("kept", "10.1.0.0/24"), grace(60)));
+    harness.pool(root("empty", "10.2.0.0/24"));
+    for number in 0..100 {
+        harness.claim(large(&format!("c{number}"), "p"));
+    }
+    let mut leased = claim("leased", "kept", "");
+    leased.life.ttl_seconds = Some(600);
+    leased.owner = Some(owner("node-1/pod"));
+    harness.claim(leased);
+    harness
+}
+
+fn large(text: &str, pool: &str) -> ClaimSpec {
+    ClaimSpec {
+        description: "d".repeat(1_000).into(),
+        ..claim(text, pool, "")
+    }
+}
+
+fn budget(harness: &mut Harness, node: u64, bytes: Option<u64>) {
+    harness.together(vec![Command::MemoryBudget { node, bytes }]);
+}
+
+/// A cluster whose objects have just reached their limit.
+fn full() -> Harness {
+    let mut harness = filled(Harness::newest());
+    let used = harness.state.memory_use().objects_bytes;
+    budget(&mut harness, 1, Some((used - 100) * 16 / 15));
+    harness
+}
+
+#[test]
+fn every_way_to_grow_is_refused() {
+    let description = || Box::from("d".repeat(500));
+    let token = PassSpec {
+        name: name("token"),
+        bearer: Bearer::Token(TokenHash([1; 32])),
+        grants: vec![Grant::Role {
+            role: Role::Admin,
+            tenant: None,
+        }],
+        ends_at_ms: None,
+    };
+    let claim_edit = claim_edit("leased", vec![ClaimChange::Description(description())]);
+    let mut harness = full();
+    let revision = harness.held("leased").revision;
+    for command in [
+        Command::ClaimCreate(Box::new(claim("new", "p", ""))),
+        Command::TenantCreate(Box::new(tenant("other"))),
+        Command::PoolCreate(Box::new(root("new", "10.3.0.0/24"))),
+        Command::PoolCreate(Box::new(child("new", "p", "28"))),
+        Command::PassCreate(Box::new(token)),
+        tenant_edit(vec![TenantChange::Description(description())]),
+        pool_edit("p", vec![PoolChange::Description(description())]),
+        pool_edit("p", vec![exclusions(&[("10.0.9.1", "10.0.9.200")])]),
+        claim_edit.clone().if_revision(Some(revision)),
+        claim_edit,
+    ] {
+        harness.refuses(command, "memory_full");
+    }
+}
+
+#[test]
+fn all_else_goes_on() {
+    let used = full().state.memory_use().objects_bytes;
+    let mut harness = full();
+    // So far beyond the limit that nothing below ends the alarm.
+    budget(&mut harness, 1, Some(used / 2));
+    harness.repeats(large("c1", "p"));
+    harness.refuses(claim("new", "none", ""), "pool_not_found");
+    for command in [
+        renew("leased", Some("node-1/pod"), None, Some(900)),
+        confirm("c2", None, None),
+        Command::ClaimRelease(release("c3", None)),
+        Command::ClaimRelease(release("leased", None)),
+        claim_edit("c4", vec![ClaimChange::Description(Box::default())]),
+        pool_edit("p", vec![PoolChange::Drain(true)]),
+        pool_delete("empty"),
+    ] {
+        harness.ok(command);
+    }
+    harness.refuses(tenant("other"), "memory_full");
+}
+
+#[test]
+fn a_batch_is_judged_operation_by_operation() {
+    let mut harness = full();
+    let operations = || vec![release_claim("c0", None), create_claim("new", "p", "")];
+    let Rejection::BatchRefused { reasons, .. } = harness.refused(batch(true, operations())) else {
+        panic!("an atomic batch is refused as a whole");
+    };
+    assert_eq!(line(&reasons[1]), "memory_full");
+    let Outcome::Batch(results) = harness.ok(batch(false, operations())) else {
+        panic!("a batch has results");
+    };
+    assert!(results[0].is_ok());
+    assert_eq!(line(results[1].as_ref().unwrap_err()), "memory_full");
+    harness.claim(claim("new", "p", ""));
+}
+
+#[test]
+fn a_block_in_its_grace_period_counts_and_returns_only_at_its_size() {
+    let mut harness = filled(Harness::newest());
+    harness.claim(large("big", "kept"));
+    harness.claim(claim("small", "kept", ""));
+    let used = harness.state.memory_use().objects_bytes;
+    budget(&mut harness, 1, Some((used - 100) * 16 / 15));
+    harness.release("big");
+    harness.release("small");
+    harness.refuses(claim("new", "p", ""), "memory_full");
+    harness.refuses(large("small", "kept"), "memory_full");
+    harness.claim(claim("small", "kept", ""));
+    harness.later(61_000);
+    harness.expire();
+    harness.claim(claim("new", "p", ""));
+}
+
+#[test]
+fn the_smallest_budget_applies_until_it_is_removed() {
+    let mut harness = full();
+    budget(&mut harness, 2, Some(1 << 30));
+    harness.refuses(claim("new", "p", ""), "memory_full");
+    harness.state = State::from_pages(harness.state.cut().pages()).unwrap();
+    harness.refuses(claim("new", "p", ""), "memory_full");
+    budget(&mut harness, 1, None);
+    harness.claim(claim("new", "p", ""));
+}
+
+#[test]
+fn recovery_and_reconciliation_have_a_reserve_that_ends() {
+    let mut harness = full();
+    harness.ok(given(live("", 1, 2, 60)));
+    harness.state.restore(RestoreOptions {
+        keep_tokens: false,
+        random: 1,
+        wall_ms: 2_000_000,
+    });
+    harness.ok(Command::Form { cluster_id: 2 });
+    harness.ok(tenant("not-in-the-backup"));
+    let mut answers = (0..100).map(|number| {
+        let spec = ClaimSpec {
+            recovery: true,
+            cidr: Some(block(&format!("10.0.9.{number}/32"))),
+            ..large(&format!("r{number}"), "p")
+        };
+        harness.answer(spec).result
+    });
+    assert!(answers.by_ref().take(20).all(|answer| answer.is_ok()));
+    let refusal = answers.find_map(Result::err).unwrap();
+    assert_eq!(line(&refusal), "memory_full");
+}
+
+#[test]
+fn history_yields_to_claims_and_never_raises_the_alarm() {
+    let mut harness = filled(Harness::newest());
+    let bytes = harness.state.memory_use().objects_bytes * 2;
+    budget(&mut harness, 1, Some(bytes));
+    for _ in 0..500 {
+        harness.claim(claim("churn", "p", ""));
+        harness.release("churn");
+    }
+    assert!(harness.state.memory_use().history_bytes > bytes * 4 / 10);
+    let operations = (0..80).map(|number| Box::new(large(&format!("d{number}"), "p")));
+    let command = batch(true, operations.map(Operation::CreateClaim).collect());
+    assert!(
+        harness
+            .state
+            .command_apply(&envelope(command))
+            .result
+            .is_ok()
+    );
+    assert!(harness.state.memory_use().total_bytes() <= bytes);
+}
+
+#[test]
+fn before_version_4_a_node_can_ask_what_an_alarm_would_refuse() {
+    let mut harness = filled(Harness::new());
+    let digest = harness.state.digest();
+    let mut is_refused = |given: Given| {
+        let refusal = harness.state.memory_refusal(&envelope(given), 10, 10);
+        refusal.is_some()
+    };
+    assert!(is_refused(claim("new", "p", "").into()));
+    assert!(is_refused(
+        batch(false, vec![create_claim("new", "p", "")]).into()
+    ));
+    assert!(!is_refused(large("c1", "p").into()));
+    assert!(!is_refused(release("c1", None).into()));
+    assert_eq!(harness.state.digest(), digest);
+}
+
+/// They decide what is refused, so every node of version 4 must count alike.
+#[test]
+fn sizes_are_part_of_the_state_version() {
+    let mut harness = filled(Harness::newest());
+    let mut grown = |given: Given| {
+        let before = harness.state.memory_use();
+        harness.ok(given);
+        let after = harness.state.memory_use();
+        (
+            after.objects_bytes.cast_signed() - before.objects_bytes.cast_signed(),
+            after.history_bytes - before.history_bytes,
+        )
+    };
+    let sizes = [
+        grown(claim("plain", "p", "").into()),
+        grown(release("plain", None).into()),
+        grown(large("large", "p").into()),
+        grown(confirm("large", None, None).into()),
+        grown(tenant("other").into()),
+        grown(root("new", "10.3.0.0/24").into()),
+    ];
+    let expected = [
+        (256, 80),
+        (-176, 448),
+        (1_352, 80),
+        (208, 80),
+        (1_136, 80),
+        (2_672, 80),
+    ];
+    assert_eq!(sizes, expected);
+}

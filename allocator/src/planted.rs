@@ -60,6 +60,8 @@ bugs! {
     RenumberedOnEdit => "renumbered-on-edit",
     /// A restore leaves the pools open.
     RestoredPoolOpen => "restored-pool-open",
+    /// The state machine accepts a command whose token was revoked.
+    RevokedTokenAccepted => "revoked-token-accepted",
 }
 
 /// Whether a bug is in effect.

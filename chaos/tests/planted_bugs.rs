@@ -40,6 +40,8 @@ const FOUND: [(Bug, u64, &str); Bug::ALL.len()] = [
     (Bug::ForwardedTwice, 1, "linearizable_names"),
     (Bug::WipedMemberVotes, 2, "a node panicked"),
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),
+    (Bug::RestoredPoolOpen, 1, "no address has two holders"),
+    (Bug::RevokedTokenAccepted, 1, "a revoked token is refused"),
 ];
 
 /// A world in a process of its own, since a node that panics takes it down: whether every promise was kept, and what was said.

@@ -55,9 +55,9 @@ impl OneHistory {
     }
 }
 
-/// Every revision has at least one change, and its changes are numbered from 0.
+/// The changes of a revision are numbered from 0. Some revisions have none, such as that of a new token.
 fn follows(last: (u64, u32), next: (u64, u32)) -> bool {
-    next == (last.0, last.1 + 1) || next == (last.0 + 1, 0)
+    next == (last.0, last.1 + 1) || next.1 == 0
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
         assert!(
             invariant
                 .check(&Told {
-                    id: (3, 0),
+                    id: (3, 1),
                     ..other
                 })
                 .is_err()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::clients::pools;
+use super::ledger::{Ledger, Recovery};
 use super::order::Order;
 use super::trace::Trace;
 use crate::history::Recorder;
@@ -18,6 +19,9 @@ pub(super) struct Pages {
     pub(super) invariants: Invariants,
     pub(super) history: Recorder,
     pub(super) trace: Trace,
+    pub(super) ledger: Ledger,
+    /// The backup, once a node has written it.
+    pub(super) backup: Option<Vec<u8>>,
     /// The tenant and its pools are there.
     pub(super) have_pools: bool,
     /// Nobody asks for anything any more.
@@ -33,12 +37,21 @@ pub(super) struct Pages {
     pub(super) not_proposed: u64,
 }
 
+impl Pages {
+    /// This cluster was restored from a backup. Only the hosts use it, and the ledger judges it.
+    pub(super) fn is_restored(&self) -> bool {
+        self.ledger.recovery != Recovery::None
+    }
+}
+
 impl Book {
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(Pages {
             invariants: Invariants::new(pools::RULES),
             history: Recorder::default(),
             trace: Trace::default(),
+            ledger: Ledger::default(),
+            backup: None,
             have_pools: false,
             closed: false,
             heard: BTreeMap::new(),

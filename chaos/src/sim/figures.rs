@@ -18,6 +18,8 @@ pub struct Figures {
     pub snapshot_installs: u64,
     /// Nodes that stopped by themselves after their disk failed them.
     pub stops: u64,
+    /// Clusters that were lost and restored from a backup.
+    pub restores: u64,
     /// Frames that were lost, came twice, or came late.
     pub frames: (u64, u64, u64),
     /// Operations that the state machine answered.
@@ -42,6 +44,7 @@ impl Figures {
         self.power_losses += other.power_losses;
         self.snapshot_installs += other.snapshot_installs;
         self.stops += other.stops;
+        self.restores += other.restores;
         let (lost, twice, late) = other.frames;
         self.frames = (
             self.frames.0 + lost,
@@ -60,9 +63,9 @@ impl fmt::Display for Figures {
         let (lost, twice, late) = self.frames;
         writeln!(
             f,
-            "{} elections, {} power losses, {} snapshots installed, {} nodes stopped by a failed disk; \
+            "{} elections, {} power losses, {} snapshots installed, {} nodes stopped by a failed disk, {} restores; \
              frames: {lost} lost, {twice} twice, {late} late",
-            self.elections, self.power_losses, self.snapshot_installs, self.stops
+            self.elections, self.power_losses, self.snapshot_installs, self.stops, self.restores
         )?;
         writeln!(
             f,

@@ -5,7 +5,8 @@ use anyhow::{Result, anyhow, bail, ensure};
 use node::replica::Replica;
 use raft_store::DigestAnswer;
 
-use super::clients::pools;
+use super::clients::{hosts, pools};
+use super::ledger::Ledger;
 use crate::history::{Held, What};
 
 /// More than there can be.
@@ -33,6 +34,21 @@ pub(super) fn claims(replica: &Replica) -> Result<(u64, Vec<Held>)> {
             }
         }
     })
+}
+
+/// Every running pod has a claim for its address.
+pub(super) fn pods_check(replica: &Replica, ledger: &Ledger) -> Result<()> {
+    let tenant = pools::name(hosts::TENANT)?;
+    for (number, (pod, _)) in ledger.pods.iter().enumerate() {
+        let name = hosts::pod_name(number)?;
+        let claim = replica.applied().read(|state| state.claim(&tenant, &name));
+        let claimed = claim.ok().map(|claim| claim.block);
+        ensure!(
+            pod.address().is_none_or(|address| Some(address) == claimed),
+            "what was acknowledged stays: {name} is {pod:?}, and its claim has {claimed:?}"
+        );
+    }
+    Ok(())
 }
 
 /// The digest at a revision.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::view::EventId;
+use allocator::view::{EventId, EventView};
 use anyhow::{Context, Result};
 use node::replica::{MemberRole, Replica};
 use rand::rngs::StdRng;
@@ -82,7 +82,8 @@ impl Run<'_> {
     /// What does not hold.
     pub(super) fn look(&mut self) -> Result<()> {
         let at = self.sim.elapsed();
-        let at_ms = u64::try_from(at.as_millis())?;
+        let at_ms = u64::try_from((self.clock_before + at).as_millis())?;
+        let is_restored = self.world.book.lock().is_restored();
         let promises = self.world.air.promises();
         let voter = promises.iter().find(|(node, vote)| vote.1 != *node);
         self.looks.voter = voter.map(|(node, _)| *node);
@@ -102,9 +103,15 @@ impl Run<'_> {
                 book.trace.glimpse(at, &glimpse);
                 book.invariants.look(at_ms, &glimpse)?;
             }
-            self.look_at_changes(glimpse)?;
+            // The invariants about events follow a cluster from its first event on.
+            if !is_restored {
+                self.look_at_changes(glimpse)?;
+            }
+            if glimpse.leader == Some(glimpse.node) {
+                self.look_at_members(glimpse.node);
+            }
         }
-        self.watch()
+        if is_restored { Ok(()) } else { self.watch() }
     }
 
     fn look_at_changes(&mut self, glimpse: Glimpse) -> Result<()> {
@@ -152,16 +159,19 @@ impl Run<'_> {
         };
         let mut book = self.world.book.lock();
         book.invariants.counts(&counts)?;
-        book.invariants.settle()?;
-        drop(book);
-        if self.wiped > 0 {
+        book.invariants.settle()
+    }
+
+    fn look_at_members(&mut self, node: u64) {
+        if self.wiped > 0
+            && let Some(replica) = self.world.machine(node).replica()
+        {
             let members = replica.status().members;
             let voters = members
                 .iter()
                 .filter(|member| member.role == MemberRole::Voter);
             self.looks.misses_a_member = voters.count() < self.world.plan.nodes.len();
         }
-        Ok(())
     }
 
     /// Watchers follow the changes, at whichever node they are.
@@ -191,7 +201,7 @@ impl Run<'_> {
                     to_ms: u64::MAX,
                 };
                 book.invariants
-                    .watched(watcher.number, &Told::of(event, clock))?;
+                    .watched(watcher.number, &told(event, clock))?;
             }
         }
         Ok(())
@@ -223,12 +233,20 @@ fn tell(book: &Book, replica: &Replica, mut after: EventId, clock: Between) -> R
         let mut book = book.lock();
         for event in page.items {
             after = event.id;
-            book.invariants.told(&Told::of(event, clock))?;
+            book.invariants.told(&told(event, clock))?;
         }
         if page.next.is_none() {
             return Ok(after);
         }
     }
+}
+
+/// An event for the invariants. They follow the claims of one tenant; of the others they only compare the events.
+fn told(mut event: EventView, clock: Between) -> Told {
+    if event.tenant != pools::tenant() {
+        event.claim = None;
+    }
+    Told::of(event, clock)
 }
 
 /// What a node counts in its pools.

@@ -11,12 +11,14 @@ mod clients;
 mod faults;
 mod figures;
 mod last;
+mod ledger;
 mod links;
 mod look;
 mod net;
 mod operator;
 mod order;
 mod plan;
+mod restore;
 mod trace;
 mod world;
 
@@ -34,6 +36,7 @@ use faults::Faults;
 pub use faults::kinds::Kind;
 pub use figures::Figures;
 use figures::Leaderships;
+use ledger::Recovery;
 use links::{Cut, Links};
 use look::Looks;
 pub use plan::Plan;
@@ -48,6 +51,8 @@ const CONVERGE_WITHIN: Duration = Duration::from_mins(1);
 const QUIET: Duration = Duration::from_secs(2);
 /// A world in which fewer claims got a block goes on undisturbed until as many have: else it has asked too little.
 const CLAIMS_MIN: u64 = 100;
+/// The same for a restored cluster, in pods that start after the recovery.
+const PODS_MIN: u64 = 20;
 /// A sync of a slow disk: longer than a follower waits for its leader.
 const SLOW_SYNC: (Duration, Duration) = (Duration::from_millis(700), Duration::from_millis(900));
 
@@ -78,12 +83,12 @@ pub struct Failure {
 pub fn run(plan: &Plan) -> Result<Outcome, Failure> {
     seeded(plan, |run| {
         let mut faults = Faults::new(run.world.plan.seed);
-        let end = run.sim.elapsed() + run.world.plan.duration;
-        while run.sim.elapsed() < end {
-            faults.step(run)?;
-            run.step()?;
+        run.suffer(&mut faults, run.world.plan.duration)?;
+        run.end(&mut faults)?;
+        if run.world.plan.backup_at.is_some() {
+            run.restore()?;
         }
-        run.end(&mut faults)
+        Ok(())
     })
 }
 
@@ -156,6 +161,8 @@ struct Run<'a> {
     broken: BTreeSet<u64>,
     /// Machines that have got an empty disk.
     wiped: u64,
+    /// For how long the lost cluster ran, if this one was restored from it.
+    clock_before: Duration,
 }
 
 impl Run<'_> {
@@ -184,6 +191,7 @@ impl Run<'_> {
             blamed: BTreeMap::new(),
             broken: BTreeSet::new(),
             wiped: 0,
+            clock_before: Duration::ZERO,
         }
     }
 
@@ -205,6 +213,16 @@ impl Run<'_> {
     fn step(&mut self) -> Result<()> {
         self.sim.step().map_err(|error| anyhow!("{error}"))?;
         self.look()
+    }
+
+    /// Faults come and go for so long.
+    fn suffer(&mut self, faults: &mut Faults, time: Duration) -> Result<()> {
+        let end = self.sim.elapsed() + time;
+        while self.sim.elapsed() < end {
+            faults.step(self)?;
+            self.step()?;
+        }
+        Ok(())
     }
 
     fn steps(&mut self, time: Duration) -> Result<()> {
@@ -243,7 +261,7 @@ impl Run<'_> {
         while self.sim.elapsed() < quiet
             || !self.world.all_serve()
             || self.is_replacing()
-            || self.world.book.lock().claims < CLAIMS_MIN
+            || !self.has_worked()
         {
             ensure!(
                 self.sim.elapsed() < end,
@@ -267,6 +285,12 @@ impl Run<'_> {
             self.step()?;
         }
         self.world.audit()?;
+        for (_, replica) in self.world.replicas() {
+            last::pods_check(&replica, &self.world.book.lock().ledger)?;
+        }
+        if self.world.book.lock().is_restored() {
+            return Ok(());
+        }
         self.world.book.lock().invariants.settle_all()?;
         self.note_last()
     }
@@ -326,6 +350,19 @@ impl Run<'_> {
     fn up(&self) -> Vec<u64> {
         let nodes = self.world.plan.nodes.iter().copied();
         nodes.filter(|id| !self.down.contains_key(id)).collect()
+    }
+
+    /// The clients have asked enough, and the backup was taken if one is planned.
+    fn has_worked(&self) -> bool {
+        let book = self.world.book.lock();
+        match book.ledger.recovery {
+            Recovery::None => {
+                book.claims >= CLAIMS_MIN
+                    && book.backup.is_some() == self.world.plan.backup_at.is_some()
+            }
+            Recovery::Running | Recovery::Ending => false,
+            Recovery::Ended { started } => started >= PODS_MIN,
+        }
     }
 
     /// A member's directory is gone and it has not been replaced yet.

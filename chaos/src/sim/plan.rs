@@ -30,6 +30,10 @@ pub struct Plan {
     pub(super) think_ms: (u64, u64),
     /// From the beginning of a fault to that of the next, in milliseconds.
     pub(super) pause_ms: (u64, u64),
+    /// Access control is on.
+    pub(super) secured: bool,
+    /// When a backup is taken. In such a world the cluster is lost in the end, and restored.
+    pub(super) backup_at: Option<Duration>,
 }
 
 impl Plan {
@@ -69,6 +73,10 @@ impl Plan {
             clients_a_node: random.random_range(2..=4),
             think_ms: (10, random.random_range(60..300)),
             pause_ms: (50, random.random_range(500..4_000)),
+            secured: random.random_bool(0.5),
+            backup_at: random
+                .random_bool(0.3)
+                .then(|| duration.mul_f64(random.random())),
         }
     }
 

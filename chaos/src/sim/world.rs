@@ -21,6 +21,7 @@ use super::clients::{self, Seat};
 use super::net::{Air, SimNet};
 use super::operator;
 use super::plan::Plan;
+use super::restore;
 use crate::invariants::{EntryId, Glimpse};
 
 const QUEUE_COMMANDS_MAX: usize = 256;
@@ -313,8 +314,12 @@ async fn run_node(machine: Machine, plan: Plan, book: Book, air: Air) -> Result<
             number: (id * 1_000_000 + start) * 10 + number,
             seed: mix(plan.seed, id * 10 + number, start),
             think_ms: plan.think_ms,
+            secured: plan.secured,
         };
         tasks.spawn(clients::run(seat, replica.clone(), book.clone()));
+    }
+    if let Some(at) = plan.backup_at {
+        tasks.spawn(restore::back_up(at, replica.clone(), book.clone()));
     }
     tasks.spawn(operator::run(id, replica.clone(), book));
     tasks.spawn(say(machine.clone(), replica.clone()));

@@ -73,25 +73,9 @@ impl Client {
         let pool = names[self.random.random_range(..names.len())];
         let description = format!("edited by {}.{}", self.seat.number, self.commands);
         let command = pools::edit(pool, &description)?;
-        let envelope = self.envelope(command);
-        match self.replica.propose(envelope, DEADLINE).await {
-            Ok(proposed) => match proposed.answer.result {
-                Ok(_) => {
-                    let mut book = self.book.lock();
-                    book.acknowledged += 1;
-                    book.invariants.answered(proposed.answer.revision);
-                    Ok(())
-                }
-                Err(rejection) => bail!("an edit of {pool} was refused: {rejection:?}"),
-            },
-            Err(error) => {
-                let mut book = self.book.lock();
-                match error {
-                    ProposeError::OutcomeUnknown => book.unknown += 1,
-                    _ => book.not_proposed += 1,
-                }
-                Ok(())
-            }
+        match self.send(command).await?.map(|answer| answer.result) {
+            Some(Err(rejection)) => bail!("an edit of {pool} was refused: {rejection:?}"),
+            Some(Ok(_)) | None => Ok(()),
         }
     }
 

@@ -1,14 +1,18 @@
 //! Clients on each simulated node: they ask its replica, and write down what they asked and what they were told.
 
 mod call;
+mod chores;
+pub(super) mod hosts;
 pub(super) mod pools;
 mod work;
 
 use std::time::Duration;
 
+use allocator::access::{Bearer, TokenHash};
+use allocator::answer::Answer;
 use allocator::command::{Command, Envelope};
-use anyhow::{Result, anyhow};
-use node::replica::Replica;
+use anyhow::{Result, bail, ensure};
+use node::replica::{ProposeError, Replica};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -27,6 +31,8 @@ pub(super) struct Seat {
     pub(super) seed: u64,
     /// How long it thinks, in milliseconds.
     pub(super) think_ms: (u64, u64),
+    /// The cluster is to have access control.
+    pub(super) secured: bool,
 }
 
 /// One client, until its node dies. The first that sits at node 1 makes the tenant and its pools.
@@ -51,15 +57,18 @@ pub(super) async fn run(seat: Seat, replica: Replica, book: Book) -> Result<()> 
         let (from, to) = seat.think_ms;
         let think = client.random.random_range(from..=to);
         tokio::time::sleep(Duration::from_millis(think)).await;
-        let (open, closed) = {
+        let (open, closed, is_restored) = {
             let book = client.book.lock();
-            (book.have_pools, book.closed)
+            (book.have_pools, book.closed, book.is_restored())
         };
         if closed {
             return Ok(());
         }
-        if open {
-            client.work().await?;
+        match client.random.random_range(0..100) {
+            _ if !open => {}
+            0..7 => client.chore().await?,
+            7..75 if !is_restored => client.work().await?,
+            _ => client.host_work().await?,
         }
     }
 }
@@ -76,27 +85,66 @@ struct Client {
 }
 
 impl Client {
-    /// Makes the tenant and its pools; false where some of it did not come to an answer.
+    /// Creates the tenants and their pools, and the first token; false if some of it got no answer.
     async fn set_up(&mut self) -> Result<bool> {
-        for command in pools::set_up()? {
+        let is_restored = self.book.lock().is_restored();
+        let hash = TokenHash([u8::from(is_restored); 32]);
+        let first = if self.seat.secured {
+            Command::AccessBegin { hash }
+        } else {
+            Command::Tick
+        };
+        let rest = if is_restored {
+            Vec::new()
+        } else {
+            [pools::set_up()?, chores::set_up()?, hosts::set_up()?].concat()
+        };
+        for command in [first].into_iter().chain(rest) {
             let envelope = self.envelope(command);
             match self.replica.propose(envelope, DEADLINE).await {
-                Ok(proposed) => proposed
-                    .answer
-                    .result
-                    .map(drop)
-                    .map_err(|rejection| anyhow!("{rejection:?}"))?,
+                Ok(proposed) => ensure!(proposed.answer.result.is_ok(), "{:?}", proposed.answer),
                 Err(_) => return Ok(false),
             }
+            let admin = self
+                .replica
+                .applied()
+                .read(|state| state.pass_of(&Bearer::Token(hash)));
+            self.book.lock().ledger.admin = admin.map(|admin| admin.id);
         }
         Ok(true)
+    }
+
+    /// Sends a command as the administrator. It is no part of the history. `None` if it got no answer.
+    async fn send(&mut self, command: Command) -> Result<Option<Answer>> {
+        self.send_as(command, None).await
+    }
+
+    /// The same with another token, if one is given.
+    async fn send_as(&mut self, command: Command, token: Option<u64>) -> Result<Option<Answer>> {
+        let mut envelope = self.envelope(command);
+        envelope.pass = token.map(hosts::shown).or(envelope.pass);
+        let proposed = self.replica.propose(envelope, DEADLINE).await;
+        let mut book = self.book.lock();
+        match proposed {
+            Ok(proposed) => {
+                book.acknowledged += 1;
+                book.invariants.answered(proposed.answer.revision);
+                return Ok(Some(proposed.answer));
+            }
+            Err(ProposeError::OutcomeUnknown) => book.unknown += 1,
+            Err(error @ (ProposeError::TooLarge { .. } | ProposeError::NotActive { .. })) => {
+                bail!("{error}")
+            }
+            Err(_) => book.not_proposed += 1,
+        }
+        Ok(None)
     }
 
     /// A command under a name of its own, by which it is known again in what it changed.
     fn envelope(&mut self, command: Command) -> Envelope {
         self.commands += 1;
         Envelope {
-            pass: None,
+            pass: self.book.lock().ledger.admin.map(hosts::shown),
             actor: "".into(),
             source: format!("{}.{}", self.seat.number, self.commands).into(),
             command,

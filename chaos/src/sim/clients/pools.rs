@@ -108,24 +108,9 @@ pub(in crate::sim) fn names() -> impl Iterator<Item = &'static str> {
 
 /// What makes all of it, in order.
 pub(super) fn set_up() -> Result<Vec<Command>> {
-    let mut commands = vec![Command::TenantCreate(Box::new(TenantSpec {
-        name: tenant(),
-        labels: Labels::new(),
-        annotations: Labels::new(),
-        description: "".into(),
-        quota: Quota::default(),
-    }))];
+    let mut commands = vec![tenant_create(TENANT)?];
     for pool in POOLS {
-        let source = PoolSource::Root {
-            space: None,
-            cidrs: vec![PoolCidr {
-                cidr: prefix(pool.cidr)?,
-                subnet: None,
-                gateway: None,
-            }],
-        };
-        let mut spec = PoolSpec::new(tenant(), name(pool.name)?, source);
-        spec.life.grace_seconds = Some(pool.grace_s);
+        let mut spec = root(tenant(), pool.name, pool.cidr, pool.grace_s)?;
         if pool.name == "xact" {
             spec.min_prefix_length = Some(28);
         }
@@ -135,6 +120,31 @@ pub(super) fn set_up() -> Result<Vec<Command>> {
         commands.push(Command::PoolCreate(Box::new(spec)));
     }
     Ok(commands)
+}
+
+pub(super) fn tenant_create(tenant: &str) -> Result<Command> {
+    Ok(Command::TenantCreate(Box::new(TenantSpec {
+        name: name(tenant)?,
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        description: "".into(),
+        quota: Quota::default(),
+    })))
+}
+
+/// A root pool with a grace period.
+pub(super) fn root(tenant: Name, pool: &str, cidr: &str, grace_s: u32) -> Result<PoolSpec> {
+    let source = PoolSource::Root {
+        space: None,
+        cidrs: vec![PoolCidr {
+            cidr: prefix(cidr)?,
+            subnet: None,
+            gateway: None,
+        }],
+    };
+    let mut spec = PoolSpec::new(tenant, name(pool)?, source);
+    spec.life.grace_seconds = Some(grace_s);
+    Ok(spec)
 }
 
 /// A pool's description is edited, which must touch nobody.

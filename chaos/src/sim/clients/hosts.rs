@@ -1,0 +1,243 @@
+//! Hosts that start and stop pods, with tokens of the role `node`, and the operator who rotates those tokens.
+//!
+//! Pods with even numbers get an address from their host's block (`nodeBlock`), the others from a pool with a grace period.
+
+use allocator::access::{Bearer, Grant, NodeGrant, PassKind, PassSpec, ShownPass, TokenHash};
+use allocator::answer::{Outcome, Rejection};
+use allocator::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
+use allocator::name::{Name, Owner};
+use allocator::recovery::RecoveryReport;
+use anyhow::{Result, anyhow, bail, ensure};
+use rand::Rng;
+use rand::seq::IndexedRandom;
+
+use super::Client;
+use super::pools::{self, name};
+use crate::sim::ledger::{HOSTS, PODS, Pod, Recovery};
+
+/// The tenant of all pods.
+pub(in crate::sim) const TENANT: &str = "hosts";
+/// The pool that hosts get blocks of, and the pool that they share.
+const POOLS: [(&str, &str, u32); 2] = [("blocks", "10.2.0.0/28", 0), ("shared", "10.3.0.0/29", 1)];
+
+/// The commands that create the tenant and its pools.
+pub(super) fn set_up() -> Result<Vec<Command>> {
+    let mut commands = vec![pools::tenant_create(TENANT)?];
+    for (pool, cidr, grace_s) in POOLS {
+        let spec = pools::root(name(TENANT)?, pool, cidr, grace_s)?;
+        commands.push(Command::PoolCreate(Box::new(spec)));
+    }
+    Ok(commands)
+}
+
+pub(in crate::sim) fn pod_name(number: usize) -> Result<Name> {
+    name(&format!("pod-{number}"))
+}
+
+fn host_name(host: usize) -> Result<Name> {
+    name(&format!("host-{host}"))
+}
+
+fn claim(number: usize) -> Result<ClaimSpec> {
+    let node = host_name(number % HOSTS)?;
+    let pool = PoolRef {
+        tenant: None,
+        name: name(POOLS[number % 2].0)?,
+    };
+    let owner = Owner::new(&format!("{node}/{number}")).map_err(|error| anyhow!("{error}"))?;
+    let block = NodeBlock {
+        node,
+        prefix_length: 31,
+        blocks_max: 8,
+        keep_empty_seconds: 1,
+    };
+    Ok(ClaimSpec {
+        owner: Some(owner),
+        node_block: number.is_multiple_of(2).then(|| Box::new(block)),
+        ..ClaimSpec::new(name(TENANT)?, pod_name(number)?, pool)
+    })
+}
+
+impl Client {
+    /// Does the next thing for one pod, or for the operator.
+    pub(super) async fn host_work(&mut self) -> Result<()> {
+        let number = self.random.random_range(..PODS);
+        let host = number % HOSTS;
+        let ledger = self.book.lock().ledger.clone();
+        if ledger.all_recovered() && matches!(ledger.recovery, Recovery::Running | Recovery::Ending)
+        {
+            return self.recovery_end(host).await;
+        }
+        if ledger.admin.is_none() {
+            return self.pod_work(number, None).await;
+        }
+        let tokens = &ledger.tokens[host];
+        let valid = tokens.last().filter(|token| !ledger.is_revoked(**token));
+        match (valid, self.random.random_range(0..20)) {
+            (None, _) => self.token_create(host).await,
+            (Some(token), 0) => self.token_revoke(*token).await,
+            (Some(token), 1) => self.trespass((number + 1) % PODS, *token).await,
+            // A node that lags behind authenticates a revoked token, so the state machine has to refuse it.
+            (Some(_), 2..5) => {
+                let any = tokens.choose(&mut self.random).copied();
+                self.pod_work(number, any).await
+            }
+            (Some(token), _) => self.pod_work(number, Some(*token)).await,
+        }
+    }
+
+    async fn pod_work(&mut self, number: usize, token: Option<u64>) -> Result<()> {
+        let (pod, version) = self.book.lock().ledger.pods[number];
+        let command = match pod {
+            Pod::Pending => Command::ClaimCreate(Box::new(claim(number)?)),
+            Pod::Unrecovered { address } => Command::ClaimCreate(Box::new(ClaimSpec {
+                cidr: Some(address),
+                recovery: true,
+                ..claim(number)?
+            })),
+            Pod::Running { generation, .. } => {
+                return self
+                    .book
+                    .lock()
+                    .ledger
+                    .set(number, Pod::Stopped { generation });
+            }
+            Pod::Stopped { generation } => Command::ClaimRelease(ClaimRelease {
+                tenant: name(TENANT)?,
+                name: pod_name(number)?,
+                generation: Some(generation),
+            }),
+        };
+        let Some(answer) = self.send_as(command, token).await? else {
+            return Ok(());
+        };
+        let ledger = &mut self.book.lock().ledger;
+        if let (Some(token), Ok(_)) = (token, &answer.result) {
+            ledger.accepted(token, answer.revision)?;
+        }
+        if ledger.pods[number].1 != version {
+            return Ok(());
+        }
+        match (pod, answer.result) {
+            (_, Ok(Outcome::ClaimCreated(claim) | Outcome::ClaimRepeated(claim))) => {
+                let (address, generation) = (claim.block, claim.generation);
+                if let Recovery::Ended { started } = &mut ledger.recovery {
+                    *started += 1;
+                }
+                ledger.set(
+                    number,
+                    Pod::Running {
+                        address,
+                        generation,
+                    },
+                )
+            }
+            (
+                Pod::Stopped { .. },
+                Ok(_) | Err(Rejection::ClaimNotFound { .. } | Rejection::GenerationStale { .. }),
+            ) => ledger.set(number, Pod::Pending),
+            (_, Err(Rejection::PassOver))
+            | (Pod::Pending, Err(Rejection::PoolExhausted { .. } | Rejection::PoolClosed { .. })) => {
+                Ok(())
+            }
+            (_, other) => bail!(
+                "no address has two holders: pod {number} is {pod:?}, and was answered {other:?}"
+            ),
+        }
+    }
+
+    /// A host claims for a pod of another host.
+    async fn trespass(&mut self, number: usize, token: u64) -> Result<()> {
+        let command = Command::ClaimCreate(Box::new(claim(number)?));
+        let answer = self.send_as(command, Some(token)).await?;
+        ensure!(
+            answer.as_ref().is_none_or(|answer| answer.result.is_err()),
+            "a host acts only for itself: token {token} was answered {answer:?}"
+        );
+        Ok(())
+    }
+
+    async fn token_create(&mut self, host: usize) -> Result<()> {
+        let grant = NodeGrant {
+            tenant: name(TENANT)?,
+            node: Some(host_name(host)?),
+            pools: Vec::new(),
+            make_pools: false,
+        };
+        let spec = PassSpec {
+            name: name(&format!("token-{:x}", self.random.random::<u64>()))?,
+            bearer: Bearer::Token(TokenHash(self.random.random())),
+            grants: vec![Grant::Node(Box::new(grant))],
+            ends_at_ms: None,
+        };
+        let answer = self.send(Command::PassCreate(Box::new(spec))).await?;
+        match answer.map(|answer| answer.result) {
+            Some(Ok(Outcome::PassCreated(token))) => {
+                self.book.lock().ledger.tokens[host].push(token.id);
+            }
+            Some(other) => bail!("the creation of a token was answered {other:?}"),
+            None => {}
+        }
+        Ok(())
+    }
+
+    async fn token_revoke(&mut self, id: u64) -> Result<()> {
+        let kind = PassKind::Token;
+        let applied = self.replica.applied();
+        let tokens = applied.read(|state| state.passes(kind, None, 1_000).items);
+        let Some(token) = tokens.into_iter().find(|token| token.id == id) else {
+            // An earlier revocation went through unacknowledged, or this node lags. The host gets another token.
+            let ledger = &mut self.book.lock().ledger;
+            return if ledger.is_revoked(id) {
+                Ok(())
+            } else {
+                ledger.revoked(id, u64::MAX)
+            };
+        };
+        let name = token.spec.name;
+        match self.send(Command::PassDelete { kind, name }).await? {
+            Some(answer) => self.book.lock().ledger.revoked(id, answer.revision),
+            None => Ok(()),
+        }
+    }
+
+    /// A host reports, and the operator opens one pool and then all.
+    async fn recovery_end(&mut self, host: usize) -> Result<()> {
+        self.book.lock().ledger.recovery = Recovery::Ending;
+        let applied = self.replica.applied();
+        let Some(restore) = applied.read(|state| state.restores().last().copied()) else {
+            return Ok(());
+        };
+        let report = RecoveryReport {
+            tenant: name(TENANT)?,
+            node: host_name(host)?,
+            restore_revision: restore.revision,
+            recovered: 0,
+            conflicts: Vec::new(),
+        };
+        let open = Command::PoolOpen {
+            tenant: name(TENANT)?,
+            pool: name(POOLS[0].0)?,
+        };
+        for command in [
+            Command::RecoveryReport(Box::new(report)),
+            open,
+            Command::RecoveryEnd,
+        ] {
+            let Some(answer) = self.send(command).await? else {
+                return Ok(());
+            };
+            ensure!(answer.result.is_ok(), "the recovery ends: {answer:?}");
+        }
+        let ledger = &mut self.book.lock().ledger;
+        if ledger.recovery == Recovery::Ending {
+            ledger.recovery = Recovery::Ended { started: 0 };
+        }
+        Ok(())
+    }
+}
+
+/// The credential of a token.
+pub(super) fn shown(id: u64) -> ShownPass {
+    ShownPass { id, node: None }
+}

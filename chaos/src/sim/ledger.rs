@@ -1,0 +1,134 @@
+//! What hosts know without asking the cluster: which pod uses which address, and which tokens were revoked.
+//!
+//! The ledger outlives the cluster, so it also judges a cluster that was restored from a backup.
+
+use std::collections::BTreeMap;
+
+use allocator::prefix::Prefix;
+use anyhow::{Result, ensure};
+
+/// Number of hosts.
+pub(super) const HOSTS: usize = 3;
+/// Number of pod names. Pod `n` runs on host `n % HOSTS`.
+pub(super) const PODS: usize = 18;
+
+/// The state of a pod name.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Pod {
+    /// It needs an address.
+    #[default]
+    Pending,
+    /// It uses an address.
+    Running { address: Prefix, generation: u64 },
+    /// It uses an address that the restored cluster has not confirmed yet.
+    Unrecovered { address: Prefix },
+    /// It has stopped, and the release is not acknowledged yet.
+    Stopped { generation: u64 },
+}
+
+/// How far a recovery is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Recovery {
+    /// The cluster was never restored.
+    #[default]
+    None,
+    /// Hosts recover their addresses.
+    Running,
+    /// The operator has asked for its end.
+    Ending,
+    /// So many pods have started since it ended.
+    Ended { started: u64 },
+}
+
+/// See the module.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Ledger {
+    /// Each pod, and how often its state has changed: an answer counts only for the state in which it was asked for.
+    pub(super) pods: [(Pod, u64); PODS],
+    pub(super) recovery: Recovery,
+    /// The id of the administrator's token, while access control is on.
+    pub(super) admin: Option<u64>,
+    /// The ids of each host's tokens, oldest first.
+    pub(super) tokens: [Vec<u64>; HOSTS],
+    /// By token: the revision of its revocation.
+    revoked: BTreeMap<u64, u64>,
+    /// By token: the highest revision at which a command with it was accepted.
+    accepted: BTreeMap<u64, u64>,
+}
+
+impl Pod {
+    pub(super) fn address(self) -> Option<Prefix> {
+        match self {
+            Self::Running { address, .. } | Self::Unrecovered { address } => Some(address),
+            Self::Pending | Self::Stopped { .. } => None,
+        }
+    }
+}
+
+impl Ledger {
+    /// Changes the state of a pod.
+    ///
+    /// # Errors
+    /// Another pod uses the same address.
+    pub(super) fn set(&mut self, number: usize, pod: Pod) -> Result<()> {
+        self.pods[number] = (pod, self.pods[number].1 + 1);
+        let mut others = self.pods.iter().enumerate().filter(|(n, _)| *n != number);
+        let other = pod
+            .address()
+            .and_then(|address| others.find(|(_, (other, _))| other.address() == Some(address)));
+        ensure!(
+            other.is_none(),
+            "no address has two holders: pod {number} is {pod:?}, and so is {other:?}"
+        );
+        Ok(())
+    }
+
+    /// The cluster is lost, and its tokens with it. The pods go on.
+    pub(super) fn cluster_lost(&mut self) {
+        for (pod, _) in &mut self.pods {
+            if let Some(address) = pod.address() {
+                *pod = Pod::Unrecovered { address };
+            }
+        }
+        self.recovery = Recovery::Running;
+        self.admin = None;
+        for token in self.tokens.iter().flatten() {
+            self.revoked.insert(*token, 0);
+        }
+        self.accepted.clear();
+    }
+
+    pub(super) fn all_recovered(&self) -> bool {
+        let mut pods = self.pods.iter();
+        pods.all(|(pod, _)| !matches!(pod, Pod::Unrecovered { .. }))
+    }
+
+    pub(super) fn is_revoked(&self, token: u64) -> bool {
+        self.revoked.contains_key(&token)
+    }
+
+    /// A revocation was acknowledged.
+    pub(super) fn revoked(&mut self, token: u64, revision: u64) -> Result<()> {
+        self.revoked.insert(token, revision);
+        self.token_check(token)
+    }
+
+    /// A command with this token was accepted.
+    pub(super) fn accepted(&mut self, token: u64, revision: u64) -> Result<()> {
+        let highest = self.accepted.entry(token).or_default();
+        *highest = revision.max(*highest);
+        self.token_check(token)
+    }
+
+    fn token_check(&self, token: u64) -> Result<()> {
+        if let (Some(revoked), Some(accepted)) =
+            (self.revoked.get(&token), self.accepted.get(&token))
+        {
+            ensure!(
+                accepted < revoked,
+                "a revoked token is refused: token {token} was revoked at revision {revoked} and accepted at {accepted}"
+            );
+        }
+        Ok(())
+    }
+}

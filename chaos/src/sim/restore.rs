@@ -7,7 +7,7 @@ use std::time::Duration;
 use allocator::state::RestoreOptions;
 use anyhow::{Context, Result};
 use node::replica::Replica;
-use raft_store::backup::Backup;
+use raft_store::backup::{Backup, BackupStream};
 use raft_store::env::Env;
 use raft_store::env::sim::{SimEnv, SimFs};
 
@@ -33,21 +33,12 @@ pub(super) async fn back_up(at: Duration, replica: Replica, book: Book) -> Resul
         if now() < at || !has_pools {
             continue;
         }
-        // A faulty disk fails a backup; the next attempt may succeed.
-        let Ok(file) = replica.backup().await else {
-            continue;
-        };
-        let Ok(size) = file.size() else { continue };
-        let mut bytes = vec![0; usize::try_from(size)?];
-        if file
-            .read_at(0, &mut bytes)
-            .is_ok_and(|read| read == bytes.len())
-        {
-            let mut book = book.lock();
-            book.trace
-                .event(now(), &format!("a backup of {size} bytes"));
-            book.backup.get_or_insert(bytes);
-        }
+        let chunks = BackupStream::of(replica.applied()).await?;
+        let bytes = chunks.collect::<Result<Vec<_>, _>>()?.concat();
+        let mut book = book.lock();
+        book.trace
+            .event(now(), &format!("a backup of {} bytes", bytes.len()));
+        book.backup.get_or_insert(bytes);
     }
     Ok(())
 }

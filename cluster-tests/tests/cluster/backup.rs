@@ -1,5 +1,7 @@
 //! Backups of a running cluster, and what begins with them.
 
+mod recovery;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -109,7 +111,7 @@ async fn a_new_cluster_goes_on_from_a_backup_and_gives_no_number_twice() -> Resu
         "--data-dir",
         text(&target)?,
     ])?;
-    ensure!(told.contains("All pools drain, 1 of them"), "{told}");
+    ensure!(told.contains("All pools (1) are closed"), "{told}");
     other.start_all()?;
     other.ready_all().await?;
     for id in other.ids() {
@@ -124,8 +126,8 @@ async fn a_new_cluster_goes_on_from_a_backup_and_gives_no_number_twice() -> Resu
     let mut connection = other.connection(3);
     let new = json!({ "name": "new", "pool": "p" });
     let refused = tenant.claim(&mut connection, &new).await?;
-    ensure!(refused.code() == "pool_draining", "{refused:?}");
-    let reserved = json!({ "name": "late", "pool": "p", "purpose": "Reservation",
+    ensure!(refused.code() == "pool_closed", "{refused:?}");
+    let reserved = json!({ "name": "late", "pool": "p", "recovery": true,
         "cidr": late["status"]["allocatedCIDR"] });
     tenant
         .claim(&mut connection, &reserved)

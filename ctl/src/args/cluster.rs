@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use super::events::ClusterSettings;
+use super::files::Import;
 use super::shared::{Destroy, DryRun};
 
 /// `cluster …`
@@ -33,6 +34,31 @@ pub(crate) enum ClusterCommand {
         /// In the folder, delete all but so many of the newest backups
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
         keep: Option<u16>,
+    },
+    /// After a restore: record what is really in use, from files that import reads, and open those pools
+    #[command(
+        mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
+        mut_arg("update", |flag| flag.hide(true)),
+        mut_arg("report", |flag| flag.hide(true))
+    )]
+    Recover {
+        #[command(flatten)]
+        import: Box<Import>,
+        /// Release the backup's claims that the files do not list, in the files' pools
+        #[arg(long, conflicts_with_all = ["status", "end"])]
+        release_unlisted: bool,
+        /// Do not open the pools
+        #[arg(long, conflicts_with_all = ["status", "end"])]
+        keep_closed: bool,
+        /// Show the closed pools and the reports of the hosts, in all tenants
+        #[arg(long, conflicts_with_all = ["files", "end"])]
+        status: bool,
+        /// Open all closed pools of all tenants, and end the recovery
+        #[arg(long, conflicts_with = "files")]
+        end: bool,
+        /// With --end: do not ask for confirmation
+        #[arg(long, short, conflicts_with_all = ["files", "status"])]
+        yes: bool,
     },
     /// Turn a learner that has caught up into a voter
     Promote {

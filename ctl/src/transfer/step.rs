@@ -112,6 +112,11 @@ impl Place {
         }
     }
 
+    /// The row has no name, so its claim is named after its block.
+    pub(crate) fn is_unnamed(&self) -> bool {
+        self.name == super::named::named_by_block(&self.cidr)
+    }
+
     /// The file and the line.
     pub(crate) fn at(&self) -> String {
         match self.line {

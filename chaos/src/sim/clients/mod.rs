@@ -51,6 +51,9 @@ pub(super) async fn run(seat: Seat, replica: Replica, book: Book) -> Result<()> 
     while seat.node == 1 && !client.book.lock().have_pools {
         if client.set_up().await? {
             client.book.lock().have_pools = true;
+        } else {
+            // A proposal can fail without any time passing.
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
     loop {
@@ -87,6 +90,10 @@ struct Client {
 impl Client {
     /// Creates the tenants and their pools, and the first token; false if some of it got no answer.
     async fn set_up(&mut self) -> Result<bool> {
+        // A cluster that formed before it had heard from every member begins with the first state version.
+        if self.replica.upgrade(false, DEADLINE).await.is_err() {
+            return Ok(false);
+        }
         let is_restored = self.book.lock().is_restored();
         let hash = TokenHash([u8::from(is_restored); 32]);
         let first = if self.seat.secured {

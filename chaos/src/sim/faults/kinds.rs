@@ -76,6 +76,8 @@ kinds! {
     Stall => "stall",
     /// A node's wall clock is set, by up to 63 years.
     WallClock => "wall clock",
+    /// All wall clocks are set, and after a while set right again.
+    AllWallClocks => "wall clocks of all",
 }
 
 impl Kind {

@@ -59,6 +59,8 @@ enum Undo {
     Speed(u64),
     /// The member whose directory is gone is replaced.
     Replace(u64),
+    /// All wall clocks are set back by so many milliseconds.
+    Clocks(i64),
     /// Nothing has to be done.
     Nothing,
 }
@@ -383,6 +385,13 @@ impl Faults {
                 run.world.machine(one).wall_jump(by_s * 1_000);
                 (Duration::ZERO, vec![one], Undo::Nothing)
             }
+            Kind::AllWallClocks => {
+                let by_s: i64 = *[70, 31_536_000, -31_536_000].choose(&mut self.random)?;
+                for (_, machine) in run.world.machines() {
+                    machine.wall_jump(by_s * 1_000);
+                }
+                (long, all, Undo::Clocks(by_s * 1_000))
+            }
             _ => return None,
         })
     }
@@ -416,6 +425,11 @@ fn end(run: &mut Run<'_>, over: &Active) {
         Undo::Clear(nodes) => {
             for node in nodes {
                 run.world.air.set(*node, Weather::default());
+            }
+        }
+        Undo::Clocks(by_ms) => {
+            for (_, machine) in run.world.machines() {
+                machine.wall_jump(-by_ms);
             }
         }
         Undo::Replace(node) => run.world.book.lock().order = Some(Order::new(*node)),

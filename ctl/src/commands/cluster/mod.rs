@@ -5,6 +5,7 @@ mod correct_time;
 mod digest;
 mod members;
 mod readiness;
+mod recover;
 mod status;
 
 use std::io::{self, IsTerminal};
@@ -32,6 +33,26 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         ClusterCommand::Replace(replace) => members::replace(context, replace).await,
         ClusterCommand::Transfer { id, dry_run } => members::transfer(context, id, dry_run).await,
         ClusterCommand::Backup { file, keep } => backup::backup(context, &file, keep).await,
+        ClusterCommand::Recover { status: true, .. } => recover::status::show(context).await,
+        ClusterCommand::Recover {
+            end: true,
+            yes,
+            import,
+            ..
+        } => recover::status::end(context, yes, import.dry_run).await,
+        ClusterCommand::Recover {
+            import,
+            release_unlisted,
+            keep_closed,
+            ..
+        } => {
+            let options = recover::Recover {
+                import: *import,
+                release_unlisted,
+                keep_closed,
+            };
+            recover::run(context, &options).await
+        }
         ClusterCommand::Promote { id, dry_run } => {
             let cluster = context.writer(dry_run).member_promote(id).await?.body;
             tell(id, "promoted", "", dry_run);

@@ -1,0 +1,270 @@
+//! The recovery after a restore, judged by a ledger that is kept outside of ipamd.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::http::Connection;
+use cluster_tests::tenant::Tenant;
+use cluster_tests::{TestCluster, binary};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const TENANT: &str = "acme";
+/// More names than the pool has addresses, so that addresses change hands.
+const NAMES: u32 = 90;
+
+/// The holders' own record: address and generation by name.
+#[derive(Clone, Default)]
+struct Holders(BTreeMap<String, (String, u64)>);
+
+impl Holders {
+    /// Sends the claim of a name, and records the answer if it is a block. Returns the status.
+    async fn claim(&mut self, tenant: &Tenant, to: &mut Connection, name: &str) -> Result<u16> {
+        let claim = json!({ "name": name, "pool": "p", "owner": format!("team/{name}") });
+        let reply = tenant.claim(to, &claim).await?;
+        if reply.status < 300 {
+            let status = &reply.json()["status"];
+            let address = status["allocatedCIDR"].as_str().context("a block")?;
+            let other = self
+                .0
+                .iter()
+                .find(|(other, (has, _))| has == address && *other != name);
+            ensure!(
+                other.is_none(),
+                "{name} got {address}, which {other:?} uses"
+            );
+            let generation = status["generation"].as_u64().context("a generation")?;
+            let before = self
+                .0
+                .insert(name.to_owned(), (address.to_owned(), generation));
+            ensure!(
+                before.is_none_or(|(had, _)| had == address),
+                "{name} was renumbered"
+            );
+        }
+        Ok(reply.status)
+    }
+
+    /// Claims and releases at random. Time passes, so that some grace periods end.
+    async fn churn(&mut self, tenant: &Tenant, to: &mut Connection, steps: u64) -> Result<()> {
+        let mut random = StdRng::seed_from_u64(steps);
+        for step in 0..steps {
+            let name = format!("h{}", random.random_range(..NAMES));
+            if let Some((_, generation)) = self.0.remove(&name) {
+                tenant.release(to, &name, generation).await?.expect(200)?;
+            } else {
+                let status = self.claim(tenant, to, &name).await?;
+                ensure!(matches!(status, 201 | 507), "{name}: {status}");
+            }
+            if step % 25 == 0 {
+                advance(to, 400_000).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn csv(&self) -> String {
+        let mut text = "name,cidr,owner\n".to_owned();
+        for (name, (address, _)) in &self.0 {
+            writeln!(text, "{name},{address},team/{name}").expect("a string takes it");
+        }
+        text
+    }
+}
+
+async fn advance(to: &mut Connection, ms: u64) -> Result<Value> {
+    let body = json!({ "ms": ms });
+    to.post("/v1/cluster/clock/advance", &body)
+        .await?
+        .expect(200)
+}
+
+/// A cluster with the tenant and its pool `p`.
+async fn prepared(size: u64) -> Result<(TestCluster, Tenant)> {
+    let cluster = TestCluster::prepared(size, &["--test-clock"], None)?;
+    let cluster = cluster.started().await?;
+    let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/26"], "graceSeconds": 600 });
+    let tenant = Tenant::with_pool(&mut cluster.connection(1), TENANT, &pool).await?;
+    Ok((cluster, tenant))
+}
+
+async fn backup(cluster: &TestCluster, folder: &TempDir) -> Result<PathBuf> {
+    let mut connection = cluster.connection(1);
+    let reply = connection
+        .get("/v1/cluster/backup?consistency=linearizable")
+        .await?;
+    let file = folder.path().join("backup");
+    fs::write(&file, &reply.body)?;
+    Ok(file)
+}
+
+async fn restored(file: &Path, size: u64) -> Result<TestCluster> {
+    let cluster = TestCluster::prepared(size, &["--test-clock"], None)?;
+    let mut restore = Command::new(binary::ipamd()?);
+    restore.args(["restore", "--from"]).arg(file);
+    let output = restore
+        .arg("--data-dir")
+        .arg(cluster.data_dir(1))
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+    cluster.started().await
+}
+
+/// Runs `ipamctl cluster recover` with a file of this content, if there is any. Returns the exit code and all output.
+fn recover(cluster: &TestCluster, content: &str, flags: &[&str]) -> Result<(i32, String)> {
+    let home = TempDir::with_prefix("ipam-recover-")?;
+    fs::write(home.path().join("in-use.csv"), content)?;
+    let Output {
+        status,
+        stdout,
+        stderr,
+    } = Command::new(binary::ipamctl()?)
+        .env(
+            "IPAMCTL_ENDPOINTS",
+            format!("http://{}", cluster.address(1)),
+        )
+        .env("IPAMCTL_TENANT", TENANT)
+        .env("XDG_CONFIG_HOME", home.path())
+        .current_dir(home.path())
+        .stdin(Stdio::null())
+        .args(["cluster", "recover"])
+        .args((!content.is_empty()).then_some("in-use.csv"))
+        .args(flags)
+        .output()?;
+    let text = String::from_utf8([stdout, stderr].concat())?;
+    Ok((status.code().context("an exit code")?, text))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_address_has_two_holders_after_two_restores_of_one_backup() -> Result<()> {
+    let folder = TempDir::with_prefix("ipam-recover-")?;
+    let (mut cluster, tenant) = prepared(3).await?;
+    let mut holders = Holders::default();
+    holders
+        .churn(&tenant, &mut cluster.connection(1), 150)
+        .await?;
+    let file = backup(&cluster, &folder).await?;
+    for steps in [1_000, 300] {
+        let mut to = cluster.connection(1);
+        holders.churn(&tenant, &mut to, steps).await?;
+        let lost = holders.clone();
+        let revision = to.get("/v1/tenants").await?.json()["revision"].to_string();
+        cluster.kill_all()?;
+        cluster = restored(&file, 3).await?;
+
+        let mut to = cluster.connection(2);
+        advance(&mut to, 3_600_000).await?;
+        for number in 0..NAMES {
+            let status = holders
+                .claim(&tenant, &mut to, &format!("h{number}"))
+                .await?;
+            ensure!(status == 503, "h{number}: {status}");
+        }
+        let watch = to
+            .get(&tenant.path(&format!("events?fromRevision={revision}")))
+            .await?;
+        ensure!(watch.code() == "compacted", "{watch:?}");
+        let read = to
+            .get_with("/v1/tenants", "If-Min-Revision", &revision)
+            .await?;
+        read.expect(200)?;
+
+        let (code, text) = recover(&cluster, &holders.csv(), &["--release-unlisted"])?;
+        ensure!(code == 0 && text.contains("pool p opened"), "{text}");
+        let (code, text) = recover(&cluster, &holders.csv(), &["--release-unlisted"])?;
+        ensure!(
+            code == 0 && text.contains("0 added, 0 replaced, 0 released"),
+            "{text}"
+        );
+        let claims = tenant.claims(&mut to).await?;
+        ensure!(claims.keys().eq(holders.0.keys()), "{claims:?}");
+        for (name, (_, generation)) in &lost.0 {
+            ensure!(holders.claim(&tenant, &mut to, name).await? == 200);
+            if holders.0[name].1 != *generation {
+                let late = tenant.release(&mut to, name, *generation).await?;
+                ensure!(late.code() == "generation_stale", "{late:?}");
+            }
+        }
+    }
+    holders
+        .churn(&tenant, &mut cluster.connection(3), 200)
+        .await?;
+    cluster.same_digest().await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_wins_over_the_backup_and_a_bad_row_keeps_the_pool_closed() -> Result<()> {
+    let folder = TempDir::with_prefix("ipam-recover-")?;
+    let (cluster, tenant) = prepared(1).await?;
+    let mut holders = Holders::default();
+    for name in ["a", "b", "c", "d"] {
+        holders
+            .claim(&tenant, &mut cluster.connection(1), name)
+            .await?;
+    }
+    let (code, text) = recover(&cluster, &holders.csv(), &[])?;
+    ensure!(code == 2 && text.contains("was not restored"), "{text}");
+    let cluster = restored(&backup(&cluster, &folder).await?, 1).await?;
+    let mut to = cluster.connection(1);
+    // a and b have swapped, c has no name in the file, d is missing, and x has a typing error.
+    let rows = "name,cidr,owner\na,10.0.0.1,other\nb,10.0.0.0,\n,10.0.0.2,\nxx,10.0.0.9,\n";
+
+    let before = tenant.claims(&mut to).await?;
+    let (code, text) = recover(&cluster, rows, &["--dry-run", "--release-unlisted"])?;
+    ensure!(
+        code == 0 && text.contains("1 unchanged, 1 added, 2 replaced, 1 released"),
+        "{text}"
+    );
+    ensure!(tenant.claims(&mut to).await? == before);
+
+    let bad = format!("{rows}y,10.9.9.9,\n");
+    let (code, text) = recover(&cluster, &bad, &["--release-unlisted"])?;
+    ensure!(code == 5 && text.contains("no pool was opened"), "{text}");
+    ensure!(holders.claim(&tenant, &mut to, "new").await? == 503);
+    let (code, text) = recover(&cluster, "", &["--end"])?;
+    ensure!(code == 2 && text.contains("still closed: p"), "{text}");
+
+    let (code, text) = recover(&cluster, &rows.replace("xx", "x"), &[])?;
+    ensure!(code == 0 && text.contains("1 unlisted and kept"), "{text}");
+    let list = to.get(&tenant.path("claims")).await?.expect(200)?;
+    let shown = |claim: &Value| {
+        let fields = [
+            &claim["name"],
+            &claim["status"]["allocatedCIDR"],
+            &claim["owner"],
+        ];
+        fields
+            .map(|field| field.as_str().unwrap_or("-").to_owned())
+            .join(" ")
+    };
+    let claims: Vec<String> = list["items"]
+        .as_array()
+        .context("items")?
+        .iter()
+        .map(shown)
+        .collect();
+    let expected = [
+        "a 10.0.0.1/32 other",
+        "b 10.0.0.0/32 team/b",
+        "c 10.0.0.2/32 team/c",
+        "d 10.0.0.3/32 team/d",
+        "x 10.0.0.9/32 -",
+    ];
+    ensure!(claims == expected, "{claims:?}");
+
+    // The pool is open, so a stale file takes no address from its holder.
+    let (code, text) = recover(&cluster, rows, &[])?;
+    ensure!(
+        code == 5 && text.contains("the pool is open and has x"),
+        "{text}"
+    );
+    let (code, text) = recover(&cluster, "", &["--end"])?;
+    ensure!(code == 0 && text.contains("has ended"), "{text}");
+    Ok(())
+}

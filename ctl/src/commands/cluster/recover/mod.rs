@@ -1,0 +1,312 @@
+//! `ipamctl cluster recover`: makes a restored cluster agree with what is really in use, and opens its pools.
+//!
+//! 1. The files win over the backup, and over an earlier run. They never displace a claim in an open pool, or a pod that its host
+//!    has recovered.
+//! 2. No pool is opened, and no unlisted claim released, unless every row was applied.
+//! 3. A run can be repeated, also after an interruption.
+
+mod differences;
+mod inventory;
+pub(super) mod status;
+
+use std::collections::BTreeMap;
+
+use allocator::name::Name;
+use api::plural::counted;
+use api::problem::{Code, Problem};
+use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease};
+use api::views::BatchResult;
+use client::{Client, Consistency};
+
+use self::differences::{Change, Difference, Differences};
+use self::inventory::{Held, Inventory};
+use crate::args::{Format, Import};
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output;
+use crate::transfer::{Plan, Step};
+
+/// Most operations in a batch. A claim with many labels is large, and a request has at most 1 MiB.
+const BATCH_OPERATIONS_MAX: usize = 500;
+const BATCH_BYTES_MAX: usize = 768 << 10;
+
+/// The files, and what to do besides applying them.
+pub(super) struct Recover {
+    pub(super) import: Import,
+    pub(super) release_unlisted: bool,
+    pub(super) keep_closed: bool,
+}
+
+pub(super) async fn run(context: &Context, recover: &Recover) -> Result<(), Failure> {
+    if recover.import.update || recover.import.report.is_some() {
+        let reason = "--update and --report are flags of import; '-o json' prints the differences";
+        return Err(Failure::Usage(reason.to_owned()));
+    }
+    let tenant = context.tenant()?;
+    // A node that lags would show a state from before an earlier run.
+    let fresh = context.client.with_consistency(Consistency::Linearizable);
+    let state = fresh.tenant_recovery_show(tenant).await?.body;
+    let restore_revision = state.restore_revision.ok_or_else(|| {
+        let reason = "this cluster was not restored from a backup; 'ipamctl import' adds claims";
+        Failure::Usage(reason.to_owned())
+    })?;
+    let inventory = Inventory::load(&context.client, tenant, restore_revision).await?;
+    let mut differences = Differences::new(&inventory);
+    let unreadable = compare(context, recover, &mut differences).await?;
+    let is_dry = recover.import.dry_run.dry_run;
+    if !is_dry {
+        apply(&context.client, tenant, &mut differences).await?;
+    }
+    let failed = unreadable + differences.conflicts();
+    let unlisted = differences.unlisted();
+    let releases = recover.release_unlisted && failed == 0;
+    if releases && !is_dry {
+        release(&context.client, tenant, &unlisted).await?;
+    }
+    let change = if releases {
+        Change::Release
+    } else {
+        Change::Unlisted
+    };
+    let lines = unlisted.iter().map(|held| unlisted_line(change, held));
+    differences.lines.extend(lines);
+    report(context, &differences, is_dry)?;
+    if failed > 0 {
+        return Err(Failure::InPart(format!(
+            "{} could not be applied, so no pool was opened; correct them and run the command again",
+            counted(failed, "row")
+        )));
+    }
+    open(context, recover, &inventory, &differences).await?;
+    if state.active {
+        output::note(
+            "'ipamctl cluster recover --status' shows what is still closed; '--end' ends the recovery",
+        );
+    }
+    Ok(())
+}
+
+/// Reads the files. Returns the number of rows that cannot be read.
+async fn compare(
+    context: &Context,
+    recover: &Recover,
+    differences: &mut Differences<'_>,
+) -> Result<usize, Failure> {
+    let mut plan = Plan::new(context, &recover.import).await?;
+    let (mut unreadable, mut skipped) = (0, BTreeMap::<String, u64>::new());
+    while let Some(step) = plan.next().await? {
+        match step {
+            Step::Pool { place, pool } => differences.pool(&place, *pool),
+            Step::Claim { place, claim, .. } => differences.claim(&place, *claim),
+            Step::Exists(_) => differences.unchanged += 1,
+            Step::Skipped { reason, .. } => *skipped.entry(reason).or_default() += 1,
+            Step::Refused { place, detail, .. } => {
+                unreadable += 1;
+                output::note(&format!("{}: {detail}", place.at()));
+            }
+            Step::Note(text) => output::note(&text),
+        }
+    }
+    for (reason, rows) in skipped {
+        output::note(&format!("{} skipped: {reason}", counted(rows, "row")));
+    }
+    Ok(unreadable)
+}
+
+/// Creates the pools and sends the recovery claims. A refusal turns its line into a conflict.
+async fn apply(
+    client: &Client,
+    tenant: &Name,
+    differences: &mut Differences<'_>,
+) -> Result<(), Failure> {
+    let refuse = |line: &mut Difference, problem: &Problem| {
+        line.change = Change::Conflict;
+        line.detail.clone_from(&problem.detail);
+    };
+    for (line, pool) in &differences.pools {
+        match client.pool_recover(tenant, pool).await {
+            Ok(_) => {}
+            Err(client::Error::Refused(problem)) => refuse(&mut differences.lines[*line], &problem),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let mut operations = Vec::new();
+    for wanted in &differences.claims {
+        let mut claim = wanted.claim.clone();
+        claim.recovery = true;
+        if wanted.succeeds {
+            inherit(client, tenant, &mut claim).await?;
+        }
+        operations.push(BatchOperation {
+            create_claim: Some(claim),
+            release_claim: None,
+        });
+    }
+    release(client, tenant, &differences.blockers).await?;
+    let results = send(client, tenant, operations).await?;
+    for (wanted, result) in differences.claims.iter().zip(results) {
+        let line = &mut differences.lines[wanted.line];
+        match result.problem {
+            Some(problem)
+                if wanted.is_implied && problem.known_code() == Some(Code::AddressTaken) =>
+            {
+                "reserved already".clone_into(&mut line.detail);
+            }
+            Some(problem) => refuse(line, &problem),
+            None => {}
+        }
+        if let Some(claim) = result.body {
+            line.pool = claim.status.pool.to_string();
+            differences.covered.insert(line.pool.clone());
+        }
+    }
+    Ok(())
+}
+
+/// Fills in what the row leaves open from the cluster's claim of the same name.
+async fn inherit(client: &Client, tenant: &Name, claim: &mut ClaimCreate) -> Result<(), Failure> {
+    let Some(Ok(name)) = claim.name.as_deref().map(Name::new) else {
+        return Ok(());
+    };
+    let before = match client.claim_show(tenant, &name).await {
+        Ok(answer) => answer.body,
+        Err(client::Error::Refused(problem)) if problem.status == 404 => return Ok(()),
+        Err(error) => return Err(error.into()),
+    };
+    claim.ttl_seconds = claim.ttl_seconds.or(before.ttl_seconds);
+    claim.grace_seconds = claim.grace_seconds.or(before.grace_seconds);
+    claim.reclaim_policy = claim.reclaim_policy.or(before.reclaim_policy);
+    if claim.labels.is_empty() {
+        claim.labels = before.labels;
+    }
+    if claim.annotations.is_empty() {
+        claim.annotations = before.annotations;
+    }
+    if claim.description.is_empty() {
+        claim.description = before.description;
+    }
+    Ok(())
+}
+
+/// Releases claims by generation. One that has ended meanwhile is no error.
+async fn release(client: &Client, tenant: &Name, claims: &[&Held]) -> Result<(), Failure> {
+    let operations = claims.iter().map(|held| BatchOperation {
+        create_claim: None,
+        release_claim: Some(ClaimRelease {
+            name: held.name.clone(),
+            generation: Some(held.generation),
+        }),
+    });
+    let results = send(client, tenant, operations.collect()).await?;
+    let mut problems = results.into_iter().filter_map(|result| result.problem);
+    match problems.find(|problem| !matches!(problem.status, 404 | 412)) {
+        Some(problem) => Err(client::Error::Refused(problem).into()),
+        None => Ok(()),
+    }
+}
+
+/// Sends operations in order, in batches. One result for each.
+async fn send(
+    client: &Client,
+    tenant: &Name,
+    operations: Vec<BatchOperation>,
+) -> Result<Vec<BatchResult>, Failure> {
+    let mut results = Vec::with_capacity(operations.len());
+    let mut operations = operations.into_iter().peekable();
+    while operations.peek().is_some() {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < BATCH_OPERATIONS_MAX
+            && bytes < BATCH_BYTES_MAX
+            && let Some(operation) = operations.next()
+        {
+            bytes += serde_json::to_vec(&operation)
+                .map_err(client::Error::Unwritable)?
+                .len();
+            batch.push(operation);
+        }
+        let batch = Batch {
+            atomic: false,
+            operations: batch,
+        };
+        results.extend(client.batch_apply(tenant, &batch).await?.body.results);
+    }
+    Ok(results)
+}
+
+fn unlisted_line(change: Change, held: &Held) -> Difference {
+    Difference {
+        change,
+        block: held.block.to_string(),
+        pool: held.pool.clone(),
+        name: held.name.clone(),
+        owner: held.owner.clone(),
+        detail: "in the backup, and in none of the files".to_owned(),
+    }
+}
+
+fn report(context: &Context, differences: &Differences<'_>, is_dry: bool) -> Result<(), Failure> {
+    if !differences.lines.is_empty()
+        || matches!(context.output.format(), Format::Json | Format::Yaml)
+    {
+        context.output.list(&differences.lines, None)?;
+    }
+    let count = |change| {
+        differences
+            .lines
+            .iter()
+            .filter(|line| line.change == change)
+            .count()
+    };
+    output::note(&format!(
+        "{} unchanged, {} added, {} replaced, {} released, {} unlisted and kept{}",
+        differences.unchanged,
+        count(Change::Add) + count(Change::Pool),
+        count(Change::Replace),
+        count(Change::Release),
+        count(Change::Unlisted),
+        if is_dry { " (dry run)" } else { "" }
+    ));
+    Ok(())
+}
+
+/// Opens the pools that the files cover, unless others than this tenant's files have to report on them.
+async fn open(
+    context: &Context,
+    recover: &Recover,
+    inventory: &Inventory,
+    differences: &Differences<'_>,
+) -> Result<(), Failure> {
+    let tenant = context.tenant()?;
+    let hosts = status::waiting_hosts(
+        inventory,
+        &context.client.tenant_recovery_show(tenant).await?.body,
+    );
+    for pool in &differences.covered {
+        let known = inventory.pools.get(pool);
+        if known.is_some_and(|known| !known.is_closed()) || pool.is_empty() {
+            continue;
+        }
+        let reason = if recover.keep_closed {
+            Some("--keep-closed was given".to_owned())
+        } else if pool.contains('/') {
+            Some("it belongs to another tenant".to_owned())
+        } else if known.is_some_and(|known| !known.shared_with.is_empty()) {
+            Some("it is shared, so other tenants have to recover their claims first".to_owned())
+        } else {
+            let hosts = hosts.get(pool);
+            hosts.map(|hosts| format!("the CNI agents of {hosts} have not reported"))
+        };
+        match (reason, Name::new(pool)) {
+            (Some(reason), _) => output::note(&format!("pool {pool} stays closed: {reason}")),
+            (None, _) if recover.import.dry_run.dry_run => {
+                output::note(&format!("pool {pool} would be opened (dry run)"));
+            }
+            (None, name) => {
+                let name = name.map_err(|error| Failure::File(format!("{pool}: {error}")))?;
+                context.client.pool_open(tenant, &name).await?;
+                output::note(&format!("pool {pool} opened"));
+            }
+        }
+    }
+    Ok(())
+}

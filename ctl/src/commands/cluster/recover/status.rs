@@ -1,0 +1,209 @@
+//! `cluster recover --status` and `--end`: what is still closed, and which hosts have reported.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use api::plural::counted;
+use api::views::{HostReport, Recovery, TenantRecovery};
+use client::Filter;
+use serde::Serialize;
+
+use super::inventory::{Inventory, is_host_block};
+use crate::args::DryRun;
+use crate::confirm::confirm;
+use crate::context::{Context, collect};
+use crate::failure::Failure;
+use crate::output::{self, printable};
+
+/// The label on pools that the CNI plugin created.
+const CNI_NETWORK_LABEL: &str = "cni.network";
+/// Most names in a message.
+const NAMED_MAX: usize = 10;
+
+/// The state of the recovery in all tenants.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    #[serde(flatten)]
+    cluster: Recovery,
+    tenants: Vec<Tenant>,
+}
+
+/// A tenant that has closed pools or reports.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Tenant {
+    name: String,
+    /// Without the blocks of hosts.
+    closed_pools: BTreeSet<String>,
+    /// Those of them that no CNI agent recovers.
+    pools_without_agents: BTreeSet<String>,
+    /// Hosts that have pods in closed pools according to the backup, and have not reported.
+    waiting_for: BTreeSet<String>,
+    hosts: Vec<HostReport>,
+}
+
+pub(in crate::commands::cluster) async fn show(context: &Context) -> Result<(), Failure> {
+    let status = load(context).await?;
+    let name = if status.cluster.active {
+        "active"
+    } else {
+        "inactive"
+    };
+    context.output.document(&status, name, |_| text(&status))
+}
+
+pub(in crate::commands::cluster) async fn end(
+    context: &Context,
+    yes: bool,
+    dry_run: DryRun,
+) -> Result<(), Failure> {
+    let status = load(context).await?;
+    if !status.cluster.active {
+        output::note("no recovery is active");
+        return Ok(());
+    }
+    let doubts: Vec<String> = status.tenants.iter().flat_map(doubts).collect();
+    for doubt in &doubts {
+        output::note(&format!("warning: {doubt}"));
+    }
+    let what = "addresses that are in use may be allocated again";
+    confirm(what, "end", doubts.is_empty() || yes || dry_run.dry_run).await?;
+    context.writer(dry_run).recovery_end().await?;
+    let pools = counted(status.cluster.closed_pools, "pool");
+    output::note(&if dry_run.dry_run {
+        format!("the recovery would end, and {pools} would be opened (dry run)")
+    } else {
+        format!("the recovery has ended; {pools} opened")
+    });
+    Ok(())
+}
+
+/// By pool: the names of the hosts that have pods in it according to the backup, and have not reported.
+pub(super) fn waiting_hosts(
+    inventory: &Inventory,
+    state: &TenantRecovery,
+) -> BTreeMap<String, String> {
+    let waiting = waiting(inventory, state).into_iter();
+    waiting.map(|(pool, hosts)| (pool, named(&hosts))).collect()
+}
+
+fn waiting(inventory: &Inventory, state: &TenantRecovery) -> BTreeMap<String, BTreeSet<String>> {
+    let reported: BTreeSet<&str> = state.hosts.iter().map(|host| host.node.as_str()).collect();
+    let mut waiting = BTreeMap::<String, BTreeSet<String>>::new();
+    for held in inventory.claims.values() {
+        let is_open = inventory
+            .pools
+            .get(&held.pool)
+            .is_some_and(|pool| !pool.is_closed());
+        if let Some(host) = &held.host
+            && !is_open
+            && !reported.contains(host.as_str())
+        {
+            let pool = inventory.opened_with(&held.pool);
+            waiting.entry(pool).or_default().insert(host.clone());
+        }
+    }
+    waiting
+}
+
+async fn load(context: &Context) -> Result<Status, Failure> {
+    let client = &context.client;
+    let cluster = client.recovery_show().await?.body;
+    let mut tenants = Vec::new();
+    if let Some(restore) = cluster.restores.last() {
+        let page = |filter| async move { client.tenant_list(&filter).await };
+        for tenant in collect(Filter::new(), None, page).await?.0 {
+            let state = client.tenant_recovery_show(&tenant.name).await?.body;
+            let inventory = Inventory::load(client, &tenant.name, restore.revision).await?;
+            let tenant = tenant_of(tenant.name.as_str(), &inventory, state);
+            let is_done = tenant.closed_pools.is_empty() && tenant.waiting_for.is_empty();
+            tenants.extend((!is_done || !tenant.hosts.is_empty()).then_some(tenant));
+        }
+    }
+    Ok(Status { cluster, tenants })
+}
+
+fn tenant_of(name: &str, inventory: &Inventory, state: TenantRecovery) -> Tenant {
+    let closed = || {
+        let pools = inventory.pools.iter();
+        pools.filter(|(_, pool)| pool.is_closed() && !is_host_block(pool))
+    };
+    let pods = inventory.claims.values().filter(|held| held.host.is_some());
+    let with_pods: BTreeSet<String> = pods.map(|held| inventory.opened_with(&held.pool)).collect();
+    let without_agents = closed().filter(|(name, pool)| {
+        !with_pods.contains(*name) && !pool.labels.0.contains_key(CNI_NETWORK_LABEL)
+    });
+    Tenant {
+        name: name.to_owned(),
+        closed_pools: closed().map(|(name, _)| name.clone()).collect(),
+        pools_without_agents: without_agents.map(|(name, _)| name.clone()).collect(),
+        waiting_for: waiting(inventory, &state).into_values().flatten().collect(),
+        hosts: state.hosts,
+    }
+}
+
+/// Reasons not to open a tenant's pools yet.
+fn doubts(tenant: &Tenant) -> Vec<String> {
+    let conflicts = tenant.hosts.iter().filter(|host| host.conflict_count > 0);
+    let conflicts = conflicts.map(|host| host.node.to_string()).collect();
+    [
+        (&tenant.pools_without_agents, "pools that are still closed"),
+        (&tenant.waiting_for, "hosts that have not reported"),
+        (&conflicts, "hosts with conflicts"),
+    ]
+    .into_iter()
+    .filter(|(names, _)| !names.is_empty())
+    .map(|(names, what)| format!("tenant {} has {what}: {}", tenant.name, named(names)))
+    .collect()
+}
+
+fn named(names: &BTreeSet<String>) -> String {
+    let first: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
+    match names.len() - first.len() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}
+
+fn text(status: &Status) -> String {
+    let Some(restore) = status.cluster.restores.last() else {
+        return "This cluster was not restored from a backup.\n".to_owned();
+    };
+    let mut text = String::new();
+    let mut line = |line: String| {
+        writeln!(text, "{}", printable(&line)).expect("writing to a string does not fail");
+    };
+    line(format!(
+        "Restored:  {}, from a backup of {}",
+        restore.restored_at, restore.backup_at
+    ));
+    line(format!(
+        "Recovery:  {}",
+        if status.cluster.active {
+            "active"
+        } else {
+            "ended"
+        }
+    ));
+    for tenant in &status.tenants {
+        line(format!("Tenant {}", tenant.name));
+        for pool in &tenant.closed_pools {
+            line(format!("  pool {pool}: closed"));
+        }
+        for host in &tenant.waiting_for {
+            line(format!("  host {host}: has not reported"));
+        }
+        for host in &tenant.hosts {
+            let (node, at, recovered) = (&host.node, host.reported_at, host.recovered);
+            let conflicts = counted(host.conflict_count, "conflict");
+            line(format!(
+                "  host {node}: reported at {at}, {recovered} recovered, {conflicts}"
+            ));
+            for conflict in &host.conflicts {
+                line(format!("    {conflict}"));
+            }
+        }
+    }
+    text
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Map, Value, json};
 
 use crate::arguments::{Install, Places};
-use crate::config::STATE_DIR;
+use crate::config::{STATE_DIR, defaults};
 use crate::failure::Failure;
 use crate::note;
 use crate::state::{node_file, write_with};
@@ -23,6 +23,13 @@ pub(crate) fn run(install: &Install) -> Result<(), Failure> {
             name.as_bytes(),
             0o644,
         )?;
+    }
+    if !install.endpoints.is_empty() {
+        let mut ipam = Map::new();
+        section_fill(&mut ipam, install);
+        ipam.retain(|key, _| defaults::KEYS.contains(&key.as_str()));
+        let path = defaults::file(&install.places.state_dir);
+        place(&path, Value::Object(ipam).to_string().as_bytes(), 0o644)?;
     }
     let own = std::env::current_exe().map_err(|error| Failure::file(Path::new(TYPE), &error))?;
     place(&install.bin_dir.join(TYPE), &read(&own)?, 0o755)?;

@@ -4,6 +4,7 @@
 //! the network's name and version first, then where ipamd is ([`Reach`]), then what an attachment gets ([`addresses`]).
 
 pub(crate) mod addresses;
+pub(crate) mod defaults;
 mod fields;
 mod flat_file;
 mod host_local;
@@ -94,9 +95,12 @@ impl Config {
             let message = format!("invalid characters found in network name {network:?}");
             return Err(Failure::config(message));
         }
+        let version = Version::parse(&version)?;
+        let mut ipam = whole.object("ipam")?;
+        defaults::merge(&mut ipam)?;
         Ok(Self {
-            version: Version::parse(&version)?,
-            ipam: whole.object("ipam")?,
+            version,
+            ipam,
             network,
             whole,
         })

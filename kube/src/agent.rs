@@ -29,7 +29,7 @@ use crate::netlink::{self, Route};
 /// How often the pool is checked for new blocks: one small read.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How often the Nodes are listed to notice a changed address.
-const NODES_INTERVAL: Duration = Duration::from_secs(60);
+const NODES_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {

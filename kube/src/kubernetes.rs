@@ -139,9 +139,9 @@ impl Kubernetes {
 
     /// Sets a label to `true`, or removes it.
     pub(crate) async fn node_label(&self, node: &str, label: &str, set: bool) -> Result<()> {
-        let patch = json!({"metadata": {"labels": {label: set.then_some("true")}}});
+        let change = json!({"metadata": {"labels": {label: set.then_some("true")}}});
         let path = format!("/api/v1/nodes/{node}");
-        self.write(Method::PATCH, &path, &patch).await.map(drop)
+        self.write(Method::PATCH, &path, &change).await.map(drop)
     }
 
     /// Records a warning that `kubectl describe node` shows.

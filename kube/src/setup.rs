@@ -21,6 +21,7 @@ use crate::log::{self, Problems};
 const TENANT_RECORD: &str = "ipamd-tenant";
 
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub(crate) struct Arguments {
     #[command(flatten)]
     kubernetes: kubernetes::Arguments,

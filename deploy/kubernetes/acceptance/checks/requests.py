@@ -74,7 +74,8 @@ def insist(cluster, method, path, body=None, avoided=None):
                 if status < 400:
                     return document
                 last = f"{status} {document}"
-                if status < 500 and status not in (408, 429):
+                # A `Status` is the answer of the API server's proxy, for a pod that is gone.
+                if status < 500 and status not in (408, 429) and document.get("kind") != "Status":
                     raise Failed(f"{method} {path}: {last}")
             except (OSError, http.client.HTTPException) as error:
                 last = repr(error)

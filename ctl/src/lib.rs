@@ -7,6 +7,7 @@
 //! 4. Every command can be repeated after any failure: claims have names, releases have generations. A generation, revision or
 //!    epoch that the user did not state is printed before anything is sent.
 
+mod archive;
 mod args;
 mod clock;
 mod commands;

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 const TOLERANCE_MS: u64 = 2_000;
 /// plus its age divided by this: monotonic clocks drift by up to 200 ppm.
 const DRIFT_DIVISOR: u64 = 5_000;
+/// A date that is off by no more than this is as good as any.
+const CERTAIN_MS: u64 = 1_000;
 
 /// One moment on both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +69,14 @@ impl Correction {
         let anchor = self.anchor?;
         let latest = self.at.carried_to(anchor.now_ms);
         Some(latest.saturating_sub(anchor.wall_ms))
+    }
+
+    /// Whether it has left the dates of the events around a time uncertain.
+    pub fn is_uncertain_at(&self, at_ms: u64) -> bool {
+        let from_ms = self.anchor.map_or(0, |anchor| anchor.wall_ms);
+        self.first_revision < self.exact_revision
+            && (from_ms..=self.at.wall_ms).contains(&at_ms)
+            && self.uncertainty_ms().is_none_or(|ms| ms > CERTAIN_MS)
     }
 
     /// By how much a moment is dated later than it can have been.

@@ -18,8 +18,6 @@ use super::State;
 const AUTOMATIC_MIN_MS: u64 = 60_000;
 /// A step back undoes a forward step if they differ by at most the forward step divided by this.
 const MISMATCH_DIVISOR: u64 = 20;
-/// A date that is off by no more than this is as good as any.
-const CERTAIN_MS: u64 = 1_000;
 /// Most corrections that the state lists.
 const CORRECTIONS_MAX: usize = 16;
 
@@ -32,12 +30,7 @@ impl State {
     /// The correction that has left the dates of the events around a time uncertain.
     pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
         let mut corrections = self.meta.corrections.iter();
-        corrections.find(|correction| {
-            let from_ms = correction.anchor.map_or(0, |anchor| anchor.wall_ms);
-            correction.first_revision < correction.exact_revision
-                && (from_ms..=correction.at.wall_ms).contains(&at_ms)
-                && correction.uncertainty_ms().is_none_or(|ms| ms > CERTAIN_MS)
-        })
+        corrections.find(|correction| correction.is_uncertain_at(at_ms))
     }
 
     /// Moves both clocks by the stamp of an entry.

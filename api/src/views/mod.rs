@@ -51,7 +51,7 @@ pub use recovery::{HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};
 pub use settings::Settings;
 pub use tenant::{Quota, Tenant, TenantStatus, Usage};
-pub use time::TimeCorrected;
+pub use time::{TimeCorrected, redated_warning};
 pub use watch::{EVENT_STREAM, WatchEvent, WatchObject, WatchType};
 
 /// One page of a list.

@@ -1,5 +1,6 @@
 //! A correction of the cluster's wall time.
 
+use allocator::clock::Correction;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -13,4 +14,15 @@ pub struct TimeCorrected {
     pub time: Time,
     /// By how much the cluster's time was set back; 0 if it was not ahead.
     pub step_seconds: u64,
+}
+
+/// The warning for an answer about a time at which a correction has left the dates uncertain.
+pub fn redated_warning(correction: &Correction) -> String {
+    let uncertainty = match correction.uncertainty_ms() {
+        Some(ms) => format!("{} s", ms.div_ceil(1_000)),
+        None => "the length of an outage".to_owned(),
+    };
+    format!(
+        "The clocks were wrong around this time. Events were redated afterwards, and may be off by up to {uncertainty}."
+    )
 }

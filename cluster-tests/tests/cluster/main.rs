@@ -3,6 +3,7 @@
 //! One program, since its tests wait for most of their time: they do it together.
 
 mod access;
+mod archive;
 mod backup;
 mod backup_faults;
 mod bad_start;
@@ -31,4 +32,5 @@ mod stopping;
 mod synced_before_answer;
 mod transfer;
 mod upgrade;
+mod wall_clocks;
 mod watch;

@@ -35,6 +35,11 @@ async fn run(name: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn archive_of_the_history() -> Result<()> {
+    run("archive.md").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_and_recovery() -> Result<()> {
     run("backup.md").await
 }

@@ -1,4 +1,6 @@
-//! Arguments of `history`, `watch` and `cluster settings`.
+//! Arguments of `history`, `archive`, `watch` and `cluster settings`.
+
+use std::path::PathBuf;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -27,8 +29,22 @@ pub(crate) struct History {
     /// Only of this owner
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner: Option<String>,
+    /// Read this archive instead of asking the cluster
+    #[arg(long, value_name = "DIR")]
+    pub(crate) archive: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) paging: Paging,
+}
+
+/// `archive`
+#[derive(Debug, Args)]
+pub(crate) struct Archive {
+    /// The directory of the archive; it is created if necessary
+    #[arg(value_name = "DIR")]
+    pub(crate) directory: PathBuf,
+    /// Keep running, and archive new events every second
+    #[arg(long)]
+    pub(crate) follow: bool,
 }
 
 /// `watch`

@@ -26,7 +26,7 @@ use shared::{block, name, pool_ref, pool_selector, some_selector};
 pub(crate) use access::{Audit, BindingCommand, ConfigCommand, TokenCommand};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, Patience};
 pub(crate) use edit::{AboutEdit, ClaimEdit, PoolEdit, PoolResize, TenantEdit};
-pub(crate) use events::{ClusterSettings, History, Watch};
+pub(crate) use events::{Archive, ClusterSettings, History, Watch};
 pub(crate) use files::{Apply, Export, ExportFormat, Exported, Import, Manifests, Source};
 pub(crate) use handout::{Handout, HandoutEdit};
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
@@ -153,6 +153,9 @@ pub(crate) enum Command {
         /// Show who held it at a revision or time, such as 2026-03-01T12:00:00Z
         #[arg(long, value_name = "REVISION|TIME")]
         at: Option<String>,
+        /// Read this archive instead of asking the cluster
+        #[arg(long, requires = "at", value_name = "DIR")]
+        archive: Option<std::path::PathBuf>,
         /// The routing domain [default: default]
         #[arg(long, value_parser = name, value_name = "NAME")]
         space: Option<Name>,
@@ -170,6 +173,8 @@ pub(crate) enum Command {
     },
     /// List who held which block, and when
     History(History),
+    /// Copy the events of all tenants into one JSON Lines file a day
+    Archive(Archive),
     /// Watch events as they happen
     Watch(Watch),
     /// Create or update what the files describe

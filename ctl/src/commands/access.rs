@@ -135,8 +135,8 @@ pub(super) async fn audit(context: &Context, command: Audit) -> Result<(), Failu
         ("who", command.who),
         ("since", command.since),
     ]);
-    let page = |filter: Filter| async move { context.client.change_list(&filter).await };
-    context.list(filter, &command.paging, page).await
+    let page = |filter: Filter| async move { context.client.change_page(&filter).await };
+    super::history::list(context, filter, &command.paging, page).await
 }
 
 /// `user@acme, viewer`

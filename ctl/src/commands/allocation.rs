@@ -112,11 +112,21 @@ pub(super) async fn lookup(
         .and_then(api::views::Allocation::holder_name);
     context
         .output
-        .document(&found, &holder.unwrap_or_default(), |_| text(&found))
+        .document(&found, &holder.unwrap_or_default(), |_| text(&found))?;
+    super::history::note_reach(found.history_since);
+    if let Some(warning) = &found.warning {
+        output::note(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 /// The pools from the root to the innermost, then the holder, one fact on a line.
 fn text(found: &Lookup) -> String {
+    render(&facts(found))
+}
+
+/// The lines of [`text`], each with its title.
+pub(super) fn facts(found: &Lookup) -> Vec<(&'static str, String)> {
     let pools: Vec<String> = found.pools.iter().map(ToString::to_string).collect();
     let chain = if pools.is_empty() {
         "none contains it".to_owned()
@@ -193,11 +203,20 @@ fn text(found: &Lookup) -> String {
             "free"
         };
         let holder = holder.unwrap_or_else(|| without.to_owned());
+        let description = other.claim.as_ref().map(|claim| &claim.description);
+        let description = description.filter(|text| !text.is_empty());
+        let description = description
+            .map(|text| format!(" ({text})"))
+            .unwrap_or_default();
         lines.push((
             "Elsewhere",
-            format!("space {}, pool {pool}: {holder}", other.space),
+            format!("space {}, pool {pool}: {holder}{description}", other.space),
         ));
     }
+    lines
+}
+
+pub(super) fn render(lines: &[(&str, String)]) -> String {
     let lines = lines
         .iter()
         .map(|(title, value)| format!("{:<12}{}", format!("{title}:"), printable(value)));

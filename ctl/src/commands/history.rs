@@ -1,13 +1,16 @@
 //! `ipamctl history`
 
-use allocator::name::Name;
-use api::views::Holding;
-use client::Filter;
+use std::cell::Cell;
 
-use crate::args::{History, filter};
-use crate::context::Context;
+use allocator::name::Name;
+use api::scalar::Time;
+use api::views::{HistoryPage, Holding, List, ListOf};
+use client::{Answer, Error, Filter};
+
+use crate::args::{Format, History, Paging, filter};
+use crate::context::{Context, collect};
 use crate::failure::Failure;
-use crate::output::{Column, Row, columns, shown};
+use crate::output::{self, Column, Row, columns, shown};
 
 /// Lists holdings.
 pub(super) async fn run(context: &Context, command: History) -> Result<(), Failure> {
@@ -24,8 +27,54 @@ pub(super) async fn run(context: &Context, command: History) -> Result<(), Failu
         ("pool", name(&command.pool)),
         ("owner", command.owner),
     ]);
-    let page = |filter: Filter| async move { context.client.history_list(tenant, &filter).await };
-    context.list(filter, &command.paging, page).await
+    let page = |filter: Filter| async move { context.client.history_page(tenant, &filter).await };
+    list(context, filter, &command.paging, page).await
+}
+
+/// Shows a list about the past, and how far back the history reaches.
+pub(super) async fn list<T: Row, F>(
+    context: &Context,
+    filter: Filter,
+    paging: &Paging,
+    page: impl Fn(Filter) -> F,
+) -> Result<(), Failure>
+where
+    F: Future<Output = Result<Answer<HistoryPage<List<T>>>, Error>>,
+{
+    let since = Cell::new(None);
+    let items_of = |filter| async {
+        let answer = page(filter).await?;
+        since.set(since.get().max(answer.body.history_since));
+        Ok(Answer {
+            status: answer.status,
+            revision: answer.revision,
+            body: answer.body.list,
+        })
+    };
+    let (items, revision) = collect(filter, paging.limit, items_of).await?;
+    let history_since = since.get();
+    if matches!(context.output.format(), Format::Json | Format::Yaml) {
+        let list = ListOf {
+            items,
+            next_page_token: None,
+            revision: revision.unwrap_or(0),
+        };
+        let page = HistoryPage {
+            list,
+            history_since,
+        };
+        return context.output.document(&page, "", |_| String::new());
+    }
+    context.output.list(&items, revision)?;
+    note_reach(history_since);
+    Ok(())
+}
+
+/// Says how far back the cluster's history reaches. Nodes of 0.2.0 do not report it.
+pub(super) fn note_reach(since: Option<Time>) {
+    if let Some(since) = since {
+        output::note(&format!("the history reaches back to {since}"));
+    }
 }
 
 impl Row for Holding {

@@ -3,6 +3,7 @@
 mod access;
 mod allocation;
 mod apply;
+mod archived;
 mod cascade;
 mod claim;
 mod cluster;
@@ -23,7 +24,7 @@ mod watch;
 
 use clap::CommandFactory;
 
-use crate::args::{Cli, Command};
+use crate::args::{Cli, Command, History};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{self, Output};
@@ -41,9 +42,31 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         return config::run(&cli.global, command);
     }
     let settings = Settings::load(&cli.global)?;
+    // An archive is read without a client, whose certificates and token may be long gone.
+    let output = Output::new(cli.global.output);
+    match &cli.command {
+        Command::Lookup {
+            cidr,
+            space,
+            at: Some(at),
+            archive: Some(directory),
+        } => {
+            let question = archived::question(settings.tenant()?, *cidr, space.as_ref(), at)?;
+            return archived::lookup(output, directory.clone(), question).await;
+        }
+        Command::History(
+            asked @ History {
+                archive: Some(directory),
+                ..
+            },
+        ) => {
+            return archived::history(output, &settings, directory.clone(), asked).await;
+        }
+        _ => {}
+    }
     let context = Context {
         client: settings.client()?,
-        output: Output::new(cli.global.output),
+        output,
         settings,
     };
     match cli.command {
@@ -53,15 +76,18 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Allocation(command) => allocation::run(&context, command).await,
         Command::Owner(command) => owner::run(&context, command).await,
         Command::Reconcile(asked) => reconcile::run(&context, asked).await,
-        Command::Lookup { cidr, space, at } => {
-            allocation::lookup(&context, cidr, space.as_ref(), at.as_deref()).await
-        }
+        Command::Lookup {
+            cidr, space, at, ..
+        } => allocation::lookup(&context, cidr, space.as_ref(), at.as_deref()).await,
         Command::Search {
             words,
             all_tenants,
             paging,
         } => search::run(&context, &words, all_tenants, &paging).await,
         Command::History(command) => history::run(&context, command).await,
+        Command::Archive(asked) => {
+            crate::archive::run(&context, &asked.directory, asked.follow).await
+        }
         Command::Watch(command) => watch::run(&context, command).await,
         Command::Apply(apply) => apply::run(&context, &apply).await,
         Command::Plan(manifests) => apply::plan(&context, &manifests).await,

@@ -12,7 +12,7 @@ use allocator::view::LookupView;
 use api::problem::{Problem, Viewer};
 use api::requests::{path, query};
 use api::scalar::Time;
-use api::views::Lookup;
+use api::views::{Lookup, redated_warning};
 use hyper::StatusCode;
 
 use crate::http::answer::{self, Answered, Failure};
@@ -167,11 +167,5 @@ fn date_warning(state: &State, at_ms: u64, ahead_ms: Option<u64>) -> Option<Stri
     if let Some(warning) = ahead_ms.and_then(|ahead| time_ahead_warning(ahead, state.version())) {
         return Some(format!("The answer may be wrong: {warning}"));
     }
-    let uncertainty = match state.uncertain_correction(at_ms)?.uncertainty_ms() {
-        Some(ms) => format!("{} s", ms.div_ceil(1_000)),
-        None => "the length of an outage".to_owned(),
-    };
-    Some(format!(
-        "The clocks were wrong around this time. Events were redated afterwards, and may be off by up to {uncertainty}."
-    ))
+    state.uncertain_correction(at_ms).map(redated_warning)
 }

@@ -1,0 +1,193 @@
+//! The clocks of all hosts are a year ahead, and are corrected.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use api::scalar::Time;
+use cluster_tests::released::Released;
+use cluster_tests::wait::until;
+use cluster_tests::{TestCluster, binary};
+use raft_store::env::{Env, RealEnv};
+use serde_json::json;
+use tempfile::TempDir;
+
+use crate::archive::Operator;
+
+const YEAR_S: i64 = 365 * 86_400;
+/// Redated events are exact up to the time that a stamp takes.
+const MARGIN: Duration = Duration::from_millis(500);
+const WITHIN: Duration = Duration::from_mins(1);
+
+/// The wall clock of the nodes that [`Self::wrap`] starts. The machine's own is never set.
+struct Clocks(TempDir);
+
+impl Clocks {
+    fn new() -> Result<Self> {
+        let clocks = Self(TempDir::with_prefix("ipam-clocks-")?);
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../chaos/src/real/preload.c");
+        let mut compile = Command::new("cc");
+        compile
+            .args(["-shared", "-fPIC", "-o", "preload.so"])
+            .arg(source)
+            .arg("-ldl");
+        ensure!(compile.current_dir(clocks.0.path()).status()?.success());
+        fs::write(clocks.0.path().join("control"), [0; 24])?;
+        Ok(clocks)
+    }
+
+    /// A program that runs `ipamd` with these clocks.
+    fn wrap(&self, ipamd: &Path) -> Result<PathBuf> {
+        let (home, ipamd) = (self.0.path().display(), ipamd.display());
+        let script = format!(
+            "#!/bin/sh\nLD_PRELOAD='{home}/preload.so' IPAM_CHAOS_CONTROL='{home}/control' exec '{ipamd}' \"$@\"\n"
+        );
+        fs::write(self.0.path().join("script"), script)?;
+        // A file that this process has written may be open in a child of another test, and then cannot be run.
+        let mut install = Command::new("install");
+        ensure!(
+            install
+                .args(["script", "ipamd"])
+                .current_dir(self.0.path())
+                .status()?
+                .success()
+        );
+        Ok(self.0.path().join("ipamd"))
+    }
+
+    async fn cluster(&self, size: u64, ipamd: &Path) -> Result<TestCluster> {
+        let (mut cluster, wrapped) = (TestCluster::prepared(size, &[], None)?, self.wrap(ipamd)?);
+        for id in cluster.ids() {
+            cluster.run_by(id, Some(wrapped.clone()));
+        }
+        cluster.started().await
+    }
+
+    fn set(&self, offset_s: i64) -> Result<()> {
+        let control = File::options()
+            .write(true)
+            .open(self.0.path().join("control"))?;
+        Ok(control.write_all_at(&offset_s.to_ne_bytes(), 0)?)
+    }
+}
+
+/// Waits until a new claim gets a date that is far ahead, or the right one.
+async fn dates_are(cluster: &TestCluster, ahead: bool) -> Result<()> {
+    until("the date of new claims changes", WITHIN, || async {
+        let claim = json!({ "name": "probe", "pool": "many" });
+        let mut connection = cluster.connection(1);
+        let probe = connection
+            .post("/v1/tenants/isp/claims", &claim)
+            .await
+            .ok()?;
+        let at: Time = probe.expect(201).ok()?["status"]["allocatedAt"]
+            .as_str()?
+            .parse()
+            .ok()?;
+        connection
+            .delete("/v1/tenants/isp/claims/probe")
+            .await
+            .ok()?;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        ((at.0.abs_diff(RealEnv::new().wall_ms()) > 60_000) == ahead).then_some(())
+    })
+    .await
+}
+
+async fn warns(cluster: &TestCluster, advice: &str) -> Result<()> {
+    until("/readyz names the command", WITHIN, || async {
+        let ready = cluster.connection(1).get("/readyz").await.ok()?;
+        String::from_utf8_lossy(&ready.body)
+            .contains(advice)
+            .then_some(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn time_returns_by_itself_and_the_history_and_its_archive_are_right() -> Result<()> {
+    let clocks = Clocks::new()?;
+    let cluster = clocks.cluster(3, &binary::ipamd()?).await?;
+    let mut operator = Operator::of(&cluster, None)?;
+    operator.ok("claim create leased --pool many --ttl 3600")?;
+    operator.hand_over(MARGIN).await?;
+    clocks.set(YEAR_S)?;
+    dates_are(&cluster, true).await?;
+    operator.hand_over(MARGIN).await?;
+    operator.hand_over(MARGIN).await?;
+    operator.ok("archive a")?;
+    clocks.set(0)?;
+    operator.hand_over(MARGIN).await?;
+    dates_are(&cluster, false).await?;
+    operator.hand_over(MARGIN).await?;
+
+    operator.finds(&operator.holders, "")?;
+    operator.ok("archive a")?;
+    operator.finds(&operator.holders, " --archive a")?;
+    operator.ok("claim show leased")?;
+    cluster.same_digest().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_corrects_a_cluster_that_was_formed_with_the_wrong_date() -> Result<()> {
+    let clocks = Clocks::new()?;
+    clocks.set(YEAR_S)?;
+    let cluster = clocks.cluster(1, &binary::ipamd()?).await?;
+    let mut operator = Operator::of(&cluster, None)?;
+    operator.hand_over(MARGIN).await?;
+    clocks.set(0)?;
+    warns(&cluster, "run `ipamctl cluster correct-time`").await?;
+    operator.hand_over(MARGIN).await?;
+    ensure!(
+        operator
+            .ok("cluster correct-time --dry-run")?
+            .contains("would be set back")
+    );
+    operator.exits(2, "cluster correct-time")?;
+    let step = operator.json("cluster correct-time --yes")?["stepSeconds"].as_i64();
+    ensure!(step.context("a number")?.abs_diff(YEAR_S) < 60);
+    operator.finds(&operator.holders, "")?;
+    ensure!(
+        operator
+            .ok("cluster correct-time")?
+            .contains("is not ahead")
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn time_that_ran_ahead_in_the_previous_release_returns_after_an_upgrade_or_a_restore()
+-> Result<()> {
+    let Some(released) = Released::find("time that ran ahead in the previous release") else {
+        return Ok(());
+    };
+    let clocks = Clocks::new()?;
+    let mut cluster = clocks.cluster(1, &released.ipamd()).await?;
+    let mut operator = Operator::of(&cluster, None)?;
+    operator.hand_over(MARGIN).await?;
+    clocks.set(YEAR_S)?;
+    dates_are(&cluster, true).await?;
+    operator.hand_over(MARGIN).await?;
+    clocks.set(0)?;
+    operator.hand_over(MARGIN).await?;
+    operator.hand_over(MARGIN).await?;
+    operator.ok("claim create last --pool many")?;
+    operator.ok("cluster backup backup")?;
+
+    cluster.stop(1).await?;
+    cluster.run_by(1, None);
+    cluster.start(1)?;
+    cluster.ready(1).await?;
+    warns(&cluster, "run `ipamctl cluster upgrade`").await?;
+    operator.ok("cluster upgrade")?;
+    dates_are(&cluster, false).await?;
+    operator.finds(&operator.holders, "")?;
+
+    let _restored = operator.restore("backup").await?;
+    operator.ok("tenant create after")?;
+    operator.finds(&operator.holders, "")
+}

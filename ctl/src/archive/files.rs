@@ -1,0 +1,122 @@
+//! The files of an archive: which there are, and their lines, compressed or not.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use flate2::read::MultiGzDecoder;
+
+use crate::failure::Failure;
+use crate::output;
+
+/// Longer than any record. A longer line is passed on in pieces, which count as damaged.
+const LINE_BYTES_MAX: usize = 4 << 20;
+/// Bytes that are read at once: few enough to stay in the processor's cache.
+const READ_BYTES: usize = 256 << 10;
+/// Compression formats that another program reads, by their first bytes.
+const PROGRAMS: [(&[u8], &str); 3] = [
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"\xfd7zXZ", "xz"),
+    (b"BZh", "bzip2"),
+];
+
+/// The files with records, and their sizes.
+pub(super) fn list(directory: &Path) -> Result<BTreeMap<String, u64>, Failure> {
+    let unreadable = |source| failed("read", directory, source);
+    let mut files = BTreeMap::new();
+    for entry in std::fs::read_dir(directory).map_err(unreadable)? {
+        let entry = entry.map_err(unreadable)?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with(|first: char| first.is_ascii_digit()) && name.contains(".jsonl") {
+            // A file that has vanished meanwhile counts as deleted.
+            let size = std::fs::metadata(entry.path()).map(|found| found.len());
+            files.extend(size.ok().map(|size| (name, size)));
+        }
+    }
+    Ok(files)
+}
+
+/// The name of a file without the suffix that compression has added.
+pub(super) fn plain_name(name: &str) -> &str {
+    let end = name.find(".jsonl").map(|start| start + ".jsonl".len());
+    &name[..end.unwrap_or(name.len())]
+}
+
+/// Passes each line from an offset on, without its line feed, and says whether it had one. A damaged compressed file is
+/// read as far as possible, with a warning.
+pub(super) fn read_lines(
+    path: &Path,
+    offset: u64,
+    each: &mut impl FnMut(&[u8], bool) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let unreadable = |source| failed("read", path, source);
+    let mut file = File::open(path).map_err(unreadable)?;
+    let mut magic = Vec::new();
+    (&mut file)
+        .take(5)
+        .read_to_end(&mut magic)
+        .map_err(unreadable)?;
+    file.seek(SeekFrom::Start(offset)).map_err(unreadable)?;
+    let program = PROGRAMS.iter().find(|(start, _)| magic.starts_with(start));
+    let damage = if let Some((_, program)) = program {
+        let mut child = Command::new(program)
+            .arg("-dc")
+            .stdin(file)
+            .stdout(Stdio::piped())
+            .spawn()
+            .map_err(|source| failed(&format!("run {program} to read"), path, source))?;
+        let split = split(child.stdout.take().expect("it is piped"), each);
+        let status = child.wait().map_err(unreadable)?;
+        split?.or_else(|| {
+            (!status.success()).then(|| io::Error::other(format!("{program}: {status}")))
+        })
+    } else if magic.starts_with(b"\x1f\x8b") {
+        split(MultiGzDecoder::new(file), each)?
+    } else {
+        return split(file, each)?.map_or(Ok(()), |source| Err(unreadable(source)));
+    };
+    if let Some(error) = damage {
+        output::note(&format!("warning: {} is damaged: {error}", path.display()));
+    }
+    Ok(())
+}
+
+/// Returns the error that ended the reading early.
+fn split(
+    mut from: impl Read,
+    each: &mut impl FnMut(&[u8], bool) -> Result<(), Failure>,
+) -> Result<Option<io::Error>, Failure> {
+    let (mut buffer, mut filled) = (vec![0; READ_BYTES], 0);
+    loop {
+        let count = match from.read(&mut buffer[filled..]) {
+            Ok(count) => count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Ok(Some(error)),
+        };
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', &buffer[filled..filled + count]) {
+            each(&buffer[start..filled + end], true)?;
+            start = filled + end + 1;
+        }
+        buffer.copy_within(start..filled + count, 0);
+        filled = filled + count - start;
+        if filled > 0 && (count == 0 || filled >= LINE_BYTES_MAX) {
+            each(&buffer[..filled], false)?;
+            filled = 0;
+        }
+        if count == 0 {
+            return Ok(None);
+        }
+        if filled == buffer.len() {
+            buffer.resize(filled * 2, 0);
+        }
+    }
+}
+
+/// "cannot VERB PATH"
+pub(super) fn failed(verb: &str, path: &Path, source: io::Error) -> Failure {
+    let what = format!("cannot {verb} {}", path.display());
+    Failure::Local { what, source }
+}

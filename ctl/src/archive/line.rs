@@ -1,0 +1,124 @@
+//! Reads the first fields of a line without parsing it as JSON, which would take too long for ten million lines.
+
+use allocator::prefix::Prefix;
+use api::scalar::Time;
+
+/// What a scan needs of an event or of a snapshot's row.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Head<'a> {
+    pub(super) seq: u64,
+    /// Absent in a snapshot's row.
+    pub(super) event: Option<EventHead>,
+    /// The allocation's block, and the rest of the line from that block on.
+    pub(super) block: Option<(Prefix, &'a [u8])>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct EventHead {
+    pub(super) at_ms: u64,
+    pub(super) revision: u64,
+    pub(super) clock_ms: u64,
+    /// An allocation begins with it.
+    pub(super) begins: bool,
+}
+
+/// Parses heads. It remembers the last date, which most lines share.
+#[derive(Debug, Default)]
+pub(super) struct Heads {
+    date: Option<([u8; 10], u64)>,
+}
+
+impl Heads {
+    /// `None` unless the line is an event or a snapshot's row exactly as the archiver writes it.
+    pub(super) fn parse<'a>(&mut self, line: &'a [u8]) -> Option<Head<'a>> {
+        let mut rest = line.strip_suffix(b"}")?;
+        let seq = number(&mut rest, b"{\"seq\":")?;
+        let event = if let Some(after) = rest.strip_prefix(b",\"type\":\"held\"") {
+            rest = after;
+            None
+        } else {
+            let at_ms = self.time(text(&mut rest, b",\"at\":\"")?)?;
+            let revision = number(&mut rest, b",\"revision\":")?;
+            number(&mut rest, b",\"ordinal\":")?;
+            let clock_ms = number(&mut rest, b",\"clockMs\":")?;
+            let kind = text(&mut rest, b",\"type\":\"")?;
+            Some(EventHead {
+                at_ms,
+                revision,
+                clock_ms,
+                begins: matches!(kind, b"allocated" | b"returned" | b"poolCreated"),
+            })
+        };
+        let block = match rest.strip_prefix(b",\"allocation\":{") {
+            Some(allocation) => {
+                let cidr = text(&mut { allocation }, b"\"cidr\":\"")?;
+                Some((std::str::from_utf8(cidr).ok()?.parse().ok()?, allocation))
+            }
+            None if memchr::memmem::find(rest, b"\"allocation\":").is_some() => return None,
+            None => None,
+        };
+        Some(Head { seq, event, block })
+    }
+
+    /// `2026-03-01T12:00:00.000Z`
+    fn time(&mut self, text: &[u8]) -> Option<u64> {
+        let (date, time) = text.split_first_chunk::<10>()?;
+        let [
+            b'T',
+            h1,
+            h2,
+            b':',
+            m1,
+            m2,
+            b':',
+            s1,
+            s2,
+            b'.',
+            f1,
+            f2,
+            f3,
+            b'Z',
+        ] = *time
+        else {
+            return None;
+        };
+        if self.date.is_none_or(|(known, _)| known != *date) {
+            let midnight = format!("{}T00:00:00Z", std::str::from_utf8(date).ok()?);
+            self.date = Some((*date, midnight.parse::<Time>().ok()?.0));
+        }
+        let seconds = (digits(&[h1, h2])? * 60 + digits(&[m1, m2])?) * 60 + digits(&[s1, s2])?;
+        Some(self.date?.1 + seconds * 1_000 + digits(&[f1, f2, f3])?)
+    }
+}
+
+/// The part of an allocation that stays the same for all holders of one block in one pool.
+pub(super) fn place(allocation: &[u8]) -> &[u8] {
+    // Block, space, pool tenant, pool and tenant come first, and no name contains a comma.
+    let end = memchr::memchr_iter(b',', allocation).nth(4);
+    &allocation[..end.unwrap_or(allocation.len())]
+}
+
+fn number(rest: &mut &[u8], key: &[u8]) -> Option<u64> {
+    let after = rest.strip_prefix(key)?;
+    let length = after
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .count();
+    *rest = &after[length..];
+    digits(&after[..length])
+}
+
+fn digits(text: &[u8]) -> Option<u64> {
+    let is_number = (1..=19).contains(&text.len()) && text.iter().all(u8::is_ascii_digit);
+    is_number.then(|| {
+        text.iter()
+            .fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0'))
+    })
+}
+
+fn text<'a>(rest: &mut &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
+    let after = rest.strip_prefix(key)?;
+    let length = memchr::memchr(b'"', after)?;
+    *rest = &after[length + 1..];
+    Some(&after[..length])
+}

@@ -1,0 +1,126 @@
+//! `ipamctl lookup --archive` and `ipamctl history --archive`
+
+use std::path::PathBuf;
+
+use allocator::history::Moment;
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use api::scalar::Time;
+use api::views::Allocation;
+
+use super::allocation::{facts, render};
+use crate::archive::{self, Found, Question, Wanted};
+use crate::args::{Format, History};
+use crate::failure::Failure;
+use crate::output::{self, Output, shown};
+use crate::settings::Settings;
+
+pub(super) fn question(
+    tenant: &Name,
+    cidr: Prefix,
+    space: Option<&Name>,
+    at: &str,
+) -> Result<Question, Failure> {
+    let time = || at.parse().map(|Time(ms)| Moment::Time(ms));
+    let at = at
+        .parse()
+        .map(Moment::Revision)
+        .or_else(|_| time())
+        .map_err(|_| {
+            Failure::Usage(format!(
+                "--at {at} is neither a revision nor a time such as 2026-03-01T12:00:00Z"
+            ))
+        })?;
+    let default = || Name::new("default").expect("it is a name");
+    Ok(Question {
+        tenant: tenant.clone(),
+        space: space.cloned().unwrap_or_else(default),
+        cidr,
+        at,
+    })
+}
+
+pub(super) async fn lookup(
+    output: Output,
+    directory: PathBuf,
+    question: Question,
+) -> Result<(), Failure> {
+    let found = interruptible(move || archive::lookup(&directory, &question)).await?;
+    let holder = found
+        .lookup
+        .allocation
+        .as_ref()
+        .and_then(Allocation::holder_name);
+    output.document(&found, &holder.unwrap_or_default(), |_| text(&found))?;
+    note_coverage(found.lookup.history_since, found.history_until);
+    if let Some(warning) = &found.lookup.warning {
+        output::note(&format!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+pub(super) async fn history(
+    output: Output,
+    settings: &Settings,
+    directory: PathBuf,
+    asked: &History,
+) -> Result<(), Failure> {
+    let tenant = (!asked.all_tenants).then(|| settings.tenant().cloned());
+    let wanted = Wanted {
+        tenant: tenant.transpose()?,
+        cidr: asked.cidr,
+        space: asked.space.clone(),
+        claim: asked.claim.clone(),
+        pool: asked.pool.clone(),
+        owner: asked.owner.clone(),
+        limit: asked.paging.limit,
+    };
+    let listed = interruptible(move || archive::history(&directory, &wanted)).await?;
+    match output.format() {
+        Format::Json | Format::Yaml => output.document(&listed, "", |_| String::new())?,
+        Format::Table | Format::Wide | Format::Name => output.list(&listed.items, None)?,
+    }
+    if listed.more {
+        output::note(&format!("{} shown; there are more", listed.items.len()));
+    }
+    note_coverage(listed.history_since, listed.history_until);
+    for gap in &listed.gaps {
+        output::note(&format!("warning: {gap}"));
+    }
+    Ok(())
+}
+
+/// Reads on another thread, so that Ctrl-C is noticed.
+async fn interruptible<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> T {
+    let done = tokio::task::spawn_blocking(read).await;
+    done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
+
+fn note_coverage(since: Option<Time>, until: Option<Time>) {
+    output::note(&format!(
+        "the archive reaches from {} to {}",
+        shown(since),
+        shown(until)
+    ));
+}
+
+fn text(found: &Found) -> String {
+    let mut lines = facts(&found.lookup);
+    if found.lookup.pools.is_empty() && !found.lookup.held_in_part {
+        // An archive does not know the blocks of root pools.
+        lines[2] = ("Held", "no: no claim or child pool held it".to_owned());
+    }
+    let others = lines.iter().position(|(title, _)| *title == "Elsewhere");
+    let others = lines.split_off(others.unwrap_or(lines.len()));
+    lines.extend(found.lookup.by.clone().map(|actor| ("By", actor)));
+    lines.extend(found.description.clone().map(|text| ("For", text)));
+    lines.extend(
+        found
+            .labels
+            .0
+            .iter()
+            .map(|(key, value)| ("Label", format!("{key}={value}"))),
+    );
+    lines.extend(others);
+    render(&lines)
+}

@@ -157,6 +157,26 @@ groups:
           description: "Correct the clock of the machine of {{ $labels.instance }}, and see why its time service does not."
           runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamclockapart
 
+      - alert: IPAMTimeAhead
+        expr: max by (job) (ipam_time_ahead_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The time of {{ $labels.job }} is ahead of its hosts' clocks"
+          description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamtimeahead
+
+      - alert: IPAMHistoryCutShort
+        expr: max by (job) (ipam_history_shortfall_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The history of {{ $labels.job }} is shorter than its configured age"
+          description: "Events are dropped for their number or size. Raise those limits with `ipamctl cluster settings`, or keep them with `ipamctl archive`."
+          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamhistorycutshort
+
       - alert: IPAMStateDamaged
         expr: ipam_state_damaged == 1
         labels:

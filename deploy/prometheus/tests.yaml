@@ -536,6 +536,48 @@ tests:
       - eval_time: 22m
         alertname: IPAMClockApart
 
+  # The cluster's time is a day ahead, and is corrected.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_time_ahead_seconds{job="ipamd",instance="ipamd-1:7400"}'
+        values: '60x10 86400x10 0x10'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: IPAMTimeAhead
+      - eval_time: 16m
+        alertname: IPAMTimeAhead
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              severity: warning
+            exp_annotations:
+              summary: "The time of ipamd is ahead of its hosts' clocks"
+              description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamtimeahead"
+      - eval_time: 22m
+        alertname: IPAMTimeAhead
+
+  # The size limit cuts a day off the history, and is raised.
+  - interval: 1m
+    input_series:
+      - series: 'ipam_history_shortfall_seconds{job="ipamd",instance="ipamd-1:7400"}'
+        values: '60x10 86400x10 0x10'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: IPAMHistoryCutShort
+      - eval_time: 16m
+        alertname: IPAMHistoryCutShort
+        exp_alerts:
+          - exp_labels:
+              job: ipamd
+              severity: warning
+            exp_annotations:
+              summary: "The history of ipamd is shorter than its configured age"
+              description: "Events are dropped for their number or size. Raise those limits with `ipamctl cluster settings`, or keep them with `ipamctl archive`."
+              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamhistorycutshort"
+      - eval_time: 22m
+        alertname: IPAMHistoryCutShort
+
   # The state of one node is damaged, and rebuilt.
   - interval: 1m
     input_series:

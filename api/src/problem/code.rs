@@ -148,7 +148,7 @@ catalogue! {
     PoolClosed "pool_closed" 503 true "The pool is closed after a restore"
         "The block may have changed hands after the backup, so the pool accepts only releases and claims with `recovery: true`. Keep using your block and try again later; leases do not expire meanwhile. An operator opens the pool with `ipamctl cluster recover`.";
     BackupFailed "backup_failed" 503 true "No backup could be written"
-        "The node could not write a copy of the state to its own disk; its log says why, usually for want of room. Ask another node.";
+        "The node could not encode its state; its log says why. Ask another node.";
     Stopping "stopping" 503 true "This node is stopping"
         "The node takes no new requests. Nothing was done; ask another node.";
     OutcomeUnknown "outcome_unknown" 504 true "The outcome is not known"

@@ -235,10 +235,10 @@ mod tests {
             State:    version 1; all members know version 2: 'ipamctl cluster upgrade' switches it on
             Seen by:  node 1, applied 39 of 40, revision 17
 
-            ID   ROLE      ADDRESS         MATCHED   CONTACT     KNOWS       HTTP
-            1    leader    10.0.0.1:7401   40        0ms ago     version 2   http://10.0.0.1:7400
-            2    voter     10.0.0.2:7401   39        125ms ago   version 2   -
-            4    learner   10.0.0.4:7401   -         3m20s ago   version 2   -
+            ID   ROLE      ADDRESS         MATCHED   CONTACT     KNOWS       VERSION   HTTP
+            1    leader    10.0.0.1:7401   40        0ms ago     version 2   0.3.0     http://10.0.0.1:7400
+            2    voter     10.0.0.2:7401   39        125ms ago   version 2   -         -
+            4    learner   10.0.0.4:7401   -         3m20s ago   version 2   -         -
 
             Two voters: if either is lost, nothing can be written. Add a third.
             Node 4 was not heard for 3m20s: see whether it runs, and its log. If its disk or machine is lost: ipamctl cluster replace 4
@@ -248,9 +248,9 @@ mod tests {
             State:    version 2, since revision 9
             Seen by:  node 1, applied 39 of 40, revision 17
 
-            ID   ROLE   ADDRESS   MATCHED   CONTACT   KNOWS
+            ID   ROLE   ADDRESS   MATCHED   CONTACT   KNOWS   VERSION
 
-            No cluster yet: it forms once all named members run with empty directories.
+            This node is in no cluster yet. A new one forms once all named members run, if none of them has data.
             http://10.0.0.1:7400 is not ready: waiting
         "#]]
         .assert_eq(&format!(

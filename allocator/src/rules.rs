@@ -5,7 +5,7 @@
 //! | 1 | The first released one. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim may state that it is no reservation. Any command may depend on a revision. The state knows since when a version counts. |
 //! | 3 | Access control: `Command::PassCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
 //!
 //! A version is switched on by an entry of the log, so that every node changes over at the same command, and a log that is
 //! applied again is decided as it was then. Until that entry nothing that is stored or sent differs from the version before.
@@ -33,6 +33,11 @@ pub(crate) enum Rule {
     /// The refusal of an atomic batch tells of the state before it. Before, it told of what its first operations had done,
     /// which was taken back.
     RefusalsTellWhatWas,
+    /// The role `node` may set only the fields in `state::access::node_role`, and may name a pool that is shared with its tenant.
+    /// Before, it could set any field, `sharedWith` included, and reached shared pools only by selector.
+    NodeRoleListsFields,
+    /// A recovery token is accepted once. Before, a second copy of its file revived it after its revocation.
+    RecoveryTokenOnce,
     /// Wall time that ran ahead is set back, and the history is redated. Before, it stood still until the clocks caught up,
     /// and a wrong date purged tokens that had not expired.
     WallTimeIsCorrected,
@@ -45,6 +50,7 @@ impl Rule {
     pub(crate) const fn since(self) -> u32 {
         match self {
             Self::OpenFieldsMatch | Self::GatewaysStay | Self::RefusalsTellWhatWas => 2,
+            Self::NodeRoleListsFields | Self::RecoveryTokenOnce => 4,
             Self::WallTimeIsCorrected | Self::HistoryCountsMemory => 4,
         }
     }

@@ -1,12 +1,13 @@
 //! The counters of the state: one record.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clock, Correction};
 use crate::rules;
-use crate::words::{Activated, EventId, MemoryBudget, Restore, Settings};
+use crate::words::{Activated, EventId, MemoryBudget, Restore, Settings, TokenHash};
 
 /// What there is once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,9 @@ pub(crate) struct Meta {
     /// The memory that each voter has for the state, by node.
     #[serde(with = "crate::since::v4")]
     pub(crate) memory_budgets: Vec<MemoryBudget>,
+    /// The latest recovery tokens, oldest first. Shared, since each savepoint copies this record.
+    #[serde(with = "crate::since::v4")]
+    pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
 }
 
 /// How far back events reach: whichever is passed first.
@@ -83,6 +87,7 @@ impl Meta {
             access_since: None,
             restores: Vec::new(),
             recovering: false,
+            recovery_tokens: None,
             memory_budgets: Vec::new(),
             corrections: Vec::new(),
         }

@@ -1,5 +1,7 @@
 //! Who is let in: passes, and whether one covers a command.
 
+mod node_role;
+
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -8,6 +10,7 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 
 use crate::record::{Pass, PassId};
+use crate::rules::Rule;
 use crate::words::{
     Bearer, ClaimFrom, ClaimSpec, Command, Deed, ENDED_KEPT_MS, EventKind, Grant, Guarded, Name,
     NodeBlock, NodeGrant, ObjectKind, Operation, Outcome, OwnerHoldings, OwnerMatch, PASSES_MAX,
@@ -15,12 +18,15 @@ use crate::words::{
     TokenHash, is_of_node,
 };
 
+use self::node_role::{may_set_claim, may_set_pool};
 use super::State;
 use super::refusals::number_check;
 use super::store::{Happened, Who};
 
 /// Name of the token with which access control begins.
 const FIRST_TOKEN: &str = "bootstrap";
+/// How many recovery tokens are remembered as used.
+const RECOVERY_TOKENS_MAX: usize = 64;
 
 /// A pass that somebody has shown.
 #[derive(Debug, Clone)]
@@ -256,11 +262,28 @@ impl State {
 
     /// Another administrator's token, for a cluster in which nobody has one any more.
     pub(super) fn access_recover(&mut self, who: Who<'_>, hash: TokenHash) -> Outcome {
+        let is_new = !self.follows(Rule::RecoveryTokenOnce) || self.recovery_token_use(hash);
         if self.awaits_first_token() {
             return self.access_begin(who, hash);
         }
+        if !is_new {
+            return Outcome::Done;
+        }
         self.admin_token(who, "recovery", hash);
         Outcome::Done
+    }
+
+    /// Records a recovery token as used, and returns whether it was unused.
+    fn recovery_token_use(&mut self, hash: TokenHash) -> bool {
+        let used = self.meta.recovery_tokens.as_deref().unwrap_or_default();
+        if used.contains(&hash) {
+            return false;
+        }
+        let forgotten = usize::from(used.len() >= RECOVERY_TOKENS_MAX);
+        let used = used.iter().skip(forgotten).copied().chain([hash]).collect();
+        self.revision_open();
+        self.meta.recovery_tokens = Some(used);
+        true
     }
 
     /// Makes the token, with a number behind the name where that is taken; one that is there stays.
@@ -375,6 +398,11 @@ impl State {
                 Scope::OwnerPrefix(prefix) => is_of_node(prefix, node),
                 Scope::Labels(_) => false,
             },
+            Command::PoolCreate(spec)
+                if self.follows(Rule::NodeRoleListsFields) && !may_set_pool(spec) =>
+            {
+                false
+            }
             Command::PoolCreate(spec) => match &spec.source {
                 PoolSource::Root { .. } => grant.make_pools,
                 PoolSource::Child { parent, .. } => {
@@ -404,12 +432,19 @@ impl State {
         if spec.node_block.as_deref().is_some_and(of_another) {
             return false;
         }
+        if self.follows(Rule::NodeRoleListsFields) && !may_set_claim(spec) {
+            return false;
+        }
         // A repeat under a name that somebody else has would show what he holds.
         is_own && is_from_there && self.node_holds(&grant.tenant, node, &spec.name)
     }
 
     fn node_may_use(&self, grant: &NodeGrant, node: &Name, pool: &PoolRef) -> bool {
         let is_near = pool.tenant.as_ref().is_none_or(|of| *of == grant.tenant);
+        if !is_near && self.follows(Rule::NodeRoleListsFields) {
+            // A list names pools of the grant's tenant. Whether the pool is shared is checked as for any caller.
+            return grant.pools.is_empty();
+        }
         let is_named = grant.pools.is_empty() || grant.pools.contains(&pool.name);
         is_near && (is_named || self.node_has_pool(&grant.tenant, node, &pool.name))
     }

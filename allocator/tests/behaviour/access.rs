@@ -327,3 +327,126 @@ fn a_role_ends_with_its_tenant_and_not_with_another_of_that_name() {
         .unwrap();
     assert!(held.spec.grants.is_empty(), "{held:?}");
 }
+
+/// A state of that version with access control, and the number of the first token.
+fn closed_at(version: u32) -> (Harness, u64) {
+    let mut harness = Harness::new();
+    for version in 2..=version {
+        harness.ok(Command::ActivateVersion { version });
+    }
+    harness.pool(root("p", "10.0.0.0/24"));
+    harness.ok(Command::TenantCreate(Box::new(tenant("other"))));
+    for (text, cidr, shared_with) in [
+        ("shared", "10.1.0.0/24", Sharing::Everyone),
+        ("private", "10.2.0.0/24", Sharing::Private),
+    ] {
+        harness.pool(PoolSpec {
+            tenant: name("other"),
+            shared_with,
+            ..root(text, cidr)
+        });
+    }
+    let hash = TokenHash([0; 32]);
+    harness.ok(Command::AccessBegin { hash });
+    let first = harness.state.pass_of(&Bearer::Token(hash)).unwrap();
+    (harness, first.id)
+}
+
+fn node_token(text: &str, hash: u8, pools: &[&str]) -> PassSpec {
+    let grant = NodeGrant {
+        tenant: name(TENANT),
+        node: Some(name("host")),
+        pools: pools.iter().map(|pool| name(pool)).collect(),
+        make_pools: true,
+    };
+    token(text, hash, vec![Grant::Node(Box::new(grant))])
+}
+
+#[test]
+fn from_version_4_a_recovery_token_works_once() {
+    for (version, is_revived) in [(3, true), (4, false)] {
+        let (mut harness, admin) = closed_at(version);
+        let hash = TokenHash([7; 32]);
+        harness.ok(Command::AccessRecover { hash });
+        let revoke = Command::PassDelete {
+            kind: PassKind::Token,
+            name: name("recovery"),
+        };
+        harness.ok((shown(admin), revoke));
+        harness.ok(Command::AccessRecover { hash });
+        let pass = harness.state.pass_of(&Bearer::Token(hash));
+        assert_eq!(pass.is_some(), is_revived, "version {version}");
+    }
+}
+
+#[test]
+fn from_version_4_the_role_node_sets_only_listed_fields() {
+    for version in [3, 4] {
+        let (mut harness, admin) = closed_at(version);
+        let host = harness.pass(admin, node_token("host", 1, &[])).id;
+        let own = |text: &str| PoolSpec {
+            owner: Some(owner("host")),
+            labels: labels(&[("rack", "1")]),
+            ..child(text, "p", "28")
+        };
+        let ordered = PoolSpec {
+            priority: 101,
+            ..root("ordered", "10.3.0.0/24")
+        };
+        for allowed in [own("plain"), ordered] {
+            harness.ok((shown(host), Command::PoolCreate(Box::new(allowed))));
+        }
+        let commands: [Command; 5] = [
+            Command::PoolCreate(Box::new(PoolSpec {
+                shared_with: Sharing::Everyone,
+                ..own("a")
+            })),
+            Command::PoolCreate(Box::new(PoolSpec {
+                priority: 0,
+                ..own("b")
+            })),
+            Command::PoolCreate(Box::new(PoolSpec {
+                drain: true,
+                ..own("c")
+            })),
+            Command::PoolCreate(Box::new(PoolSpec {
+                shared_with: Sharing::Everyone,
+                ..root("d", "10.4.0.0/24")
+            })),
+            Command::ClaimCreate(Box::new(ClaimSpec {
+                owner: Some(owner("host")),
+                reservation: true,
+                ..claim("e", "p", "10.0.0.128/25")
+            })),
+        ];
+        for command in commands {
+            if version == 3 {
+                harness.ok((shown(host), command));
+            } else {
+                harness.refuses((shown(host), command), "not_permitted");
+            }
+        }
+    }
+}
+
+#[test]
+fn from_version_4_the_role_node_claims_from_a_shared_pool_by_name() {
+    let from = |pool: &str| -> Command {
+        let spec = ClaimSpec {
+            owner: Some(owner("host/pod")),
+            from: from_pool(pool),
+            ..claim("a", "p", "32")
+        };
+        Command::ClaimCreate(Box::new(spec))
+    };
+    let (mut harness, admin) = closed_at(3);
+    let host = harness.pass(admin, node_token("host", 1, &[])).id;
+    let limited = harness
+        .pass(admin, node_token("limited", 2, &["shared"]))
+        .id;
+    harness.refuses((shown(host), from("other/shared")), "not_permitted");
+    harness.ok(Command::ActivateVersion { version: 4 });
+    harness.refuses((shown(limited), from("other/shared")), "not_permitted");
+    harness.refuses((shown(host), from("other/private")), "pool_not_found");
+    harness.ok((shown(host), from("other/shared")));
+}

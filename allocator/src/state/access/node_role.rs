@@ -1,0 +1,60 @@
+//! The fields that the role `node` may set. Any other field must have its default, so a new one is
+//! refused until it is listed here.
+
+use crate::words::{ClaimSpec, PoolSource, PoolSpec};
+
+/// A host may shape its own pool. It may not share it, drain it, or put a child pool ahead of the
+/// others for selectors.
+pub(super) fn may_set_pool(spec: &PoolSpec) -> bool {
+    let default = PoolSpec::new(spec.tenant.clone(), spec.name.clone(), spec.source.clone());
+    let allowed = PoolSpec {
+        family: spec.family,
+        owner: spec.owner.clone(),
+        min_prefix_length: spec.min_prefix_length,
+        max_prefix_length: spec.max_prefix_length,
+        default_prefix_length: spec.default_prefix_length,
+        strategy: spec.strategy,
+        usable_only: spec.usable_only,
+        private_only: spec.private_only,
+        exclude: spec.exclude.clone(),
+        subnet: spec.subnet,
+        gateway: spec.gateway,
+        handout: spec.handout.clone(),
+        life: spec.life,
+        labels: spec.labels.clone(),
+        annotations: spec.annotations.clone(),
+        description: spec.description.clone(),
+        keep_empty_seconds: spec.keep_empty_seconds,
+        // The CNI plugin orders the root pools of a range set by priority.
+        priority: match spec.source {
+            PoolSource::Root { .. } => spec.priority,
+            PoolSource::Child { .. } => default.priority,
+        },
+        ..default
+    };
+    allowed == *spec
+}
+
+/// A host may not make reservations, which are exempt from a pool's bounds on the prefix length.
+pub(super) fn may_set_claim(spec: &ClaimSpec) -> bool {
+    // Without `..`, so that a new field does not compile until it is listed.
+    let ClaimSpec {
+        reservation,
+        tenant: _,
+        name: _,
+        from: _,
+        prefix_length: _,
+        cidr: _,
+        within: _,
+        family: _,
+        owner: _,
+        life: _,
+        labels: _,
+        annotations: _,
+        description: _,
+        ordinary: _,
+        node_block: _,
+        recovery: _,
+    } = spec;
+    !reservation
+}

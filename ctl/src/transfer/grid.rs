@@ -100,7 +100,7 @@ impl Grid {
 }
 
 /// Divides rows into tables: a new one begins wherever headings appear. Infoblox has a row `header-KIND` for each kind of
-/// object, and the first cell of every other row names its kind.
+/// object, and that cell of every other row names its kind.
 pub(super) fn divide(
     file: &Arc<str>,
     start: Option<Start>,
@@ -108,14 +108,25 @@ pub(super) fn divide(
     stated: &[(String, String)],
 ) -> io::Result<Vec<Grid>> {
     let mut grids = vec![Grid::new(file, Origin::Title, &[TITLE])];
-    let mut kinds = BTreeMap::new();
+    let (mut kinds, mut kind_column) = (BTreeMap::new(), 0);
     let (mut current, mut count, mut is_limited) = (0, 0, true);
     for (index, row) in rows.enumerate() {
         let Row { line, cells } = row?;
-        let first = cells.first().map(|cell| cell.trim().to_lowercase());
+        let is_header = |cell: &String| {
+            cell.get(..7)
+                .is_some_and(|it| it.eq_ignore_ascii_case("header-"))
+        };
+        let header = cells
+            .iter()
+            .position(is_header)
+            .filter(|_| !headings::is_data(&cells));
+        kind_column = header.unwrap_or(kind_column);
+        let first = cells
+            .get(kind_column)
+            .map(|cell| cell.trim().to_lowercase());
         let first = first.unwrap_or_default();
         let has_no_headings = start == Some(Start::Data(index));
-        if let Some(kind) = first.strip_prefix("header-") {
+        if let Some(kind) = header.and(first.strip_prefix("header-")) {
             current = grids.len();
             kinds.insert(kind.to_owned(), current);
             grids.push(Grid::new(file, Origin::Infoblox(kind.to_owned()), &cells));

@@ -266,3 +266,23 @@ async fn an_address_that_would_stay_free_stops_the_import_until_a_flag_settles_i
     site.import("own.csv")?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_network_in_the_title_is_a_pool_only_if_there_is_no_other() -> Result<()> {
+    let node = Node::start().await?;
+    for (site, pool) in [
+        (node.lan("10.0.0.0/8")?, "10.0.0.0/8"),
+        (node.site()?, "10.5.0.0/24"),
+    ] {
+        site.write(
+            "title.csv",
+            "Intranet\n10.5.0.0/24\nIP,Host\n10.5.0.5,web\n",
+        )?;
+        site.import("title.csv")?;
+        assert_eq!(
+            (site.pools()?, site.hosts()?.len()),
+            (vec![pool.to_owned()], 1)
+        );
+    }
+    Ok(())
+}

@@ -9,6 +9,7 @@ use super::table::Table;
 use super::taken::Taken;
 use super::{Role, Sheets, Unused, index};
 use crate::transfer::address::{self, Item, Span};
+use crate::transfer::grid::Origin;
 use crate::transfer::headings::Meaning;
 use crate::transfer::pools::Pools;
 
@@ -79,6 +80,14 @@ impl Sheets {
                     let is_own = meaning == Some(&Meaning::Address) && wrong.is_none();
                     for item in scan.items {
                         let space = self.space_of(table, row);
+                        // A title names the network that the rows are in.
+                        let has_rows =
+                            |one: &Taken| one.within(space, item.span()).next().is_some();
+                        let is_title =
+                            table.grid.origin == Origin::Title && matches!(item, Item::Network(_));
+                        if is_title && (has_rows(&self.taken) || has_rows(&listed)) {
+                            continue;
+                        }
                         if (is_prose || is_own) && listed.gaps(space, item.span()).is_empty() {
                             continue;
                         }

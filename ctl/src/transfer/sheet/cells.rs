@@ -301,7 +301,7 @@ impl Table {
             _ => state,
         };
         if is_free(state) {
-            let is_working = state.eq_ignore_ascii_case("available")
+            let is_working = plain(state) == "available"
                 && ((is_network && self.is_all_available)
                     || cells.all().any(|(_, cell)| is_aws_id(cell)));
             // Two lists may be side by side.
@@ -314,7 +314,7 @@ impl Table {
             }
         }
         let end =
-            whole(cells.first(&Meaning::Expires)).filter(|end| self.is_kea || *end >= EXPIRY_MIN);
+            seconds(cells.first(&Meaning::Expires)).filter(|end| self.is_kea || *end >= EXPIRY_MIN);
         if end.is_some_and(|end| end.saturating_mul(1_000) <= clock::now_ms()) {
             return Some("its lease is over".to_owned());
         }
@@ -356,6 +356,17 @@ impl Table {
         };
         !self.is_kept_by_people() || !columns.describes || cells.all().any(is_evidence)
     }
+}
+
+/// A time since 1970. A spreadsheet may have grouped its digits, or rounded it to `1.8E+09`, which says nothing.
+fn seconds(cell: &str) -> Option<u64> {
+    let groups: Vec<&str> = cell
+        .split([',', '.', ' ', '\'', '\u{a0}', '\u{202f}'])
+        .collect();
+    if groups.len() > 2 && groups[1..].iter().all(|group| group.len() == 3) {
+        return groups.concat().parse().ok();
+    }
+    whole(cell).filter(|_| !cell.contains(['E', 'e']) || cell.len() > 12)
 }
 
 fn part_of(item: Item, index: usize, column: &Column) -> Part {

@@ -210,7 +210,9 @@ impl Column {
         let heading = grid.heading(index);
         let flagged = headings::stated(&heading, stated).and_then(meaning_of_field);
         let known = match (&grid.origin, headings::meaning(&heading)) {
-            (Origin::Infoblox(_), _) if index == 0 => Some(Meaning::Nothing),
+            (Origin::Infoblox(_), _) if plain(&heading).starts_with("header") => {
+                Some(Meaning::Nothing)
+            }
             (Origin::Records, None) => Some(Meaning::Label(heading.clone())),
             (_, known) => known,
         };

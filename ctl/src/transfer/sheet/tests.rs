@@ -358,3 +358,15 @@ fn an_address_that_nothing_accounts_for_stops_the_import() {
         &expect![[""]],
     );
 }
+
+#[test]
+fn a_spreadsheet_may_have_moved_columns_and_grouped_digits() {
+    check(
+        ",header-network,address*,netmask*\n,header-fixedaddress,name,ip_address*\n,network,10.0.0.0,24\n,fixedaddress,a,10.0.0.5\n",
+        &expect![[""]],
+    );
+    check(
+        "address;valid_lifetime;expire\n10.0.0.5;60;1.000.000.000\n10.0.0.6;60;1.7E+09\n",
+        &expect![[""]],
+    );
+}

@@ -2,7 +2,7 @@
 
 use std::io::{self, Cursor, Read};
 
-use calamine::{Data, DataRef, Reader, Sheets, open_workbook_auto_from_rs};
+use calamine::{Data, DataRef, Dimensions, Reader, Sheets, open_workbook_auto_from_rs};
 
 use super::table::Row;
 
@@ -70,6 +70,15 @@ impl Workbook {
                 collected.add(u64::from(top) + row as u64, left as usize + column, value)?;
             }
         }
+        let merged = match &mut self.0 {
+            Sheets::Xlsx(book) => book.merge_cells_by_sheet_name(name).map_err(invalid)?,
+            Sheets::Xls(book) => book.merge_cells_by_sheet_name(name).map_err(invalid)?,
+            // calamine does not report theirs.
+            Sheets::Xlsb(_) | Sheets::Ods(_) => Vec::new(),
+        };
+        for cells in merged {
+            collected.fill_down(cells)?;
+        }
         Ok(collected.rows)
     }
 }
@@ -92,7 +101,33 @@ impl Collected {
             let cells = Vec::new();
             self.rows.push(Row { line, cells });
         }
-        let cells = &mut self.rows.last_mut().expect("a row was added").cells;
+        self.set(self.rows.len() - 1, column, text)
+    }
+
+    /// A merged cell counts for each of its rows.
+    fn fill_down(&mut self, merged: Dimensions) -> io::Result<()> {
+        let after = |row: u32| {
+            self.rows
+                .partition_point(|one| one.line <= u64::from(row) + 1)
+        };
+        let (below, column) = (
+            after(merged.start.0)..after(merged.end.0),
+            merged.start.1 as usize,
+        );
+        let top = self.rows[..below.start]
+            .last()
+            .filter(|top| top.line == u64::from(merged.start.0) + 1);
+        let Some(text) = top.and_then(|top| top.cells.get(column)).cloned() else {
+            return Ok(());
+        };
+        for row in below {
+            self.set(row, column, text.clone())?;
+        }
+        Ok(())
+    }
+
+    fn set(&mut self, row: usize, column: usize, text: String) -> io::Result<()> {
+        let cells = &mut self.rows[row].cells;
         let missing = (column + 1).saturating_sub(cells.len());
         self.bytes += text.len() + missing * size_of::<String>();
         if self.bytes > TEXT_BYTES_MAX {

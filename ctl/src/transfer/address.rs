@@ -1,5 +1,6 @@
 //! Finds addresses, networks and ranges in text, as people write them.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -187,14 +188,39 @@ pub(super) fn range(text: &str) -> Option<Result<Vec<Prefix>, String>> {
     Some(read(text, "").map(blocks))
 }
 
-/// Completes `.1`, `.100-.199` or `100-199` from an IPv4 network that has only one such address.
-pub(super) fn completed(text: &str, network: Option<Prefix>) -> Option<String> {
-    let network = network.filter(|network| network.length() >= 24 && is_relative(text))?;
-    let Address::V4(first) = network.first() else {
-        return None;
+/// Completes a cell that is only `1`, `.1` or `100-199` from an IPv4 network that has only one such address.
+pub(super) fn completed(text: &str, network: Option<Prefix>) -> Cow<'_, str> {
+    let is_short = is_relative(text) || text.parse::<u8>().is_ok_and(|octet| octet > 0);
+    match network
+        .filter(|network| network.length() >= 24 && is_short)
+        .map(Prefix::first)
+    {
+        Some(Address::V4(first)) => {
+            let [a, b, c, _] = first.octets();
+            format!("{a}.{b}.{c}.{}", text.trim_start_matches('.')).into()
+        }
+        _ => text.into(),
+    }
+}
+
+/// Writes out each `.81` in a sentence, as an address in the /24 of `near`.
+pub(super) fn expanded(text: &str, near: Option<Address>) -> Cow<'_, str> {
+    let Some(Address::V4(near)) = near else {
+        return text.into();
     };
-    let [a, b, c, _] = first.octets();
-    Some(format!("{a}.{b}.{c}.{}", text.trim_start_matches('.')))
+    let [a, b, c, _] = near.octets();
+    let mut whole = Cow::Borrowed(text);
+    for (at, _) in text.rmatch_indices('.') {
+        let is_alone = matches!(
+            text.as_bytes()[..at],
+            [] | [.., b' ' | b'(' | b',' | b'\n' | b'/']
+        );
+        let end = number_at(text, at + 1).map(|(_, end)| end);
+        if is_alone && end.is_some_and(|end| !text[end..].starts_with(char::is_alphanumeric)) {
+            whole.to_mut().insert_str(at, &format!("{a}.{b}.{c}"));
+        }
+    }
+    whole
 }
 
 /// Whether a text is only the last octet of an address or of a range. A bare number is not.

@@ -453,8 +453,8 @@ mod tests {
             2 wrong: expiresAt is "26.12.2099 3:22"; allowed: a time of RFC 3339 such as 2026-03-01T12:00:00.000Z
             3 skipped: it was released"#]].assert_eq(&read("claim,cidr,phase,expiresAt\nweb,10.0.0.1/32,Allocated,26.12.2099 3:22\ndb,10.0.0.2/32,released,\n"));
         expect![[r#"
-            error: f has no known column of addresses. It begins with name, cdir. Known headings are cidr, IP address, subnet and the like; --column 'HEADING=cidr' names another
-            error: f has no known column of addresses. It begins with name, pool. Known headings are cidr, IP address, subnet and the like; --column 'HEADING=cidr' names another"#]].assert_eq(&format!("{}\n{}", read("name,cdir\n"), read("name,pool\n")));
+            error: f has no column of addresses. It begins with name, cdir. --column 'HEADING=cidr' names one
+            error: f has no column of addresses. It begins with name, pool. --column 'HEADING=cidr' names one"#]].assert_eq(&format!("{}\n{}", read("name,cdir\n"), read("name,pool\n")));
         assert_eq!(
             read("\u{feff}\n\nname,cidr,pool\na,10.0.0.1,p\n"),
             r#"4 {"cidr":"10.0.0.1/32","name":"a","pool":"p"}"#

@@ -94,6 +94,7 @@ async fn rows_are_claimed_in_one_batch_and_told_by_their_lines() {
     expect![[r#"
         error: rows, line 5: 10.0.0.1/8 for bad: ttlSeconds is the string "soon"; allowed: a whole number from 0 to 4294967295 (invalid_field)
         error: rows, line 4: 10.0.0.9/32 for import-10.0.0.9-32: 10.0.0.9/32 is held. (address_taken)
+        1 row skipped: it is held as a Reservation
         error: 2 of 5 failed
     "#]].assert_eq(&outcome.stderr.replace(&name, "rows"));
     expect![[r#"

@@ -286,3 +286,78 @@ async fn a_network_in_the_title_is_a_pool_only_if_there_is_no_other() -> Result<
     }
     Ok(())
 }
+
+/// Files, and the addresses of 10.0.0.0/24 that are taken after their import; none if it must stop.
+const SHAPES: &[(&str, &str)] = &[
+    (
+        "Name,SVI,Subnet,DNS\nlan,10.0.0.1,255.255.255.0,10.0.0.53",
+        "1",
+    ),
+    ("10.0.0.0/24;lab\n10.0.0.5;web", "5"),
+    (
+        "Link,Block,Size\na,10.0.0.8,/30\nb,10.0.0.12,/30\nc,10.0.0.16,/30\nIP,Host\n10.0.0.9,r1",
+        "8-9 11-12 15-16 19",
+    ),
+    (
+        ",header-fixedaddress,name,ip_address*\n,header-network,address*,netmask*\n,fixedaddress,a,10.0.0.5",
+        "5",
+    ),
+    (
+        "address;valid_lifetime;expire\n10.0.0.5;60;1.000.000.000\n10.0.0.6;60;1.7E+09",
+        "6",
+    ),
+    (
+        "Subnet,Gateway,Range,DHCP\n10.0.0.0/24,.1,10.0.0.2-10.0.0.254,.128-.191",
+        "1 128-191",
+    ),
+    (
+        "ScopeId,SubnetMask,StartRange,EndRange\n10.0.0.0,255.255.255.0,10.0.0.1,10.0.0.254",
+        "1-254",
+    ),
+    (
+        "Subnet,Gateway,DHCP Start,DHCP End\n10.0.0.0/24,1,100,200",
+        "1 100-200",
+    ),
+    (
+        "Subnet,Host,Hostname\n10.0.0.0/24,5,web\n10.0.0.0/24,6,db",
+        "5-6",
+    ),
+    (
+        "IP,Hostname,Available\n10.0.0.5,,no\n10.0.0.6,,no\n10.0.0.7,,yes",
+        "5-6",
+    ),
+    ("IP,Hostname,In use\n10.0.0.5,,1\n10.0.0.6,,0", "5"),
+    (
+        r#"[{"Status":"available","PrivateIpAddress":"10.0.0.7"}]"#,
+        "7",
+    ),
+    (
+        r#"[{"address":"10.0.0.128","prefixLength":26,"status":"RESERVED"}]"#,
+        "128-191",
+    ),
+    (
+        r#"[{"networkInterfaces":[{"networkIP":"10.0.0.5","aliasIpRanges":[{"ipCidrRange":"10.0.0.64/28"}]}]}]"#,
+        "5 64-79",
+    ),
+    ("IP,Host,OOB\n10.0.0.6,b,10.0.0.60", ""),
+    ("IP,Host\n\"10.0.0.5, 6\",a\n10.0.0.9,b", ""),
+    ("IP,Host\n10.0.0.80 (VIP .81),a", ""),
+    ("Router: 10.0.0.1\nSubnet,Note\n10.0.0.0/24,office", ""),
+    ("Subnet,Comment\n10.0.0.0/24,DHCP .100-.200", ""),
+    ("Subnet,Firewall,Printers\n10.0.0.0/24,.2,.20-.29", ""),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_is_taken_or_stops_the_import_however_it_is_written() -> Result<()> {
+    let node = Node::start().await?;
+    for (text, taken) in SHAPES {
+        let site = node.site()?;
+        site.ok("pool create lan --cidr 10.0.0.0/24 --all-addresses")?;
+        site.write("file", text)?;
+        let outcome = site.run("import file")?;
+        let found = (outcome.code, site.taken_in([10, 0, 0])?);
+        let expected = (i32::from(taken.is_empty()), (*taken).to_owned());
+        assert_eq!(found, expected, "{text}\n{outcome:?}");
+    }
+    Ok(())
+}

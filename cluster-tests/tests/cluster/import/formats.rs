@@ -98,5 +98,10 @@ async fn every_sheet_of_a_workbook_is_read_or_the_one_that_is_named() -> Result<
         assert_eq!(site.taken_in([10, 30, 0])?, "0-1 10-11 100-199 255");
         assert_eq!(site.export("pools")?[0]["labels"]["vlan"], "30");
     }
+    for file in ["merged.xlsx", "merged.xls"] {
+        let site = node.lan("10.30.0.0/24")?;
+        site.import(file)?;
+        assert_eq!(site.taken_in([10, 30, 0])?, "0 10-12 255", "{file}");
+    }
     Ok(())
 }

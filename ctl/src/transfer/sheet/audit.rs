@@ -69,12 +69,14 @@ impl Sheets {
                     (Some(Unused::Wrong(why)), None) => Some(why),
                     _ => None,
                 };
+                let own = self.entries_of(index(table.first_row + row)).next();
+                let near = own.map(|own| self.entries[own].span.first);
                 for (column, cell) in table.grid.cells(row).into_iter().enumerate() {
                     let meaning = table.columns.all.get(column).map(|column| &column.meaning);
                     if !is_audited(table, column, wrong.is_some()) {
                         continue;
                     }
-                    let scan = address::scan(cell);
+                    let scan = address::scan(&address::expanded(cell, near));
                     // A sentence, or an address that another row calls unused, is a weaker sign.
                     let is_prose = !scan.is_addresses() && wrong.is_none();
                     let is_own = meaning == Some(&Meaning::Address) && wrong.is_none();
@@ -181,6 +183,17 @@ fn finding(table: &Table, column: usize, wrong: Option<&String>, stops: bool) ->
             "a row that cannot be read".to_owned(),
             format!("Correct it: {why}"),
         ),
+        None if table
+            .columns
+            .all
+            .get(column)
+            .is_some_and(|it| it.meaning == Meaning::Address) =>
+        {
+            (
+                format!("column {heading:?}"),
+                "Write it in full, or give it a row of its own".to_owned(),
+            )
+        }
         None if stops => (
             format!("column {heading:?}"),
             format!(

@@ -134,7 +134,7 @@ impl Table {
     ) -> Result<(), String> {
         for (nth, (column, cell)) in cells.with(&Meaning::Address).enumerate() {
             let items = match nth {
-                0 => address::read(cell, mask)?,
+                0 => address::read(&address::completed(cell, around), mask)?,
                 // It becomes a label, and the audit looks at it.
                 _ => address::read(cell, "").unwrap_or_default(),
             };
@@ -205,8 +205,8 @@ impl Table {
         parts: &mut Vec<Part>,
     ) -> Result<(), String> {
         for (column, cell) in cells.with(&Meaning::Gateway) {
-            let completed = address::completed(cell, around);
-            let items = address::scan(completed.as_deref().unwrap_or(cell)).items;
+            let is_mark = is_yes(cell) && own.is_some_and(|own| own.role == Role::Host);
+            let items = address::scan(&address::completed(cell, around.filter(|_| !is_mark))).items;
             let mut spans: Vec<Span> = items
                 .iter()
                 .map(|item| Span::single(item.span().first))
@@ -241,9 +241,12 @@ impl Table {
         let mut found = Vec::new();
         for (column, cell) in cells.with(&Meaning::Reserved) {
             let completed = address::completed(cell, around);
-            let cell = completed.as_deref().unwrap_or(cell);
+            let cell = &*completed;
             let items = match self.columns.all[column].basis {
-                Basis::Flag => address::scan(cell).items,
+                Basis::Flag => {
+                    let near = parts.first().map(|own| own.span.first);
+                    address::scan(&address::expanded(cell, near)).items
+                }
                 Basis::Heading | Basis::Content => address::read(cell, "")?,
             };
             found.push((column, items));
@@ -303,6 +306,7 @@ impl Table {
         if is_free(state) {
             let is_working = plain(state) == "available"
                 && ((is_network && self.is_all_available)
+                    || self.grid.origin == Origin::Objects
                     || cells.all().any(|(_, cell)| is_aws_id(cell)));
             // Two lists may be side by side.
             let is_shared = cells.with(&Meaning::Address).count() > 1
@@ -347,6 +351,11 @@ impl Table {
                     cell.chars().all(char::is_alphabetic) && !is_no(cell) && !is_free(cell)
                 }
                 Meaning::Unknown | Meaning::Other if !columns.tells_who => true,
+                // "Available: no", "In use: 1".
+                Meaning::Unknown if is_no(cell) => is_free(&column.heading),
+                Meaning::Unknown if is_yes(cell) && is_state(&column.heading) => {
+                    !is_free(&column.heading)
+                }
                 Meaning::Unknown | Meaning::Other if is_free(cell) || is_no(cell) => false,
                 Meaning::Unknown | Meaning::Other => {
                     columns.is_foreign || is_state(cell) || !column.content.is_filler()
@@ -445,7 +454,7 @@ fn read_pair(
     around: Option<Prefix>,
 ) -> Result<Vec<Item>, String> {
     let completed = address::completed(first, around);
-    let first = completed.as_deref().unwrap_or(first);
+    let first = &*completed;
     if first.is_empty() || last.is_empty() {
         return address::read(&format!("{first}{last}"), mask);
     }

@@ -12,7 +12,7 @@ use super::words::{is_nothing, is_state};
 use crate::transfer::address::{self, Item};
 use crate::transfer::grid::{Grid, Origin};
 use crate::transfer::guard::unguarded;
-use crate::transfer::headings::{self, Meaning, RESERVING, has_word, plain};
+use crate::transfer::headings::{self, Meaning, RESERVING, has, has_word, plain};
 use crate::transfer::named::name_of;
 
 /// Cells of a column from which its content is judged.
@@ -91,8 +91,9 @@ impl Columns {
         };
         if grid.origin != Origin::Title {
             let has_addresses = columns.all.iter().any(|one| one.content.addresses > 0);
+            let has_networks = columns.has(&Meaning::Network) && !columns.has(&Meaning::Address);
             for column in columns.all.iter_mut().filter(|_| has_addresses) {
-                column.correct();
+                column.correct(has_networks);
             }
         }
         columns.pair();
@@ -242,7 +243,7 @@ impl Column {
     }
 
     /// Changes the meaning if the content contradicts the heading, or says more.
-    fn correct(&mut self) {
+    fn correct(&mut self, has_networks: bool) {
         let (content, heading) = (&self.content, self.heading.as_str());
         if self.basis == Basis::Flag || content.cells == 0 {
             return;
@@ -250,10 +251,24 @@ impl Column {
         let is_for_addresses = self.is_own_by_heading();
         let has_addresses = content.mostly(content.addresses);
         let has_lengths = content.mostly(content.lengths);
+        let has_octets = content.mostly(content.numbers + content.relative);
         let meaning = match &self.meaning {
             Meaning::Unknown if content.mostly(content.masks) => Meaning::Mask,
-            _ if is_for_addresses && (has_lengths || content.mostly(content.masks)) => {
-                Meaning::Mask
+            _ if is_for_addresses && content.mostly(content.masks) => Meaning::Mask,
+            Meaning::Network if has_lengths => Meaning::Mask,
+            Meaning::Address if has_lengths && plain(heading) == "cidr" => Meaning::Mask,
+            // The last octets of hosts, and of the ends of a range.
+            Meaning::Name | Meaning::Unknown
+                if has_octets && has_networks && has("host octet lastoctet", &plain(heading)) =>
+            {
+                Meaning::Address
+            }
+            Meaning::Unknown
+                if has_octets
+                    && has_word(heading, RESERVING)
+                    && matches!(headings::hint(heading), Meaning::First | Meaning::Last) =>
+            {
+                headings::hint(heading)
             }
             Meaning::Address if content.mentions == 0 => Meaning::Label(self.key.clone()),
             _ if is_for_addresses && content.mentions == 0 => Meaning::Nothing,

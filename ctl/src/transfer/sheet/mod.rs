@@ -188,8 +188,7 @@ impl Sheets {
                     continue;
                 }
                 let role = match part.role {
-                    // A delegated prefix has a holder, as an address has.
-                    Role::Network if table.is_log() => Role::Range,
+                    Role::Network if table.has_holders_of_blocks(part.column) => Role::Range,
                     role => role,
                 };
                 self.entries.push(Entry {

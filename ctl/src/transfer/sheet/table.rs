@@ -133,6 +133,21 @@ impl Table {
         self.columns.has(&Meaning::Expires)
     }
 
+    /// Whether a block in this column has a holder, as an address has: a delegated prefix, the prefix of a cloud's network
+    /// interface, or an `address` with a length.
+    pub(super) fn has_holders_of_blocks(&self, column: usize) -> bool {
+        let column = &self.columns.all[column];
+        let list = self
+            .grid
+            .file
+            .rsplit_once(", ")
+            .map_or("", |(_, list)| list);
+        let is_address = column.basis == Basis::Heading && plain(&column.heading) == "address";
+        self.is_log()
+            || (self.grid.origin == Origin::Objects
+                && (is_address || headings::has_word(list, "interface")))
+    }
+
     pub(super) fn is_kept_by_people(&self) -> bool {
         self.grid.origin == Origin::Sheet && !self.is_kea
     }

@@ -60,8 +60,8 @@ fn a_teams_sheet() {
          10.1.0.0/16;Köln;;;\r\n10.1.2.0/24;Büro 2. OG;12;Drucker und Rechner;\r\n10.1.2.1;Router;12;;1/0/1\r\n\
          10.1.2.5;Drucker;12;;\r\n10.1.2.6;Drucker;12;Farbe;\r\n10.1.2.7;;;;\r\n10.1.2.300;x;;;\r\n",
         &expect![[r#"
-            4 pool {"annotations":{"writtenName":"Köln"},"cidrs":["10.1.0.0/16"],"fits":true,"name":"Koln"}
-            5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","fits":true,"labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true}
+            4 pool {"annotations":{"writtenName":"Köln"},"cidrs":["10.1.0.0/16"],"name":"Koln"}
+            5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true}
             6 claim {"cidr":"10.1.2.1/32","labels":{"port":"1/0/1","vlan":"12"},"name":"Router"}
             7 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.5/32","labels":{"vlan":"12"},"name":"Drucker-10.1.2.5"}
             8 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.6/32","description":"Farbe","labels":{"vlan":"12"},"name":"Drucker-10.1.2.6"}
@@ -76,9 +76,9 @@ fn numbers_and_gateways_in_other_spellings() {
         "Subnet,VLAN,Gateway,Comment\n10.1.0.0/24,30.0,10.1.0.1/24,a\n10.2.0.0/24,3.1E+01,10.2.0.1 (fw),b\n\
          10.3.0.0/24,Lab,fw-3,c\n10.4.0.0/24,,10.4.0.O1,d\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.1.0.0/24"],"description":"a","fits":true,"gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
-            3 pool {"cidrs":["10.2.0.0/24"],"description":"b","fits":true,"gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
-            4 pool {"cidrs":["10.3.0.0/24"],"description":"c","fits":true,"labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
+            3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
+            4 pool {"cidrs":["10.3.0.0/24"],"description":"c","labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}
             5 wrong: the gateway "10.4.0.O1" is no address"#]],
     );
 }
@@ -114,13 +114,14 @@ fn a_range_is_held_and_a_network_where_one_is_wanted() {
     check(
         "Start address,End address,Description\n10.41.0.80/24,10.41.0.95/24,DHCP\n10.41.0.7/24,,one\n",
         &expect![[r#"
+            2 pool {"cidrs":["10.41.0.0/24"],"name":"net-10.41.0.0-24","usableOnly":true}
             2 claim {"cidr":"10.41.0.80/28","description":"DHCP","name":"import-10.41.0.80-28"}
             3 claim {"cidr":"10.41.0.7/32","description":"one","name":"import-10.41.0.7-32"}"#]],
     );
     check(
         "Subnet,Comment\n10.42.0.0-10.42.0.255,Lab\n10.43.0.0-10.43.0.99,odd\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","fits":true,"name":"net-10.42.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}
             3 wrong: 10.43.0.0-10.43.0.99 is no single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30"#]],
     );
 }
@@ -142,10 +143,10 @@ fn who_has_an_address_is_told_by_more_than_a_name() {
     check(
         "CIDR,Hostname,Comment\n10.1.1.0/24,Office,\n10.1.1.0,,network\n10.1.1.5,pc1,\n10.1.1.255,,broadcast\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.1.1.0/24"],"fits":true,"name":"Office","usableOnly":true}
-            3 skipped: 10.1.1.0 is the network address of its pool
+            2 pool {"cidrs":["10.1.1.0/24"],"name":"Office","usableOnly":true}
+            3 skipped: it is the network address of its pool
             4 claim {"cidr":"10.1.1.5/32","name":"pc1"}
-            5 skipped: 10.1.1.255 is the broadcast address of its pool"#]],
+            5 skipped: it is the broadcast address of its pool"#]],
     );
     check(
         "Name,First IP,Last IP\ndhcp,10.4.0.100,10.4.0.103\n",
@@ -155,7 +156,7 @@ fn who_has_an_address_is_told_by_more_than_a_name() {
         "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname,hwaddr,state,user_context,hwtype,hwaddr_source,pool_id\n\
          2001:db8:1::,00:01,3600,4102444800,1,1800,2,7,56,0,0,pd6,,0,,,,0\n2001:db8::9,00:02,3600,4102444800,1,1800,0,7,128,0,0,pc,,0,,,,0\n",
         &expect![[r#"
-            0 remark: the ends of leases are not taken over: a claim stays until it is released
+            f: the ends of leases are not taken over: a claim stays until it is released
             2 claim {"cidr":"2001:db8:1::/56","labels":{"duid":"00:01"},"name":"pd6"}
             3 claim {"cidr":"2001:db8::9/128","labels":{"duid":"00:02"},"name":"pc"}"#]],
     );
@@ -201,7 +202,7 @@ fn a_sheet_with_several_tables_is_read_whole() {
         "Servers\nIP,Host\n10.61.0.1,srv1\n\nClients\nIP Address,Hostname,Owner,Comment\n10.61.0.5,pc1,bob,x\n",
         &expect![[r#"
             3 claim {"cidr":"10.61.0.1/32","name":"srv1"}
-            5 skipped: it is a title
+            5 skipped: it has no address
             7 claim {"cidr":"10.61.0.5/32","description":"x","name":"pc1","owner":"bob"}"#]],
     );
     check(
@@ -209,7 +210,7 @@ fn a_sheet_with_several_tables_is_read_whole() {
          header-fixedaddress,ip_address*,mac_address,name,comment,network_view\nfixedaddress,10.60.0.30,00:11,printer,3rd floor,default\n\
          header-hostrecord,fqdn*,addresses\nhostrecord,h1.example.org,\"10.60.0.21,10.60.0.22\"\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.60.0.0/24"],"description":"Lab","fits":true,"name":"net-10.60.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.60.0.0/24"],"description":"Lab","name":"net-10.60.0.0-24","usableOnly":true}
             4 claim {"cidr":"10.60.0.30/32","description":"3rd floor","labels":{"mac":"00:11"},"name":"printer"}
             6 claim {"cidr":"10.60.0.21/32","name":"h1.example.org"}
             6 claim {"annotations":{"writtenName":"h1.example.org"},"cidr":"10.60.0.22/32","name":"h1.example.org-10.60.0.22"}"#]],
@@ -221,7 +222,7 @@ fn headings_in_german_and_unknown_ones() {
     check(
         "Subnetz,VLAN-Nr.,IP-Adresse,Ger\u{e4}t,Notizen\n10.6.0.0/24,7,,,B\u{fc}ro\n,,10.6.0.3,Drucker S\u{fc}d,2. OG\n,,10.6.0.4,,\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.6.0.0/24"],"description":"Büro","fits":true,"labels":{"vlan":"7"},"name":"net-10.6.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.6.0.0/24"],"description":"Büro","labels":{"vlan":"7"},"name":"net-10.6.0.0-24","usableOnly":true}
             3 claim {"annotations":{"writtenName":"Drucker Süd"},"cidr":"10.6.0.3/32","description":"2. OG","name":"Drucker-Sud"}
             4 skipped: nothing says who has it"#]],
     );
@@ -234,7 +235,7 @@ fn headings_in_german_and_unknown_ones() {
     check(
         "VLAN,Address,Kamera\n7,10.6.0.3,hall\n,10.6.0.4,door\n,10.6.0.5,\n",
         &expect![[r#"
-            0 remark: ignored columns: Kamera; --column 'HEADING=label:KEY' imports one
+            f: ignored columns: Kamera; --column 'HEADING=label:KEY' imports one
             2 claim {"cidr":"10.6.0.3/32","labels":{"vlan":"7"},"name":"import-10.6.0.3-32"}
             3 claim {"cidr":"10.6.0.4/32","name":"import-10.6.0.4-32"}
             4 skipped: nothing says who has it"#]],
@@ -246,12 +247,14 @@ fn spaces_with_the_same_addresses() {
     check(
         "Prefix,VRF,Description\n10.40.8.0/24,,servers\n10.40.8.0/24,cust-a,customer\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.40.8.0/24"],"description":"servers","fits":true,"name":"net-10.40.8.0-24","usableOnly":true}
-            3 pool {"cidrs":["10.40.8.0/24"],"description":"customer","fits":true,"name":"net-10.40.8.0-24-cust-a","space":"cust-a","usableOnly":true}"#]],
+            2 pool {"cidrs":["10.40.8.0/24"],"description":"servers","name":"net-10.40.8.0-24","usableOnly":true}
+            3 pool {"cidrs":["10.40.8.0/24"],"description":"customer","name":"net-10.40.8.0-24-cust-a","space":"cust-a","usableOnly":true}"#]],
     );
     check(
         "IP Address,VRF,DNS Name,Status\n10.40.8.1/24,,,Active\n10.40.8.1/24,cust-a,,Active\n10.40.8.6/24,,db,Active\n10.40.8.6/24,cust-a,db,Active\n",
         &expect![[r#"
+            2 pool {"cidrs":["10.40.8.0/24"],"name":"net-10.40.8.0-24","usableOnly":true}
+            3 pool {"cidrs":["10.40.8.0/24"],"name":"net-10.40.8.0-24-cust-a","space":"cust-a","usableOnly":true}
             2 claim {"cidr":"10.40.8.1/32","name":"import-10.40.8.1-32"}
             3 claim {"cidr":"10.40.8.1/32","name":"import-10.40.8.1-32-cust-a","space":"cust-a"}
             4 claim {"annotations":{"writtenName":"db"},"cidr":"10.40.8.6/32","name":"db-10.40.8.6"}
@@ -264,35 +267,39 @@ fn exports_of_other_systems() {
     check(
         "Prefix,Status,VRF,Tenant,VLAN,Description\n10.0.0.0/8,Container,Global,,,Private\n10.2.0.0/24,Active,blue,shop,7,Shop\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.0.0.0/8"],"description":"Private","fits":true,"name":"net-10.0.0.0-8","usableOnly":true}
-            3 pool {"cidrs":["10.2.0.0/24"],"description":"Shop","fits":true,"labels":{"tenant":"shop","vlan":"7"},"name":"net-10.2.0.0-24","space":"blue","usableOnly":true}"#]],
+            2 pool {"cidrs":["10.0.0.0/8"],"description":"Private","name":"net-10.0.0.0-8","usableOnly":true}
+            3 pool {"cidrs":["10.2.0.0/24"],"description":"Shop","labels":{"tenant":"shop","vlan":"7"},"name":"net-10.2.0.0-24","space":"blue","usableOnly":true}"#]],
     );
     check(
         "IP Address,VRF,Status,DNS Name,Description\n10.2.0.9/24,blue,Active,web.example.org,\n12 IPs available,,,,\n",
         &expect![[r#"
+            2 pool {"cidrs":["10.2.0.0/24"],"name":"net-10.2.0.0-24","space":"blue","usableOnly":true}
             2 claim {"cidr":"10.2.0.9/32","name":"web.example.org","space":"blue"}
-            3 skipped: it tells how many are free"#]],
+            3 skipped: it has no address"#]],
     );
     check(
         "Office LAN\n10.3.0.0/24\nvlan: 12 - office\n\nip address,ip state,description,hostname,mac,owner\n10.3.0.4,Used,,pc-4,aa:bb,Jo Doe\n",
-        &expect![[
-            r#"6 claim {"annotations":{"writtenOwner":"Jo Doe"},"cidr":"10.3.0.4/32","labels":{"mac":"aa:bb"},"name":"pc-4","owner":"Jo-Doe"}"#
-        ]],
+        &expect![[r#"
+            6 pool {"cidrs":["10.3.0.0/24"],"name":"net-10.3.0.0-24","usableOnly":true}
+            2 skipped: it is not under any headings
+            6 claim {"annotations":{"writtenOwner":"Jo Doe"},"cidr":"10.3.0.4/32","labels":{"mac":"aa:bb"},"name":"pc-4","owner":"Jo-Doe"}"#]],
     );
     check(
         "HEADER-NETWORK,ADDRESS*,NETMASK*,EA-Gateway,comment\nNETWORK,10.4.0.0,255.255.255.0,10.4.0.1,Lab\n\
          HEADER-HostRecord,FQDN*,ADDRESSES\nHostRecord,host1.example.org,10.4.0.21\nHostRecord,gw.example.org,10.4.0.1\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.4.0.0/24"],"description":"Lab","fits":true,"gateway":"10.4.0.1","name":"net-10.4.0.0-24","usableOnly":true}
+            2 pool {"cidrs":["10.4.0.0/24"],"description":"Lab","gateway":"10.4.0.1","name":"net-10.4.0.0-24","usableOnly":true}
             4 claim {"cidr":"10.4.0.21/32","name":"host1.example.org"}
-            5 skipped: 10.4.0.1 is the gateway of its pool"#]],
+            5 skipped: it is the gateway of its pool"#]],
     );
     check(
         "address,hwaddr,client_id,valid_lifetime,expire,subnet_id,fqdn_fwd,fqdn_rev,hostname,state,user_context,pool_id\n\
          10.5.0.2,aa:01,,3600,4102444800,1,0,0,pc-2,0,,0\n10.5.0.3,aa:02,,3600,4102444800,1,0,0,pc-3,0,,0\n\
          10.5.0.2,aa:09,,3600,4102444801,1,0,0,pc-9,0,,0\n10.5.0.3,aa:02,,0,4102444801,1,0,0,pc-3,2,,0\n10.5.0.4,aa:04,,3600,100,1,0,0,old,0,,0\n",
         &expect![[r#"
-            0 remark: the ends of leases are not taken over: a claim stays until it is released
+            f: the ends of leases are not taken over: a claim stays until it is released
+            2 skipped: a later line has the same lease
+            3 skipped: a later line has the same lease
             4 claim {"cidr":"10.5.0.2/32","labels":{"mac":"aa:09"},"name":"pc-9"}
             5 skipped: its state is expired
             6 skipped: its lease is over"#]],
@@ -303,70 +310,8 @@ fn exports_of_other_systems() {
          \"10.6.0.7\",\"10.6.0.0\",\"Active\",\"00-15\",\"nb-7.example.org\",\"12/24/2026 9:00:00 AM\"\n\
          \"10.6.0.8\",\"10.6.0.0\",\"Expired\",\"00-16\",\"nb-8\",\"\"\n",
         &expect![[r#"
-            0 remark: the ends of leases are not taken over: a claim stays until it is released
+            f: the ends of leases are not taken over: a claim stays until it is released
             3 claim {"cidr":"10.6.0.7/32","labels":{"mac":"00-15"},"name":"nb-7.example.org"}
             4 skipped: its state is Expired"#]],
-    );
-}
-
-#[test]
-fn content_overrules_a_heading() {
-    check(
-        "Name,SVI,Subnet,DNS\nlan,10.0.0.1,255.255.255.0,10.0.0.53\n",
-        &expect![[""]],
-    );
-    check(
-        "header-ipv6network,address*,cidr*\nipv6network,fd00::,64\n",
-        &expect![[""]],
-    );
-    check("10.0.0.0/24;lab\n10.0.0.5;web\n", &expect![[""]]);
-}
-
-#[test]
-fn a_table_with_unknown_headings_may_come_before_another() {
-    check(
-        "Link,Block,Size\na,10.0.0.0,/30\nb,10.0.0.4,/30\nc,10.0.0.8,/30\nIP,Host\n10.0.0.1,r1\n",
-        &expect![[""]],
-    );
-}
-
-#[test]
-fn the_bounds_of_a_network_are_not_in_use_and_its_dhcp_range_is() {
-    check(
-        "Subnet,Gateway,Range,DHCP\n10.0.0.0/24,.1,10.0.0.2-10.0.0.254,.128-.191\n",
-        &expect![[""]],
-    );
-    check(
-        "ScopeId,SubnetMask,Name,StartRange,EndRange\n10.0.0.0,255.255.255.252,p2p,10.0.0.1,10.0.0.2\n",
-        &expect![[""]],
-    );
-}
-
-#[test]
-fn an_address_that_nothing_accounts_for_stops_the_import() {
-    // In another pool it is the host's; in the same one it may be the end of a range.
-    check(
-        "IP,Host,OOB\n10.0.0.0/24,,\n10.0.1.0/24,,\n10.0.0.5,a,10.0.1.5\n10.0.0.6,b,10.0.0.60\n",
-        &expect![[""]],
-    );
-    check(
-        "Router: 10.0.0.1\nSubnet,Note\n10.0.0.0/24,DHCP from 10.0.0.100\n",
-        &expect![[""]],
-    );
-    check(
-        "IP,Host\n10.0.0.0/24,lan\n\"10.0.0.5, 6\",a\n",
-        &expect![[""]],
-    );
-}
-
-#[test]
-fn a_spreadsheet_may_have_moved_columns_and_grouped_digits() {
-    check(
-        ",header-network,address*,netmask*\n,header-fixedaddress,name,ip_address*\n,network,10.0.0.0,24\n,fixedaddress,a,10.0.0.5\n",
-        &expect![[""]],
-    );
-    check(
-        "address;valid_lifetime;expire\n10.0.0.5;60;1.000.000.000\n10.0.0.6;60;1.7E+09\n",
-        &expect![[""]],
     );
 }

@@ -9,9 +9,9 @@ async fn infoblox_rows_are_read_by_the_headings_of_their_kind() -> Result<()> {
     let node = Node::start().await?;
     let site = node.lan("10.70.0.0/16")?;
     site.import("infoblox-stacked-headers.csv")?;
-    assert_eq!(site.taken_in([10, 70, 0])?, "0 20 100-199");
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 20 100-199 255");
     site.import("infoblox-stacked-ranges.csv")?;
-    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199");
+    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199 255");
 
     let site = node.site()?;
     site.import("infoblox-stacked-headers.csv infoblox-stacked-ranges.csv")?;
@@ -34,7 +34,7 @@ async fn routers_are_gateways_and_a_loopback_network_is_claimed() -> Result<()> 
     let site = node.lan("10.71.0.0/24")?;
     site.import("infoblox-routers.csv")?
         .says("pool lan has no gateway");
-    assert_eq!(site.taken_in([10, 71, 0])?, "0-1 255");
+    assert_eq!(site.taken_in([10, 71, 0])?, "1");
     Ok(())
 }
 
@@ -63,7 +63,7 @@ async fn phpipam_has_its_state_subnet_and_gateway_in_columns() -> Result<()> {
     let node = Node::start().await?;
     let site = node.lan("10.78.0.0/24")?;
     site.import("phpipam-addresses.csv")?;
-    assert_eq!(site.taken_in([10, 78, 0])?, "0-1 5-6 255");
+    assert_eq!(site.taken_in([10, 78, 0])?, "1 5-6");
 
     let site = node.site()?;
     site.import("phpipam-addresses.csv")?;
@@ -97,7 +97,7 @@ async fn a_range_is_claimed_around_its_hosts_in_any_order() -> Result<()> {
         }
         assert_eq!(
             site.taken_in([10, 76, 0])?,
-            "0-1 9-13 100-199 255",
+            "1 9-13 100-199",
             "{commands:?}"
         );
         assert!(
@@ -113,7 +113,7 @@ async fn a_range_is_claimed_around_its_hosts_in_any_order() -> Result<()> {
         "IP,Hostname\n10.70.0.101,a\n10.70.0.100,b\n10.70.0.130,c\n10.70.0.140,d\n",
     )?;
     assert_eq!(site.import("in.csv")?.counts(), [4, 4, 0, 0, 0, 0, 0]);
-    assert_eq!(site.taken_in([10, 70, 0])?, "0 16-31 100-199 255");
+    assert_eq!(site.taken_in([10, 70, 0])?, "16-31 100-199");
     Ok(())
 }
 
@@ -150,7 +150,8 @@ async fn an_address_with_a_mask_makes_its_pool() -> Result<()> {
         );
     }
     // The pool around it reserves an address of this subnet, so its host goes there.
-    let site = node.lan("10.63.0.0/16")?;
+    let site = node.site()?;
+    site.ok("pool create lan --cidr 10.63.0.0/16 --usable-only")?;
     site.write(
         "edge.csv",
         "IP,Host,Gateway\n10.63.0.9/24,a,10.63.0.1\n10.63.7.0/31,b,\n",
@@ -352,7 +353,7 @@ async fn an_address_is_taken_or_stops_the_import_however_it_is_written() -> Resu
     let node = Node::start().await?;
     for (text, taken) in SHAPES {
         let site = node.site()?;
-        site.ok("pool create lan --cidr 10.0.0.0/24 --all-addresses")?;
+        site.ok("pool create lan --cidr 10.0.0.0/24")?;
         site.write("file", text)?;
         let outcome = site.run("import file")?;
         let found = (outcome.code, site.taken_in([10, 0, 0])?);

@@ -46,7 +46,7 @@ async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()
     let site = node.lan("10.79.0.0/24")?;
     site.ok("pool create six --cidr fd00::/48")?;
     site.import("dhcpd-log.leases")?;
-    assert_eq!(site.taken_in([10, 79, 0])?, "0 2 5 7 255");
+    assert_eq!(site.taken_in([10, 79, 0])?, "2 5 7");
     let claims = site.export("claims")?;
     let blocks: Vec<_> = claims.iter().map(|claim| &claim["cidr"]).collect();
     assert!(
@@ -101,7 +101,7 @@ async fn every_sheet_of_a_workbook_is_read_or_the_one_that_is_named() -> Result<
     for file in ["merged.xlsx", "merged.xls"] {
         let site = node.lan("10.30.0.0/24")?;
         site.import(file)?;
-        assert_eq!(site.taken_in([10, 30, 0])?, "0 10-12 255", "{file}");
+        assert_eq!(site.taken_in([10, 30, 0])?, "10-12", "{file}");
     }
     Ok(())
 }

@@ -46,6 +46,7 @@ pub(crate) async fn allocate(
         plan.prefer(&sticky_pools(site, holder).await?);
     }
     let mut exhausted: Option<Problem> = None;
+    let mut probed = std::collections::BTreeSet::new();
     // Each turn drops a target, moves a requested address or adds bounds, so the loop ends.
     loop {
         let (index, problem) = match apply(site, &plan.batch(holder)).await? {
@@ -69,6 +70,14 @@ pub(crate) async fn allocate(
         };
         let is_outside = is_outside(&problem);
         if !has_ranges {
+            if (is_outside || code == Some(ProblemCode::PoolExhausted))
+                && !slot.within.is_empty()
+                && probed.insert(index)
+                && let Some(block) = usable_block(site, addresses, holder, index).await?
+            {
+                slot.targets = [Target::Pool(block)].into();
+                continue;
+            }
             let Some(address) = slot.exact.filter(|_| is_outside && !is_only) else {
                 return Err(refusal(site, &problem).await);
             };
@@ -191,6 +200,49 @@ async fn narrow(
     let claims: Vec<Held> = claims.map(|(_, one)| held(&one.claim)).collect();
     let refusals = site.release(&claims.iter().collect::<Vec<_>>()).await?;
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
+}
+
+/// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when
+/// one is full, so this claims the excluded addresses for a moment.
+async fn usable_block(
+    site: &Site,
+    addresses: &Addresses,
+    holder: &[ClaimCreate],
+    index: usize,
+) -> Result<Option<PoolRef>, Failure> {
+    const PROBES_MAX: usize = 256;
+    let Sources::Blocks(blocks) = &addresses.sources else {
+        return Ok(None);
+    };
+    let Some(((parent, block), holder)) = blocks.get(index).zip(holder.get(index)) else {
+        return Ok(None);
+    };
+    let (mut probes, mut found) = (Vec::new(), None);
+    while found.is_none() && probes.len() < PROBES_MAX {
+        // With the attachment's owner and labels, DEL releases a probe that is left over.
+        let probe = ClaimCreate {
+            name: holder
+                .name
+                .as_ref()
+                .map(|name| format!("{name}.{}", probes.len())),
+            owner: holder.owner.clone(),
+            labels: holder.labels.clone(),
+            ..Target::Block(parent.clone(), *block).claim(&site.node)
+        };
+        let Ok(claim) = site.client.claim_create(&site.tenant, &probe).await else {
+            break;
+        };
+        let status = &claim.body.status;
+        let address = status.allocated_cidr.0.first();
+        found = addresses
+            .limits
+            .allowed(address)
+            .allows(address)
+            .then(|| status.pool.clone());
+        probes.push(held(&claim.body));
+    }
+    site.release(&probes.iter().collect::<Vec<_>>()).await?;
+    Ok(found)
 }
 
 fn with_origin(addresses: &Addresses, plan: &Plan<'_>, index: usize, one: Allocated) -> Allocated {

@@ -3,6 +3,7 @@
 //! 1. Pods keep their addresses. Each claim moves to the shared space in one write.
 //! 2. It can be repeated, after an interruption or after conflicts were resolved.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ use crate::site::{all_pages, connect};
 use crate::{identity, note, runtime, token};
 
 const DEADLINE: Duration = Duration::from_secs(30);
+/// Label of a marker pool: the shared space that the network used before.
+const PREVIOUS_LABEL: &str = "cni.moved-from";
 /// Reservations that a pool derives from its subnet. The shared pool derives its own.
 const DERIVED: [&str; 4] = [
     "gateway",
@@ -74,7 +77,8 @@ async fn migrate(pools: &RangePools<'_>, addresses: &Addresses) -> Result<(), Fa
     let shared = addresses.layout.shared_space.as_deref();
     let mut conflicts = 0;
     if let Some(shared) = shared {
-        conflicts = move_network(pools, addresses, &own, shared).await?;
+        conflicts += change_space(pools, addresses, &own, shared).await?;
+        conflicts += move_network(pools, addresses, &own, shared).await?;
     }
     for pool in pools_of(pools, shared.unwrap_or(&own)).await? {
         slices_enable(pools, addresses, &pool).await?;
@@ -113,14 +117,83 @@ async fn move_network(
     for pool in old.iter().filter(is_unmoved) {
         edit(pools, pool, &json!({ "drain": true })).await?;
     }
+    let conflicts = claims_move(pools, &targets, Filter::new().by("space", own), own).await?;
+    for root in roots.into_iter().filter(is_unmoved) {
+        exclusions_copy(pools, &targets, root).await?;
+        let cidrs = root.status.allocated_cidrs.iter();
+        let exclude: Vec<_> = cidrs.map(|cidr| marker_exclusion(cidr.0, shared)).collect();
+        let marker = json!({ "labels": { MOVED_LABEL: shared }, "exclude": exclude });
+        edit(pools, root, &marker).await?;
+    }
+    Ok(conflicts)
+}
+
+/// Moves the network out of another shared space. The claims of other networks stay there.
+async fn change_space(
+    pools: &RangePools<'_>,
+    addresses: &Addresses,
+    own: &str,
+    shared: &str,
+) -> Result<usize, Failure> {
+    let markers = pools_of(pools, own).await?;
+    let mut spaces: BTreeSet<String> = BTreeSet::new();
+    for marker in &markers {
+        for key in [MOVED_LABEL, PREVIOUS_LABEL] {
+            spaces.extend(marker.labels.0.get(key).cloned());
+        }
+    }
+    spaces.remove(shared);
     let mut conflicts = 0;
-    let filter = Filter::new().by("space", own);
+    for space in &spaces {
+        let mut targets = Vec::new();
+        for old in pools_of(pools, space).await? {
+            let overlaps = |one: &Pool| {
+                one.status.cidrs.iter().any(|cidr| {
+                    old.status
+                        .cidrs
+                        .iter()
+                        .any(|other| other.subnet.0.overlaps(cidr.subnet.0))
+                })
+            };
+            if old.parent.is_none() && markers.iter().any(overlaps) {
+                targets.extend(targets_of(pools, addresses, &old, shared).await?);
+                exclusions_copy(pools, &targets, &old).await?;
+            }
+        }
+        let network = format!("{}={}", identity::NETWORK, pools.network);
+        let filter = || {
+            Filter::new()
+                .by("space", space.as_str())
+                .by("labelSelector", network.as_str())
+        };
+        let is_there = |marker: &&Pool| range_pools::moved_to(marker) == Some(space.as_str());
+        // The old space cannot be drained, so a second pass moves what was added before the markers changed.
+        if markers.iter().any(|marker| is_there(&marker)) {
+            claims_move(pools, &targets, filter(), space).await?;
+        }
+        for marker in markers.iter().filter(is_there) {
+            let labels = json!({ "labels": { MOVED_LABEL: shared, PREVIOUS_LABEL: space } });
+            edit(pools, marker, &labels).await?;
+        }
+        conflicts += claims_move(pools, &targets, filter(), space).await?;
+    }
+    Ok(conflicts)
+}
+
+/// Moves the claims that a filter selects. Returns the number of those that could not be moved.
+async fn claims_move(
+    pools: &RangePools<'_>,
+    targets: &[Pool],
+    filter: Filter,
+    from: &str,
+) -> Result<usize, Failure> {
+    let mut conflicts = 0;
     let claims = all_pages(filter, async |filter| {
         pools.client.claim_list(pools.tenant, filter).await
     })
     .await?;
     for claim in &claims {
-        if let Some(problem) = claim_move(pools, &targets, claim).await? {
+        if let Some(problem) = claim_move(pools, targets, claim).await? {
             conflicts += 1;
             let label = |key: &str| claim.labels.0.get(key).map_or("?", String::as_str);
             note(&format!(
@@ -133,17 +206,12 @@ async fn move_network(
             ));
         }
     }
-    for root in roots.into_iter().filter(is_unmoved) {
-        exclusions_copy(pools, &targets, root).await?;
-        let cidrs = root.status.allocated_cidrs.iter();
-        let exclude: Vec<_> = cidrs.map(|cidr| marker_exclusion(cidr.0, shared)).collect();
-        let marker = json!({ "labels": { MOVED_LABEL: shared }, "exclude": exclude });
-        edit(pools, root, &marker).await?;
+    if claims.len() > conflicts {
+        note(&format!(
+            "moved {} addresses out of the space {from}",
+            claims.len() - conflicts
+        ));
     }
-    note(&format!(
-        "moved {} addresses from the space {own} to {shared}",
-        claims.len() - conflicts
-    ));
     Ok(conflicts)
 }
 
@@ -218,8 +286,7 @@ async fn exclusions_copy(
     let list = async |filter: &Filter| pools.client.allocation_list(pools.tenant, filter).await;
     for one in all_pages(filter, list).await? {
         let reason = one.reason.unwrap_or_default();
-        if one.purpose != Purpose::Reservation || one.claim.is_some() || DERIVED.contains(&&*reason)
-        {
+        if one.purpose != Purpose::Reservation || DERIVED.contains(&&*reason) {
             continue;
         }
         let block = one.cidr.0;

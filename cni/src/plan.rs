@@ -232,8 +232,19 @@ fn warn_if_outdated(site: &Site, subnet: &Subnet, pool: &Pool) {
     let (network, name, space) = (&site.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
         crate::note(&format!(
-            "warning: network {network} keeps its own space {space} instead of the shared space {shared} (network_name, \
+            "warning: network {network} keeps the space {space} instead of the shared space {shared} (network_name, \
              enable_overlapping_ranges), so other networks can get the same addresses. {MIGRATE}"
+        ));
+    }
+    let mut gateways = pool.status.cidrs.iter().map(|one| one.gateway);
+    if let Some(gateway) = subnet.gateway
+        && subnet.shared_space.is_some()
+        && !range_pools::has_slices(pool)
+        && !gateways.any(|other| other == Some(gateway))
+        && range_pools::has_address(pool, gateway)
+    {
+        crate::note(&format!(
+            "warning: the pool {name} has no gateway {gateway}. Every network in the space {space} must exclude that address"
         ));
     }
     if subnet.slice.is_some() && !range_pools::has_slices(pool) {

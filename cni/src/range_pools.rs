@@ -5,7 +5,8 @@
 //!    therefore grow or shrink while pods run, with a token that may create pools but not edit them.
 //! 3. A network that uses a shared space has a marker pool without free addresses in its own space. A 0.2.0 plugin, which
 //!    knows only the own space, then fails instead of allocating the same addresses a second time.
-//! 4. A network with a pool in its own space keeps it until [`crate::migrate`] turns that pool into a marker.
+//! 4. A network with a pool in its own space keeps it until [`crate::migrate`] turns that pool into a marker. The marker,
+//!    not the configuration, names the space: running pods have their addresses there.
 
 use allocator::command::Strategy;
 use allocator::name::Name;
@@ -109,22 +110,20 @@ impl<'a> RangePools<'a> {
     pub(crate) async fn resolve(&self, subnet: &Subnet) -> Result<Vec<Pool>, Failure> {
         let own = own_space(self.network);
         if let Some(shared) = &subnet.shared_space
-            && !self.keeps_own_space(subnet, shared).await?
+            && let Some(space) = self.shared_space(subnet, shared).await?
         {
-            return self.cover(shared, subnet).await;
+            return self.cover(&space, subnet).await;
         }
         let pools = self.cover(&own, subnet).await?;
         match pools.iter().find_map(moved_to) {
-            Some(moved) => {
-                let space = subnet.shared_space.as_deref().unwrap_or(moved);
-                self.cover(space, subnet).await
-            }
+            Some(moved) => self.cover(moved, subnet).await,
             None => Ok(pools),
         }
     }
 
-    /// Whether the network allocates the subnet in its own space. If it never did, this creates the marker.
-    async fn keeps_own_space(&self, subnet: &Subnet, shared: &str) -> Result<bool, Failure> {
+    /// The shared space in which the network allocates the subnet; none if it keeps its own. On first use this creates a
+    /// marker for `shared`.
+    async fn shared_space(&self, subnet: &Subnet, shared: &str) -> Result<Option<String>, Failure> {
         let cidr = subnet.cidr.0;
         let mut marker = PoolCreate {
             exclude: vec![marker_exclusion(cidr, shared)],
@@ -134,12 +133,12 @@ impl<'a> RangePools<'a> {
         let labels = &mut marker.labels.0;
         labels.insert(MOVED_LABEL.to_owned(), shared.to_owned());
         if let Some(pool) = self.show(&marker.name).await? {
-            return Ok(moved_to(&pool).is_none());
+            return Ok(moved_to(&pool).map(Into::into));
         }
         Ok(match self.create(&marker).await? {
-            Attempt::Exists(pool) | Attempt::Overlaps(pool) => moved_to(&pool).is_none(),
+            Attempt::Exists(pool) | Attempt::Overlaps(pool) => moved_to(&pool).map(Into::into),
             // An older plugin cannot create a pool with this token either.
-            Attempt::Forbidden(_) => false,
+            Attempt::Forbidden(_) => Some(shared.to_owned()),
         })
     }
 

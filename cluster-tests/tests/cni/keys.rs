@@ -375,3 +375,68 @@ async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() ->
     ipam("STATUS", "", &dynamic)?.good()?;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_changed_network_name_applies_after_a_migration() -> Result<()> {
+    let cluster = one_node().await?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let config = |network: &str, name: &str| {
+        host.config(
+            network,
+            &json!({ "range": "10.31.0.0/26", "network_name": name }),
+        )
+    };
+    ensure!(add("a", &config("r", "aa"))? == "10.31.0.1/26");
+    ensure!(add("stays", &config("other", "aa"))? == "10.31.0.2/26");
+    let changed = config("r", "bb");
+    let kept = ipam("ADD", "b", &changed)?;
+    ensure!(kept.stderr.contains("ipam-cni migrate"), "{kept:?}");
+    ensure!(first(&kept.good()?) == "10.31.0.3/26");
+    for _ in 0..2 {
+        let (ok, printed) = migrate(&host, &changed)?;
+        ensure!(ok, "{printed}");
+    }
+    ensure!(add("c", &changed)? == "10.31.0.2/26");
+    ensure!(add("d", &config("third", "bb"))? == "10.31.0.4/26");
+
+    let mut gateway = config("fourth", "bb");
+    gateway["ipam"]["gateway"] = json!("10.31.0.60");
+    let warned = ipam("ADD", "e", &gateway)?;
+    ensure!(
+        warned.ok && warned.stderr.contains("must exclude"),
+        "{warned:?}"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_host_gets_another_block_if_only_excluded_addresses_are_free() -> Result<()> {
+    let cluster = one_node().await?;
+    let mut connection = cluster.connection(1);
+    connection
+        .post("/v1/tenants", &json!({ "name": "default" }))
+        .await?
+        .expect(201)?;
+    let pool = json!({ "name": "pods", "cidrs": ["10.46.0.0/24"] });
+    connection
+        .post("/v1/tenants/default/pools", &pool)
+        .await?
+        .expect(201)?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let exclude = ["10.46.0.1/32", "10.46.0.5/32"];
+    let config = host.config(
+        "podnet",
+        &json!({ "pools": "pods", "nodeBlock": { "prefixLength": 30 }, "exclude": exclude }),
+    );
+    let mut given = BTreeSet::new();
+    for number in 0..7 {
+        let address = add(&format!("c{number}"), &config)?;
+        ensure!(
+            !exclude.contains(&&*address.replace("/30", "/32")),
+            "{address}"
+        );
+        ensure!(given.insert(address));
+    }
+    ensure!(holders(&mut connection).await?.len() == 7);
+    Ok(())
+}

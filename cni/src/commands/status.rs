@@ -59,8 +59,7 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
             };
             site.endpoint_remember();
             if let (Some(moved), Some(subnet)) = (moved_to(&pool), &subnet) {
-                let space = subnet.shared_space.as_deref().unwrap_or(moved);
-                names.push(pool_name(space, subnet.cidr.0));
+                names.push(pool_name(moved, subnet.cidr.0));
                 continue;
             }
             let free = pool.status.blocks.map(|blocks| blocks.available);

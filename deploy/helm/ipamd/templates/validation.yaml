@@ -81,3 +81,10 @@
 {{- if lookup "apps/v1" (ternary "StatefulSet" "DaemonSet" $pods.enabled) .Release.Namespace "ipamd" }}
   {{- fail "podNetwork.enabled cannot be changed in an existing installation: ipamd would start again without its data. Did you forget --reuse-values?" }}
 {{- end }}
+
+{{- if include "ipamd.hasCni" . }}
+  {{- $level := lookup "v1" "Namespace" "" .Release.Namespace | dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" }}
+  {{- if ne $level "privileged" }}
+    {{- fail (printf "the agent needs the host's network and directories, which the Pod Security level %s forbids: kubectl label namespace %s --overwrite pod-security.kubernetes.io/enforce=privileged" $level .Release.Namespace) }}
+  {{- end }}
+{{- end }}

@@ -6,7 +6,7 @@ import threading
 import time
 
 import images
-from kube import CHECKOUT, NODES, get, helm_upgrade, kubectl, on, run
+from kube import CHECKOUT, NODES, get, helm_upgrade, kubectl, on, refused, run
 
 from .cases import wait
 from .installation import (
@@ -90,6 +90,8 @@ class Chart:
         self._use_this_version()
         listing = "cd /etc/cni/net.d; sha256sum *; ip route | grep via"
         before = [on(node, listing) for node in NODES]
+        refused("Pod Security level restricted", *helm_upgrade("secondaryNetworks.enabled=true"))
+        run("kubectl", "label", "namespace", "ipam", "--overwrite", "pod-security.kubernetes.io/enforce=privileged")
         self._follow("docs/kubernetes.md", "Secondary networks", 1)
         kubectl("rollout", "status", "daemonset/ipamd-agent", f"--timeout={PATIENCE}s")
         expect([on(node, listing) for node in NODES], before, "the hosts' networks")

@@ -9,6 +9,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
+use crate::planted::{Bug, planted};
 use crate::record::{Pass, PassId};
 use crate::rules::Rule;
 use crate::words::{
@@ -348,6 +349,9 @@ impl State {
         };
         let shown = shown.ok_or(Rejection::PassOver)?;
         let id = self.index.passes.serials.get(&shown.id);
+        if id.is_none() && planted(Bug::RevokedTokenAccepted) {
+            return Ok(());
+        }
         let pass = self.pass_record(*id.ok_or(Rejection::PassOver)?);
         let tenant = command.tenant();
         let is_covered = self.grants_now(pass).any(|grant| match grant {

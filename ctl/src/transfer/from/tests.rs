@@ -21,7 +21,7 @@ fn told(said: Said) -> String {
         Said::Claim(fields) => Value::from(fields).to_string(),
         Said::Skipped(why) | Said::OfOtherKind(why) => format!("skipped: {why}"),
         Said::Wrong(why) => format!("wrong: {why}"),
-        Said::Host(_) | Said::Pool(_) | Said::Remark(_) => panic!("{said:?}"),
+        Said::Pool(_) | Said::Remark(_) => panic!("{said:?}"),
     }
 }
 

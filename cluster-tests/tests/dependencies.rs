@@ -31,6 +31,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
         "ipam-cluster-tests",
         &[
             "ipam-allocator",
+            "ipam-heap",
             "ipam-raft-store",
             "ipam-api",
             "ipam-client",
@@ -41,6 +42,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
         "ipam-chaos",
         &[
             "ipam-allocator",
+            "ipam-heap",
             "ipam-raft-store",
             "ipam-api",
             "ipam-client",

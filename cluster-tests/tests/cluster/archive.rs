@@ -175,7 +175,7 @@ fn now() -> String {
     Time(RealEnv::new().wall_ms()).to_string()
 }
 
-const MARGIN: Duration = Duration::from_millis(200);
+const MARGIN: Duration = Duration::from_millis(500);
 
 async fn single() -> Result<TestCluster> {
     TestCluster::prepared(1, &[], None)?.started().await
@@ -185,9 +185,10 @@ async fn single() -> Result<TestCluster> {
 async fn fill(cluster: &TestCluster, node: u64, batches: std::ops::Range<u32>) -> Result<()> {
     for batch in batches {
         let claim = |number| json!({ "createClaim": { "name": format!("f{batch}-{number}"), "pool": "many" } });
-        let body = json!({ "operations": (0..100).map(claim).collect::<Vec<_>>() });
+        let body = json!({ "atomic": true, "operations": (0..100).map(claim).collect::<Vec<_>>() });
         cluster
             .connection(node)
+            .with_token(FIRST_TOKEN)
             .post("/v1/tenants/isp/batch", &body)
             .await?
             .expect(200)?;

@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use crate::archive::Operator;
 
 const YEAR_S: i64 = 365 * 86_400;
-/// Redated events are exact up to the time that a stamp takes.
-const MARGIN: Duration = Duration::from_millis(500);
+/// Redated events are exact up to the age of the clock readings in a stamp, about a second.
+const MARGIN: Duration = Duration::from_millis(1_800);
 const WITHIN: Duration = Duration::from_mins(1);
 
 /// The wall clock of the nodes that [`Self::wrap`] starts. The machine's own is never set.

@@ -43,6 +43,9 @@ pub(crate) struct Found {
     pub(crate) labels: Labels,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) description: Option<String>,
+    /// The descriptions of the holders in other spaces, by space.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) elsewhere_descriptions: BTreeMap<Name, String>,
     pub(crate) history_until: Option<Time>,
 }
 
@@ -133,7 +136,15 @@ pub(crate) fn lookup(directory: &Path, question: &Question) -> Result<Found, Fai
     let others = spaces
         .iter()
         .filter_map(|(space, verdicts)| answer(question, space, verdicts, &position).ok());
-    let others = others.map(|found| found.lookup);
+    let mut descriptions = BTreeMap::new();
+    let others = others.map(|found| {
+        descriptions.extend(
+            found
+                .description
+                .map(|text| (found.lookup.space.clone(), text)),
+        );
+        found.lookup
+    });
     let elsewhere: Vec<Lookup> = others
         .filter(|other| other.allocation.is_some() || other.held_in_part)
         .collect();
@@ -150,6 +161,7 @@ pub(crate) fn lookup(directory: &Path, question: &Question) -> Result<Found, Fai
         ))
     })?;
     found.lookup.elsewhere = elsewhere;
+    found.elsewhere_descriptions = descriptions;
     (found.lookup.history_since, found.history_until) = (timeline.since(), timeline.until());
     if let Moment::Time(at_ms) = question.at
         && let Some(correction) = timeline.uncertain_correction(at_ms)
@@ -234,6 +246,7 @@ fn answer(
             .map(|held| held.allocation.labels.clone())
             .unwrap_or_default(),
         description: holder.and_then(|held| held.allocation.description.clone()),
+        elsewhere_descriptions: BTreeMap::new(),
         history_until: None,
     })
 }

@@ -111,7 +111,12 @@ fn text(found: &Found) -> String {
         lines[2] = ("Held", "no: no claim or child pool held it".to_owned());
     }
     let others = lines.iter().position(|(title, _)| *title == "Elsewhere");
-    let others = lines.split_off(others.unwrap_or(lines.len()));
+    let mut others = lines.split_off(others.unwrap_or(lines.len()));
+    for ((_, line), other) in others.iter_mut().zip(&found.lookup.elsewhere) {
+        if let Some(text) = found.elsewhere_descriptions.get(&other.space) {
+            *line = format!("{line} ({text})");
+        }
+    }
     lines.extend(found.lookup.by.clone().map(|actor| ("By", actor)));
     lines.extend(found.description.clone().map(|text| ("For", text)));
     lines.extend(

@@ -87,7 +87,7 @@ async fn advance(to: &mut Connection, ms: u64) -> Result<Value> {
 
 /// A cluster with the tenant and its pool `p`.
 async fn prepared(size: u64) -> Result<(TestCluster, Tenant)> {
-    let cluster = TestCluster::prepared(size, &["--test-clock"], None)?;
+    let cluster = TestCluster::prepared(size, &["--test-clock", "--insecure"], None)?;
     let cluster = cluster.started().await?;
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/26"], "graceSeconds": 600 });
     let tenant = Tenant::with_pool(&mut cluster.connection(1), TENANT, &pool).await?;
@@ -105,7 +105,7 @@ async fn backup(cluster: &TestCluster, folder: &TempDir) -> Result<PathBuf> {
 }
 
 async fn restored(file: &Path, size: u64) -> Result<TestCluster> {
-    let cluster = TestCluster::prepared(size, &["--test-clock"], None)?;
+    let cluster = TestCluster::prepared(size, &["--test-clock", "--insecure"], None)?;
     let mut restore = Command::new(binary::ipamd()?);
     restore.args(["restore", "--from"]).arg(file);
     let output = restore

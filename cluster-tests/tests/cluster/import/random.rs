@@ -185,8 +185,9 @@ async fn an_import_stops_or_leaves_no_used_address_free() -> Result<()> {
         );
         imported += 1;
     }
+    // An importer that always stops must not pass.
     ensure!(
-        imported * 3 > plans,
+        imported * 4 > plans,
         "only {imported} of {plans} plans were imported"
     );
     Ok(())

@@ -90,6 +90,15 @@ impl Sheets {
                         if is_title && (has_rows(&self.taken) || has_rows(&listed)) {
                             continue;
                         }
+                        // The row's own network, written as a range or with its mask in another column.
+                        let is_row = own.map(|own| self.entries[own].span).is_some_and(|own| {
+                            let span = item.span();
+                            own.first == span.first
+                                && (span.last == own.last || span.last == own.first)
+                        });
+                        if is_row && matches!(meaning, Some(Meaning::Address | Meaning::Network)) {
+                            continue;
+                        }
                         if (is_prose || is_own) && listed.gaps(space, item.span()).is_empty() {
                             continue;
                         }

@@ -1,0 +1,176 @@
+//! Tests of the messages between nodes.
+
+use allocator::command::Command;
+use proptest::prelude::*;
+use raft_store::codec::{self, PayloadRecord};
+
+use super::*;
+
+fn log_id(index: u64) -> LogIdRecord {
+    LogIdRecord {
+        term: 3,
+        node: 2,
+        index,
+    }
+}
+
+fn vote() -> VoteRecord {
+    VoteRecord {
+        term: 3,
+        node: 2,
+        committed: true,
+    }
+}
+
+fn envelope() -> Envelope {
+    Envelope {
+        pass: None,
+        actor: "".into(),
+        source: "192.0.2.1".into(),
+        command: Command::Tick,
+    }
+}
+
+fn requests() -> Vec<Request> {
+    let members = [(
+        1,
+        MemberRecord {
+            instance: 9,
+            peer_address: "a:1".into(),
+            http_url: "http://a".into(),
+        },
+    )];
+    let membership = MembershipRecord {
+        voters: vec![[1].into()],
+        members: members.into(),
+    };
+    let entries = vec![
+        EntryRecord {
+            id: log_id(4),
+            payload: PayloadRecord::Blank,
+        },
+        EntryRecord {
+            id: log_id(5),
+            payload: PayloadRecord::Normal(Bytes::from_static(b"commands")),
+        },
+        EntryRecord {
+            id: log_id(6),
+            payload: PayloadRecord::Membership(membership.clone()),
+        },
+    ];
+    let meta = SnapshotMetaRecord {
+        last: Some(log_id(9)),
+        membership: raft_store::codec::StoredMembershipRecord {
+            id: Some(log_id(1)),
+            membership,
+        },
+        id: "9".into(),
+    };
+    vec![
+        Request::Append(Append {
+            vote: vote(),
+            previous: Some(log_id(3)),
+            entries,
+            committed: None,
+        }),
+        Request::Vote(Vote {
+            vote: vote(),
+            last: Some(log_id(8)),
+        }),
+        Request::WouldVote {
+            last: Some(log_id(8)),
+        },
+        Request::Propose(vec![
+            Proposal {
+                command: EncodedCommand::encode(&envelope()).unwrap(),
+                remaining_ms: 5_000,
+            };
+            2
+        ]),
+        Request::DryRun(Forward {
+            envelope: envelope(),
+            remaining_ms: 1,
+        }),
+        Request::ReadIndex {
+            follower: Follower {
+                instance: 9,
+                vote: vote(),
+            },
+            remaining_ms: 9,
+        },
+        Request::Report(Report {
+            wall_ms: 1,
+            last_log_index: 2,
+            applied_index: 3,
+        }),
+        Request::Member {
+            change: MemberChange::Promote { id: 3 },
+            mode: MemberMode::DryRun,
+            remaining_ms: 9,
+        },
+        Request::TakeOver,
+        Request::SnapshotBegin {
+            vote: vote(),
+            meta,
+            bytes: 10,
+        },
+        Request::SnapshotChunk {
+            offset: 3,
+            data: Bytes::from_static(&[1, 2, 3]),
+        },
+        Request::SnapshotEnd { crc: 7 },
+        Request::DigestAfter { index: 9 },
+        Request::StateSend,
+        Request::StateRebuild,
+        Request::MayLeave,
+        Request::Leaves,
+        Request::Lead { node: 2 },
+        Request::Crowd {
+            tenants: 7,
+            tokens: 1,
+        },
+    ]
+}
+
+#[test]
+fn every_request_comes_back_as_it_was_sent() {
+    for request in requests() {
+        let bytes = codec::encode(&request).unwrap();
+        assert_eq!(codec::decode::<Request>(&bytes).unwrap(), request);
+    }
+}
+
+#[test]
+fn what_is_cut_or_followed_by_something_is_an_error() {
+    for request in requests() {
+        let bytes = codec::encode(&request).unwrap();
+        for cut in 0..bytes.len() {
+            assert!(
+                codec::decode::<Request>(&bytes[..cut]).is_err(),
+                "{request:?} cut at {cut}"
+            );
+        }
+        let mut longer = bytes.clone();
+        longer.push(0);
+        assert!(
+            codec::decode::<Request>(&longer).is_err(),
+            "{request:?} with a byte too many"
+        );
+    }
+}
+
+proptest! {
+    #[test]
+    fn garbage_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        let mut framed = vec![codec::FORMAT, 1];
+        framed.extend_from_slice(&bytes);
+        for bytes in [&bytes, &framed] {
+            if let Ok(request) = codec::decode::<Request>(bytes) {
+                prop_assert_eq!(codec::decode::<Request>(&codec::encode(&request).unwrap()).unwrap(), request);
+            }
+            if let Ok(hello) = codec::decode::<Hello>(bytes) {
+                prop_assert_eq!(codec::decode::<Hello>(&codec::encode(&hello).unwrap()).unwrap(), hello);
+            }
+        }
+    }
+}

@@ -14,7 +14,10 @@ use allocator::answer::{Answer, Swept};
 use allocator::command::{Command, Envelope};
 use allocator::memory::{MemoryBudget, MemoryUse};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use raft_store::codec::EncodedCommand;
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard};
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Inner, Proposed, Replica};
 use crate::memory::{ByteSize, Limit, Shares, resident_bytes};
@@ -32,6 +35,12 @@ const WARN_PERCENT: u64 = 80;
 const FREEZE_PERCENT: u64 = 90;
 /// in so many measurements in a row.
 const FREEZE_MEASUREMENTS: u32 = 2;
+/// While memory is tight, answers of this size are made one at a time.
+const LARGE_ANSWER_BYTES: u64 = 2 << 20;
+/// A shorter command names too few claims to have such an answer.
+const LARGE_ANSWER_COMMAND_BYTES_MIN: usize = 512;
+/// How long such a command waits for its turn.
+const LARGE_ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The first version of the state with budgets.
 const BUDGETS_SINCE: u32 = 4;
 
@@ -41,6 +50,15 @@ pub(super) struct MemoryWatch {
     report: Mutex<Option<Report>>,
     /// The cluster has no alarm yet, and this node is full.
     refuses_alone: AtomicBool,
+    /// Held while a command with a large answer is in the log.
+    large_answer: AsyncMutex<()>,
+}
+
+impl MemoryWatch {
+    fn use_if_tight(&self) -> Option<MemoryUse> {
+        let report = (*self.report.lock())?;
+        (report.used.total_bytes() > report.budget.bytes / 2).then_some(report.used)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -100,8 +118,7 @@ impl Replica {
 
     /// The memory of the state at the last look, if it is more than half of the budget.
     pub(crate) fn memory_if_tight(&self) -> Option<MemoryUse> {
-        let report = (*self.inner.memory.report.lock())?;
-        (report.used.total_bytes() > report.budget.bytes / 2).then_some(report.used)
+        self.inner.memory.use_if_tight()
     }
 }
 
@@ -127,6 +144,32 @@ impl Inner {
             index: at.index.unwrap_or(0),
             leader: leader.unwrap_or(self.local.node_id()),
         })
+    }
+
+    /// Whether memory is tight, and the command is a batch that releases or repeats many large claims.
+    pub(super) fn has_large_answer(&self, command: &EncodedCommand) -> bool {
+        if command.size() < LARGE_ANSWER_COMMAND_BYTES_MIN || self.memory.use_if_tight().is_none() {
+            return false;
+        }
+        let Ok(Command::Batch { operations, .. }) = command.decode().map(|it| it.command) else {
+            return false;
+        };
+        self.applied
+            .read(|state| state.batch_answer_bytes(&operations))
+            >= LARGE_ANSWER_BYTES
+    }
+
+    /// The turn of a command with a large answer. The leader makes the answers for all nodes, so each node's own bound on
+    /// requests is not enough.
+    pub(super) async fn large_answer_turn(
+        &self,
+        is_large: bool,
+    ) -> Result<Option<MutexGuard<'_, ()>>, Elapsed> {
+        if !is_large {
+            return Ok(None);
+        }
+        let turn = timeout(LARGE_ANSWER_WAIT_MAX, self.memory.large_answer.lock());
+        turn.await.map(Some)
     }
 
     pub(super) fn memory_warnings(&self) -> Vec<String> {

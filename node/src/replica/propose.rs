@@ -30,6 +30,12 @@ impl Inner {
             return Ok(refused);
         }
         drop(envelope);
+        let Ok(_turn) = self
+            .large_answer_turn(self.has_large_answer(&command))
+            .await
+        else {
+            return Err(ProposeError::TooBusy);
+        };
         loop {
             self.refuse_if_stopping()?;
             match self.batcher.propose(command.clone(), deadline).await {

@@ -256,6 +256,12 @@ impl Inner {
             return vec![ForwardReply::NotProposed(NotProposed::NotLeader); proposals.len()];
         }
         let now = Instant::now();
+        let is_large = proposals
+            .iter()
+            .any(|it| self.has_large_answer(&it.command));
+        let Ok(_turn) = self.large_answer_turn(is_large).await else {
+            return vec![ForwardReply::NotProposed(NotProposed::TooBusy); proposals.len()];
+        };
         let proposals = proposals.into_iter().map(|proposal| {
             let remaining = Duration::from_millis(proposal.remaining_ms.into());
             (proposal.command, now + remaining)

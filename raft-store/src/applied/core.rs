@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::vec;
 
-use allocator::answer::Answer;
+use allocator::answer::{Answer, Outcome};
 use allocator::command::{Entry, Position};
 use allocator::planted::{Bug, planted};
 use openraft::EntryPayload;
@@ -121,12 +121,15 @@ impl ApplyCore {
             if planted(Bug::AppliedTwice) && self.applied.applied_bytes() == 0 {
                 inner.state.command_apply(envelope);
             }
-            let answer = if is_last_of_many && planted(Bug::LastCommandSkipped) {
+            let mut answer = if is_last_of_many && planted(Bug::LastCommandSkipped) {
                 inner.state.dry_run(envelope)
             } else {
                 inner.state.command_apply(envelope)
             };
             inner.mid_command = false;
+            if !self.applied.keeps_answers_of(open.id) {
+                answer.result = Ok(Outcome::Done);
+            }
             open.answers.push(answer);
         }
         let mut ended = None;

@@ -92,6 +92,8 @@ pub struct AppliedState {
     access_lost: AtomicU64,
     applied_bytes: AtomicU64,
     replaced: AtomicU64,
+    /// The node whose entries keep their answers; 0 for all.
+    proposer: AtomicU64,
     env: Arc<dyn Env>,
     observer: Arc<dyn StoreObserver>,
 }
@@ -141,6 +143,7 @@ impl AppliedState {
             at: watch::Sender::new(at),
             applied_bytes: AtomicU64::new(0),
             replaced: AtomicU64::new(0),
+            proposer: AtomicU64::new(0),
             env,
             observer,
         })
@@ -197,6 +200,16 @@ impl AppliedState {
         let mut inner = self.inner.write();
         inner.assert_whole();
         inner.state.cut()
+    }
+
+    /// Keeps answers only for the entries that this node proposed. Nobody reads the others, and they can be large.
+    pub fn keep_answers_only_of(&self, node: u64) {
+        self.proposer.store(node, Ordering::Relaxed);
+    }
+
+    fn keeps_answers_of(&self, id: LogId) -> bool {
+        let proposer = self.proposer.load(Ordering::Relaxed);
+        proposer == 0 || proposer == id.leader_id.node_id
     }
 
     /// Follows how far the log has been applied.

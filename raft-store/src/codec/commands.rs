@@ -76,7 +76,11 @@ impl EncodedCommand {
         self.bytes.len()
     }
 
-    fn decode(&self) -> Result<Envelope, DecodeError> {
+    /// The command.
+    ///
+    /// # Errors
+    /// It is of a version that this binary does not know.
+    pub fn decode(&self) -> Result<Envelope, DecodeError> {
         decode_payload(&self.bytes, self.version, Entry::VERSION)
     }
 

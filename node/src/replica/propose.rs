@@ -25,7 +25,7 @@ impl Inner {
         mut envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let command = self.fitted(&mut envelope)?;
+        let command = self.fitted(&mut envelope, deadline).await?;
         if let Some(refused) = self.memory_refusal(&envelope) {
             return Ok(refused);
         }
@@ -57,7 +57,7 @@ impl Inner {
         mut envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        self.fitted(&mut envelope)?;
+        self.fitted(&mut envelope, deadline).await?;
         if let Some(refused) = self.memory_refusal(&envelope) {
             return Ok(refused);
         }
@@ -87,7 +87,23 @@ impl Inner {
     }
 
     /// The command as it will stand in an entry: of a form that every member can read.
-    fn fitted(&self, envelope: &mut Envelope) -> Result<EncodedCommand, ProposeError> {
+    async fn fitted(
+        &self,
+        envelope: &mut Envelope,
+        deadline: Instant,
+    ) -> Result<EncodedCommand, ProposeError> {
+        match self.fitted_here(envelope) {
+            // This node may lag, as after a restart, and clients take the refusal as final.
+            Err(ProposeError::NotActive { .. }) => {
+                let caught_up = self.read_ready(super::Consistency::Linearizable, deadline);
+                caught_up.await.map_err(|_| ProposeError::NoLeader)?;
+                self.fitted_here(envelope)
+            }
+            fitted => fitted,
+        }
+    }
+
+    fn fitted_here(&self, envelope: &mut Envelope) -> Result<EncodedCommand, ProposeError> {
         let active = self.applied.version();
         envelope.command.fit(active);
         let command = encoded(envelope)?;

@@ -50,8 +50,10 @@ impl Rule {
     pub(crate) const fn since(self) -> u32 {
         match self {
             Self::OpenFieldsMatch | Self::GatewaysStay | Self::RefusalsTellWhatWas => 2,
-            Self::NodeRoleListsFields | Self::RecoveryTokenOnce => 4,
-            Self::WallTimeIsCorrected | Self::HistoryCountsMemory => 4,
+            Self::NodeRoleListsFields
+            | Self::RecoveryTokenOnce
+            | Self::WallTimeIsCorrected
+            | Self::HistoryCountsMemory => 4,
         }
     }
 }

@@ -80,4 +80,5 @@ mod time;
 mod together;
 #[cfg(test)]
 mod wall_time;
+#[cfg(test)]
 mod watch;

@@ -99,10 +99,10 @@ impl Config {
         let mut ipam = whole.object("ipam")?;
         defaults::merge(&mut ipam)?;
         Ok(Self {
-            version,
-            ipam,
             network,
+            version,
             whole,
+            ipam,
         })
     }
 

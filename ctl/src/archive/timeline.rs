@@ -245,7 +245,7 @@ impl Timeline {
             Marker::Start { .. } => run.baseline = Some(seq),
             Marker::SnapshotEnd { begin_seq } => run.baseline = Some(begin_seq),
             Marker::TimeCorrected(corrected) if !self.corrections.contains(&corrected) => {
-                self.corrections.push(corrected)
+                self.corrections.push(corrected);
             }
             _ => {}
         }

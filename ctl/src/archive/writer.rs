@@ -188,7 +188,7 @@ impl Writer {
             match &parsed {
                 Some((_, Record::Event(_))) => last_event = parsed,
                 Some((_, Record::Marker(marker))) if matches!(**marker, Marker::Held { .. }) => {
-                    last_row = parsed
+                    last_row = parsed;
                 }
                 Some(_) | None => records.extend(parsed),
             }

@@ -1,5 +1,10 @@
 //! The fields of a certificate (RFC 5280 §4.1) that the TLS library does not expose.
 
+#![expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "the methods of yasna are not general over the lifetime that its callbacks need"
+)]
+
 use rustls::pki_types::CertificateDer;
 use yasna::tags::TAG_UTCTIME;
 use yasna::{ASN1Result, BERReader, Tag};

@@ -163,8 +163,7 @@ impl State {
             return Ok(());
         }
         for id in self.holds_overlapping(pool, cidr)? {
-            let hold = self.tables.hold(id);
-            match hold.holder {
+            match self.tables.hold(id).holder {
                 Holder::Claim(_) if self.is_replaceable(id) => self.replaced_end(who, id),
                 Holder::Child { pool: child } if self.is_abandoned(child)? => {
                     for claim in self.claims_in_block(child)? {

@@ -46,16 +46,15 @@ impl State {
         if event.generation == 0 {
             return None;
         }
-        let held = self.tables.holds.get(event.hold);
-        let mut view = match held.filter(|hold| hold.generation == event.generation) {
-            Some(hold) => self.held_holding(hold)?,
-            None => {
-                let ended = self
-                    .index
-                    .ended
-                    .of_generation(&self.tables, event.generation);
-                self.ended_holding(ended?)
-            }
+        let live = self.tables.holds.get(event.hold);
+        let mut view = if let Some(hold) = live.filter(|hold| hold.generation == event.generation) {
+            self.held_holding(hold)?
+        } else {
+            let ended = self
+                .index
+                .ended
+                .of_generation(&self.tables, event.generation);
+            self.ended_holding(ended?)
         };
         let has_begun_to_end = matches!(
             event.kind,

@@ -410,11 +410,11 @@ impl State {
             let oldest = dropped.revision.saturating_add(1);
             PastError::Compacted(Compacted { oldest })
         };
-        let lost = match moment {
+        let lost_by = match moment {
             Moment::Revision(revision) => self.restore_that_lost(revision),
             Moment::Time(at_ms) => self.restore_that_lost_time(at_ms),
         };
-        if let Some(restore) = lost {
+        if let Some(restore) = lost_by {
             return Err(PastError::Compacted(self.lost_with(restore)));
         }
         let ring = &self.tables.events;

@@ -105,7 +105,6 @@ impl Block {
             ["binding", "state", "backup" | "reset"] => "free".clone_into(&mut self.state),
             ["binding", "state", state] => state.clone_into(&mut self.state),
             ["reserved"] => self.is_reserved = true,
-            ["ends", "never"] => {}
             ["ends", "epoch", seconds] => seconds.clone_into(&mut self.expire),
             ["ends", _weekday, date, time] => {
                 let end = format!("{}T{time}Z", date.replace('/', "-")).parse::<Time>();

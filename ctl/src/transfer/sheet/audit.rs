@@ -92,9 +92,9 @@ impl Sheets {
                         }
                         // The row's own network, written as a range or with its mask in another column.
                         let is_row = own.map(|own| self.entries[own].span).is_some_and(|own| {
-                            let span = item.span();
-                            own.first == span.first
-                                && (span.last == own.last || span.last == own.first)
+                            let cell = item.span();
+                            own.first == cell.first
+                                && (cell.last == own.last || cell.last == own.first)
                         });
                         if is_row && matches!(meaning, Some(Meaning::Address | Meaning::Network)) {
                             continue;

@@ -120,7 +120,7 @@ impl Table {
             }
         }
         let around = own.and_then(|own| own.subnet.or(is_network.then(|| own.span.enclosing())));
-        self.read_gateways(cells, own, around, parts)?;
+        Self::read_gateways(cells, own, around, parts)?;
         self.read_reserved(cells, around, parts)
     }
 
@@ -167,8 +167,8 @@ impl Table {
         for (column, cell) in further.chain(cells.with(&Meaning::Other)) {
             let is_sure =
                 self.columns.is_foreign || self.columns.all[column].basis != Basis::Content;
-            let scan = address::scan(cell);
-            for item in scan.items.iter().filter(|_| scan.is_addresses()) {
+            let found = address::scan(cell);
+            for item in found.items.iter().filter(|_| found.is_addresses()) {
                 let span = item.span();
                 let own = parts.first().copied();
                 let is_network = own.map(|own| own.role == Role::Network);
@@ -198,7 +198,6 @@ impl Table {
     }
 
     fn read_gateways(
-        &self,
         cells: &Cells<'_>,
         own: Option<Part>,
         around: Option<Prefix>,

@@ -64,7 +64,7 @@ impl Sheets {
                 native.read(&table.grid.row(within), tenant),
             )),
             (None, Some(Unused::Wrong(why))) => {
-                asked.push(Asked::Row(place.clone(), Said::Wrong(why.clone())))
+                asked.push(Asked::Row(place.clone(), Said::Wrong(why.clone())));
             }
             (None, Some(Unused::Free(why) | Unused::Skipped(why))) if self.counts(row) => {
                 asked.push(Asked::Step(Step::skipped(place.clone(), why)));
@@ -82,7 +82,7 @@ impl Sheets {
             match (entry.role, entry.fate) {
                 (Role::Native | Role::Free, _) | (Role::Network, Fate::Wanted) => {}
                 (Role::Range | Role::Reserved, Fate::Wanted) => {
-                    self.ask_range(at, &place, pools, held, &mut asked)
+                    self.ask_range(at, &place, pools, held, &mut asked);
                 }
                 (_, Fate::Wanted) => {
                     let block = Prefix::single(entry.span.first);
@@ -105,7 +105,7 @@ impl Sheets {
                     asked.push(skipped("it is a loopback, link-local or multicast address"));
                 }
                 (Role::Extra, Fate::SameAs(_) | Fate::Dropped) => {
-                    asked.push(skipped("another row has the same addresses"))
+                    asked.push(skipped("another row has the same addresses"));
                 }
                 (_, _) => asked.push(skipped("its address is in no pool")),
             }
@@ -130,19 +130,18 @@ impl Sheets {
             .collect();
         let (unit, line) = (kept.unit, kept.line);
         let both = format!("{span} is in {unit}s {line} and {}", skipped.line);
-        match differing[..] {
-            [] => format!("{both}, which are the same"),
-            _ => {
-                let hint = if second.role == Role::Network {
-                    ". If a column names routing domains, add --column 'HEADING=space'"
-                } else {
-                    ""
-                };
-                format!(
-                    "{both}, which differ in {}; {unit} {line} is imported{hint}",
-                    differing.join(", ")
-                )
-            }
+        if differing.is_empty() {
+            format!("{both}, which are the same")
+        } else {
+            let hint = if second.role == Role::Network {
+                ". If a column names routing domains, add --column 'HEADING=space'"
+            } else {
+                ""
+            };
+            format!(
+                "{both}, which differ in {}; {unit} {line} is imported{hint}",
+                differing.join(", ")
+            )
         }
     }
 

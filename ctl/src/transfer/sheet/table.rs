@@ -43,18 +43,18 @@ pub(super) struct Table {
 #[derive(Debug)]
 pub(super) struct Cells<'a> {
     columns: &'a Columns,
-    cells: Vec<&'a str>,
+    texts: Vec<&'a str>,
     pub(super) is_too_wide: bool,
 }
 
 impl<'a> Cells<'a> {
     pub(super) fn at(&self, column: usize) -> &'a str {
-        self.cells.get(column).copied().unwrap_or_default()
+        self.texts.get(column).copied().unwrap_or_default()
     }
 
     /// The cells that are not empty, each with its column.
     pub(super) fn all(&self) -> impl Iterator<Item = (usize, &'a str)> {
-        let cells = self.cells.iter().copied().enumerate();
+        let cells = self.texts.iter().copied().enumerate();
         cells.filter(|(_, cell)| !cell.is_empty())
     }
 
@@ -123,7 +123,7 @@ impl Table {
         }
         Cells {
             columns: &self.columns,
-            cells,
+            texts: cells,
             is_too_wide,
         }
     }

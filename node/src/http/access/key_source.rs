@@ -97,8 +97,8 @@ async fn discover(fetcher: &Fetcher, issuer: &Issuer) -> Result<Vec<u8>, KeysErr
 
 /// Fetches `url`. The token goes only to the origin of `trusted`.
 async fn get(fetcher: &Fetcher, url: &str, trusted: &str) -> Result<Vec<u8>, KeysError> {
-    let fetched = fetcher.get(url, Origin::of(trusted).as_ref()).await;
-    fetched.map_err(|error| match error {
+    let answer = fetcher.get(url, Origin::of(trusted).as_ref()).await;
+    answer.map_err(|error| match error {
         FetchError::Status {
             status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN,
             token_withheld_from: Some(url),

@@ -17,7 +17,7 @@ type Choices = BTreeMap<String, u32>;
 
 /// All samples, by the name of the variant or field that each one adds.
 pub(super) fn all<T: DeserializeOwned>() -> BTreeMap<String, T> {
-    let mut samples = BTreeMap::new();
+    let mut by_case = BTreeMap::new();
     let mut seen = BTreeSet::new();
     let mut queue = VecDeque::from([("base".to_owned(), Choices::new())]);
     while let Some((mut case, choices)) = queue.pop_front() {
@@ -35,12 +35,12 @@ pub(super) fn all<T: DeserializeOwned>() -> BTreeMap<String, T> {
             }
         }
         // Two modules may have types of the same name.
-        while samples.contains_key(&case) {
+        while by_case.contains_key(&case) {
             case.push('\'');
         }
-        samples.insert(case, sample);
+        by_case.insert(case, sample);
     }
-    samples
+    by_case
 }
 
 /// A type's name without module paths.
@@ -90,9 +90,9 @@ impl Sampler {
 
     fn within<T>(&mut self, parent: String, build: impl FnOnce(&mut Self) -> T) -> T {
         self.parents.push(parent);
-        let built = build(self);
+        let value = build(self);
         self.parents.pop();
-        built
+        value
     }
 }
 

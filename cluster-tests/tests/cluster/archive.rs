@@ -228,7 +228,8 @@ async fn an_archive_has_each_event_once_in_spite_of_kills_a_full_disk_and_a_fail
     until("the archive catches up", Duration::from_mins(1), has_all).await?;
     operator.hand_over(MARGIN).await?;
     cluster.kill(1)?;
-    cluster.leader_but(1).await?;
+    let writes = || std::future::ready(operator.ok("tenant create isp").ok());
+    until("another node leads", Duration::from_mins(1), writes).await?;
     operator.hand_over(MARGIN).await?;
     let has_all = || std::future::ready(operator.has_all_events().ok());
     until(

@@ -167,7 +167,7 @@ async fn no_address_has_two_holders_after_two_restores_of_one_backup() -> Result
             ensure!(status == 503, "h{number}: {status}");
         }
         let watch = to
-            .get(&tenant.path(&format!("events?fromRevision={revision}")))
+            .get(&tenant.path(&format!("watch?fromRevision={revision}")))
             .await?;
         ensure!(watch.code() == "compacted", "{watch:?}");
         let read = to

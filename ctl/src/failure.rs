@@ -362,7 +362,8 @@ mod tests {
             8 backup_failed
             8 stopping
             8 outcome_unknown
-            7 pool_exhausted"#]]
+            7 pool_exhausted
+            7 memory_full"#]]
         .assert_eq(&lines.join("\n"));
     }
 

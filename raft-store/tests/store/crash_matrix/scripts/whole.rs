@@ -144,9 +144,9 @@ fn all_at_once() {
         work: note in applied store by background: checkpoints stop
         work: remove built snapshot by background: goes on
         come to rest: write segment by log-writer: the log stops
+        come to rest: sync segment by log-writer: the log stops
         come to rest: extend applied store by background: checkpoints stop
         come to rest: sync applied store by background: checkpoints stop
-        come to rest: sync segment by log-writer: the log stops
         come to rest: remove segment by log-keeper: goes on
         come to rest: sync entries of log by log-keeper: goes on
         come to rest: note in applied store by background: checkpoints stop

@@ -252,7 +252,7 @@ async fn a_node_with_entries_that_the_leader_lacks_says_so_and_keeps_them() -> R
 }
 
 #[tokio::test]
-async fn adding_a_member_whose_name_does_not_resolve_fails_without_waiting() -> Result<()> {
+async fn adding_a_member_whose_name_does_not_resolve_names_the_cause() -> Result<()> {
     let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
     let mut command = Command::new(binary::ipamctl()?);
     command.args(["--endpoint", &format!("http://{}", cluster.address(1))]);
@@ -262,6 +262,7 @@ async fn adding_a_member_whose_name_does_not_resolve_fails_without_waiting() -> 
         "add",
         "2",
         "--voter",
+        "--wait=1",
         "--address",
         "node..invalid:7401",
     ]);

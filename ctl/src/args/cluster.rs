@@ -1,7 +1,6 @@
 //! `cluster …`
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
@@ -139,14 +138,7 @@ pub(crate) struct MemberReplace {
 /// How long a command waits for a node.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Patience {
-    /// How long to wait for the node [default: 600; `add` waits for an unknown host name only with this flag]
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) wait: Option<u64>,
-}
-
-impl Patience {
-    /// The flag's value, or its default.
-    pub(crate) fn longest(self) -> Duration {
-        Duration::from_secs(self.wait.unwrap_or(600))
-    }
+    /// How long to wait for the node
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    pub(crate) wait: u64,
 }

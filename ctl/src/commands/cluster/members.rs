@@ -19,8 +19,6 @@ use super::{show, tell};
 
 /// Pause between two attempts.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// How long `cluster add` retries a host name that does not resolve.
-const UNRESOLVED_MAX: Duration = Duration::from_secs(2);
 
 pub(super) async fn add(context: &Context, add: MemberAdd) -> Result<(), Failure> {
     let MemberAdd {
@@ -33,9 +31,7 @@ pub(super) async fn add(context: &Context, add: MemberAdd) -> Result<(), Failure
     } = add;
     let member = requests::MemberAdd { address, http_url };
     if voter && !dry_run.dry_run {
-        // Without --wait, an unknown name is more likely a mistake than a pod that is about to start.
-        let unresolved_max = patience.wait.map_or(UNRESOLVED_MAX, Duration::from_secs);
-        let cluster = join(context, id, &member, patience, unresolved_max).await?;
+        let cluster = join(context, id, &member, patience).await?;
         return show(context, &cluster);
     }
     let cluster = context.writer(dry_run).member_add(id, &member).await?.body;
@@ -77,7 +73,7 @@ pub(super) async fn replace(context: &Context, replace: MemberReplace) -> Result
         address: address.unwrap_or(old.address),
         http_url,
     };
-    let cluster = join(context, id, &member, patience, patience.longest()).await?;
+    let cluster = join(context, id, &member, patience).await?;
     show(context, &cluster)
 }
 
@@ -87,17 +83,9 @@ async fn join(
     id: u64,
     member: &requests::MemberAdd,
     patience: Patience,
-    unresolved_max: Duration,
 ) -> Result<Cluster, Failure> {
     let begun = Instant::now();
-    let is_over = |problem: &Problem| {
-        begun.elapsed()
-            >= if is_unresolved(&problem.detail) {
-                unresolved_max
-            } else {
-                patience.longest()
-            }
-    };
+    let until = begun + Duration::from_secs(patience.wait);
     let client = &context.client;
     let http_url = member
         .http_url
@@ -108,13 +96,13 @@ async fn join(
         member.address,
         http_url.unwrap_or_default()
     );
-    let added = until_accepted(is_over, "waiting for the node", &add, || {
+    let added = until_accepted(until, "waiting for the node", &add, || {
         client.member_add(id, member)
     });
     let note = added.await?.body.note;
     output::note(&format!("member {id} added as a learner"));
     let promote = format!("promote {id}");
-    let promoted = until_accepted(is_over, "waiting for it to catch up", &promote, || {
+    let promoted = until_accepted(until, "waiting for it to catch up", &promote, || {
         client.member_promote(id)
     });
     let cluster = promoted.await?.body;
@@ -129,7 +117,7 @@ async fn join(
 /// Asks until the cluster no longer refuses for a reason that passes, and says once what is waited for. If the time runs
 /// out, the steps before stay done: `rest` is the command for the others.
 async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
-    is_over: impl Fn(&Problem) -> bool,
+    until: Instant,
     waiting: &str,
     rest: &str,
     mut ask: impl FnMut() -> F,
@@ -143,7 +131,7 @@ async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
         let Some(problem) = passing(&error) else {
             return Err(error.into());
         };
-        if is_over(problem) {
+        if Instant::now() >= until {
             output::note(&format!(
                 "stopped {waiting}; go on later with 'ipamctl cluster {rest}'"
             ));

@@ -3,7 +3,7 @@
 //! A record's part is XXH3-128 without a seed over (table, index, record) in the canonical
 //! form that [`Canonical`] writes: little-endian numbers of their full width, lengths as 64 bits,
 //! variants as 32 bits. It depends on neither the platform nor the layout in memory, nor on the codec
-//! of the log or the disk. A field that came after the first version (see [`crate::since`]) counts only
+//! of the log or the disk. A field that came after the first version (see [`crate::versioned`]) counts only
 //! where it is stated: behind the record, with its place in it. The parts are added modulo 2^128, so that the
 //! digest moves with each change of a record at the cost of that record, and the order of changes does not matter.
 
@@ -13,7 +13,7 @@ use core::fmt;
 use serde::ser::{self, Serialize};
 use twox_hash::XxHash3_128;
 
-use crate::since::Mark;
+use crate::versioned::Mark;
 
 /// Hashes records, with buffers that are used again.
 #[derive(Debug, Clone, Default)]

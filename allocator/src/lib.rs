@@ -17,20 +17,30 @@
 extern crate alloc;
 
 pub mod clock;
+mod cow_pages;
 mod digest;
 pub mod free;
-mod ordered;
-mod paged;
-pub mod pages;
-pub mod planted;
+mod ordered_index;
+pub mod planted_bugs;
 mod record;
 pub mod rules;
-pub mod since;
+pub mod snapshot;
 pub mod state;
-mod words;
+mod types;
+pub mod versioned;
 
 pub use state::{State, search};
-pub use words::{
-    access, answer, cascade, command, count, edit, filter, handout, history, life, memory, name,
-    owners, prefix, reconcile, recovery, settings, view, watch,
+pub use types::{
+    access, answer, cascade, command, count, edit, filter, history, lifecycle, memory, name,
+    network_config, owners, prefix, reconcile, recovery, settings, view, watch,
 };
+
+// Names of 0.2.0, which programs that use `ipam-client` may still have.
+#[doc(hidden)]
+pub use lifecycle as life;
+#[doc(hidden)]
+pub use network_config as handout;
+#[doc(hidden)]
+pub use snapshot as pages;
+#[doc(hidden)]
+pub use versioned as since;

@@ -4,17 +4,17 @@
 //! |---|---|
 //! | 1 | The first released one. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim may state that it is no reservation. Any command may depend on a revision. The state knows since when a version counts. |
-//! | 3 | Access control: `Command::PassCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
+//! | 3 | Access control: `Command::CredentialCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
 //!
 //! A version is switched on by an entry of the log, so that every node changes over at the same command, and a log that is
 //! applied again is decided as it was then. Until that entry nothing that is stored or sent differs from the version before.
 //!
-//! To change a rule, add a `Rule` and ask [`State::follows`](crate::State) for it. To add a field, see [`crate::since`].
-//! To add a command, have [`Command::since`] tell its version. A version is open to
+//! To change a rule, add a `Rule` and ask [`State::follows`](crate::State) for it. To add a field, see [`crate::versioned`].
+//! To add a command, have [`Command::versioned`] tell its version. A version is open to
 //! further changes until a program that knows it was released.
 
-use crate::words::{Command, Operation, PoolChange};
+use crate::types::{Command, Operation, PoolChange};
 
 /// The version of a state before the first entry.
 pub const FIRST: u32 = 1;
@@ -66,11 +66,11 @@ impl Command {
             // What does not know a version must not get past its beginning.
             Self::ActivateVersion { version } => *version,
             Self::IfRevision { .. } => 2,
-            Self::PassCreate(_)
-            | Self::PassDelete { .. }
+            Self::CredentialCreate(_)
+            | Self::CredentialDelete { .. }
             | Self::AccessBegin { .. }
             | Self::AccessRecover { .. }
-            | Self::PassesUsed { .. } => 3,
+            | Self::CredentialsUsed { .. } => 3,
             Self::PoolRecover(_)
             | Self::PoolOpen { .. }
             | Self::RecoveryReport(_)

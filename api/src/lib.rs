@@ -6,13 +6,12 @@
 //! A request handler decodes, asks the core, and encodes. This crate does the first and the last: [`requests`] turn bytes into
 //! the allocator's commands; [`reply`] and [`views`] turn its answers into documents. Every failure is a [`Problem`].
 
-mod check;
+pub mod confusables;
 pub mod docs;
 pub mod fields;
-pub mod handout;
 pub mod headers;
 mod json;
-pub mod lookalikes;
+pub mod network_config;
 pub mod openapi;
 mod parse;
 mod patch;
@@ -26,7 +25,12 @@ mod resource;
 pub mod routes;
 pub mod scalar;
 mod selector;
+mod validation;
 pub mod views;
 
 pub use problem::{Problem, Viewer};
 pub use reply::Reply;
+
+// Names of 0.2.0, which programs that use `ipam-client` may still have.
+#[doc(hidden)]
+pub use network_config as handout;

@@ -15,7 +15,7 @@ use utoipa::{PartialSchema, ToSchema};
 use crate::headers::MERGE_PATCH;
 use crate::problem::{CATALOGUE, Code, MEDIA_TYPE, Problem};
 use crate::routes::{
-    Method, Operation, Parameter, Place, Response, ResponseBody, Values, operations,
+    Method, Operation, Parameter, ParameterLocation, Response, ResponseBody, Values, operations,
 };
 use crate::{requests, views};
 
@@ -109,8 +109,8 @@ fn path_parameter(name: &str) -> Value {
 
 fn parameter(parameter: &Parameter) -> Value {
     let place = match parameter.place {
-        Place::Query => "query",
-        Place::Header => "header",
+        ParameterLocation::Query => "query",
+        ParameterLocation::Header => "header",
     };
     let schema = match parameter.values {
         Values::Text => json!({ "type": "string" }),

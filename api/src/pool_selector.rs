@@ -9,11 +9,11 @@ use allocator::prefix::Family;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::{Check, Checked, each};
 use crate::fields::Labels;
 use crate::parse::{self, shown};
 use crate::problem::Problem;
 use crate::selector::{self, REQUIREMENTS_MAX};
+use crate::validation::{Check, Checked, each};
 
 /// Which pools may serve a claim. They are tried by `priority`, then by name; those that cannot serve it
 /// are passed over.

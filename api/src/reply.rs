@@ -1,6 +1,6 @@
 //! Turns the state machine's answer to a mutation into the answer of the API.
 
-use allocator::access::{PassKind, PassView};
+use allocator::access::{CredentialKind, CredentialView};
 use allocator::answer::{Answer, Outcome, Rejection};
 use serde::{Serialize, Serializer};
 
@@ -163,8 +163,10 @@ fn shown<'a>(outcome: &'a Outcome, revision: u64, viewer: Viewer<'a>) -> (u16, B
         | Outcome::ClaimConfirmed(view)
         | Outcome::ClaimRenewed(view)
         | Outcome::ClaimAlreadyReleased(view) => (200, Body::Claim(Box::new(Claim::from(&**view)))),
-        Outcome::PassCreated(view) => (201, pass(view)),
-        Outcome::PassRepeated(view) | Outcome::PassDeleted(view) => (200, pass(view)),
+        Outcome::CredentialCreated(view) => (201, credential(view)),
+        Outcome::CredentialRepeated(view) | Outcome::CredentialDeleted(view) => {
+            (200, credential(view))
+        }
         Outcome::Batch(results) => {
             let results = results
                 .iter()
@@ -175,10 +177,10 @@ fn shown<'a>(outcome: &'a Outcome, revision: u64, viewer: Viewer<'a>) -> (u16, B
     }
 }
 
-fn pass(view: &PassView) -> Body<'static> {
+fn credential(view: &CredentialView) -> Body<'static> {
     match view.spec.bearer.kind() {
-        PassKind::Token => Body::Token(Box::new(Token::of(view, None))),
-        PassKind::Binding => Body::Binding(Box::new(Binding::from(view))),
+        CredentialKind::Token => Body::Token(Box::new(Token::of(view, None))),
+        CredentialKind::Binding => Body::Binding(Box::new(Binding::from(view))),
     }
 }
 

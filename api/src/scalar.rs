@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use allocator::command::Strategy;
 use allocator::count::Count;
-use allocator::life::ReclaimPolicy;
+use allocator::lifecycle::ReclaimPolicy;
 use allocator::prefix::{Address, Family, Prefix};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use serde::{Serialize, Serializer};

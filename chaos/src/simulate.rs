@@ -6,10 +6,10 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use allocator::planted::{Bug, choose};
+use allocator::planted_bugs::{Bug, choose};
 use anyhow::{Context, Result, anyhow, ensure};
 use chaos::report::print;
-use chaos::sim::{self, Failure, Figures, Outcome, Plan};
+use chaos::sim::{self, Failure, Outcome, Plan, Stats};
 use clap::Args;
 use cluster_tests::requirements::say;
 use tracing_subscriber::filter::Targets;
@@ -160,12 +160,12 @@ fn failed_already(total: &Mutex<Total>) -> bool {
 struct Total {
     worlds: u64,
     failed: Vec<u64>,
-    figures: Figures,
+    figures: Stats,
     claims_min: Option<u64>,
 }
 
 impl Total {
-    fn add(&mut self, figures: &Figures) {
+    fn add(&mut self, figures: &Stats) {
         self.figures.add(figures);
         let least = self.claims_min.unwrap_or(u64::MAX);
         self.claims_min = Some(least.min(figures.claims));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread;
 
-use allocator::planted::{Bug, choose};
+use allocator::planted_bugs::{Bug, choose};
 use anyhow::{Context, Result, ensure};
 use cluster_tests::requirements::say;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use chaos::sim::{self, Failure, Figures, Outcome, Plan};
+use chaos::sim::{self, Failure, Outcome, Plan, Stats};
 
 /// Any will do; this one stays, so that a failure is a change of the code.
 const SEED: u64 = 2_026;
@@ -39,7 +39,7 @@ fn a_leader_that_is_well_stays_while_its_followers_disks_are_slow() -> Result<()
 fn the_twin_of_a_world_without_its_faults_answers_everything() -> Result<()> {
     for seed in SEED..SEED + 4 {
         let plan = Plan::draw(seed, Duration::from_secs(20)).without_faults();
-        let Figures {
+        let Stats {
             acknowledged,
             unanswered,
             ..

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::endpoints::Schedule;
 use crate::error::{unexpected, unknown};
-use crate::last_word::LastWord;
 use crate::request::{Request, Safety};
-use crate::verdict::{Attempt, Verdict, verdict};
+use crate::retry::{Attempt, RetryDecision, decide};
+use crate::timeout_error::TimeoutCause;
 use crate::{Answer, Client, Consistency, Error, InvalidOptions, Options, Trust};
 
 /// What clones of a client share.
@@ -218,7 +218,7 @@ impl Client {
         let shared = &*self.shared;
         let deadline = Instant::now() + self.deadline;
         let mut schedule = shared.schedule();
-        let (mut perhaps_done, mut last_word) = (false, LastWord::default());
+        let (mut perhaps_done, mut timeout_cause) = (false, TimeoutCause::default());
         loop {
             let (index, at) = schedule.next();
             pause_until(at.min(deadline)).await;
@@ -237,8 +237,8 @@ impl Client {
                 perhaps_done,
                 endpoint: endpoint.clone(),
             };
-            let again = match verdict(attempt, request.safety) {
-                Verdict::Good(status, body) => {
+            let again = match decide(attempt, request.safety) {
+                RetryDecision::Good(status, body) => {
                     shared.prefer(index);
                     return match serde_json::from_slice(&body) {
                         Ok(body) => Ok(Answer {
@@ -252,15 +252,17 @@ impl Client {
                         }
                     };
                 }
-                Verdict::Refused(problem) => {
+                RetryDecision::Refused(problem) => {
                     shared.prefer(index);
                     return Err(failed(Error::Refused(problem), perhaps_done));
                 }
-                Verdict::Unexpected(status, reason) => {
+                RetryDecision::Unexpected(status, reason) => {
                     return Err(failed(unexpected(endpoint, status, reason), perhaps_done));
                 }
-                Verdict::Unknown(cause) => return Err(failed(unknown(endpoint, cause), true)),
-                Verdict::Again(again) => again,
+                RetryDecision::Unknown(cause) => {
+                    return Err(failed(unknown(endpoint, cause), true));
+                }
+                RetryDecision::Again(again) => again,
             };
             perhaps_done |= again.perhaps_done;
             schedule.failed(index, again.wait, Instant::now());
@@ -268,11 +270,11 @@ impl Client {
                 let error = if perhaps_done {
                     unknown(endpoint, again.cause)
                 } else {
-                    last_word.told(endpoint, again.cause, timeout)
+                    timeout_cause.told(endpoint, again.cause, timeout)
                 };
                 return Err(failed(error, perhaps_done));
             }
-            last_word.heard(endpoint, again.cause);
+            timeout_cause.heard(endpoint, again.cause);
         }
     }
 }

@@ -3,7 +3,7 @@
 use api::Problem;
 use thiserror::Error;
 
-use crate::verdict::Cause;
+use crate::retry::Cause;
 
 /// Why a call failed.
 #[derive(Debug, Error)]

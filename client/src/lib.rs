@@ -14,13 +14,13 @@ mod backup;
 mod call;
 mod endpoints;
 mod error;
-mod last_word;
 mod operations;
 mod options;
 mod request;
+mod retry;
 mod stream;
-mod trust;
-mod verdict;
+mod timeout_error;
+mod tls;
 mod watch;
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub use backup::Backup;
 pub use error::{Error, InvalidOptions};
 pub use operations::{Filter, FreeBlocks};
 pub use options::{Consistency, Options};
-pub use trust::Trust;
+pub use tls::Trust;
 pub use watch::Watch;
 
 /// A client. Cloning it is cheap; clones share connections and the remembered revision.

@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::call::{pause_until, retry_after};
 use crate::endpoints::Schedule;
 use crate::error::{unexpected, unknown};
-use crate::last_word::LastWord;
 use crate::request::{Request, Safety};
-use crate::verdict::{Again, Attempt, Cause, Verdict, verdict};
+use crate::retry::{Again, Attempt, Cause, RetryDecision, decide};
+use crate::timeout_error::TimeoutCause;
 use crate::{Client, Error};
 
 /// What is asked for, and as what it comes.
@@ -33,7 +33,7 @@ impl Client {
     ) -> Result<(usize, reqwest::Response), Error> {
         let shared = &*self.shared;
         let deadline = Instant::now() + self.deadline;
-        let mut last_word = LastWord::default();
+        let mut timeout_cause = TimeoutCause::default();
         loop {
             let (index, at) = schedule.next();
             pause_until(at.min(deadline)).await;
@@ -46,36 +46,36 @@ impl Client {
                     Some(Opened::Other(failed))
                 }
             };
-            let verdict = match opened {
+            let decision = match opened {
                 Some(Opened::Stream(response)) => {
                     shared.prefer(index);
                     return Ok((index, response));
                 }
-                Some(Opened::Other(attempt)) => verdict(attempt, Safety::Read),
-                None => Verdict::Again(Again {
+                Some(Opened::Other(attempt)) => decide(attempt, Safety::Read),
+                None => RetryDecision::Again(Again {
                     perhaps_done: false,
                     wait: None,
                     cause: Cause::Foreign(408, "no answer came in time".to_owned()),
                 }),
             };
             let endpoint = shared.endpoint(index);
-            let again = match verdict {
-                Verdict::Refused(problem) => return Err(Error::Refused(problem)),
-                Verdict::Unexpected(status, reason) => {
+            let again = match decision {
+                RetryDecision::Refused(problem) => return Err(Error::Refused(problem)),
+                RetryDecision::Unexpected(status, reason) => {
                     return Err(unexpected(endpoint, status, reason));
                 }
-                Verdict::Unknown(cause) => return Err(unknown(endpoint, cause)),
-                Verdict::Good(status, _) => {
+                RetryDecision::Unknown(cause) => return Err(unknown(endpoint, cause)),
+                RetryDecision::Good(status, _) => {
                     let reason = format!("not {}", opening.media_type);
                     return Err(unexpected(endpoint, status, reason));
                 }
-                Verdict::Again(again) => again,
+                RetryDecision::Again(again) => again,
             };
             schedule.failed(index, again.wait, Instant::now());
             if schedule.next().1 >= deadline {
-                return Err(last_word.told(endpoint, again.cause, opening.attempt_timeout));
+                return Err(timeout_cause.told(endpoint, again.cause, opening.attempt_timeout));
             }
-            last_word.heard(endpoint, again.cause);
+            timeout_cause.heard(endpoint, again.cause);
         }
     }
 

@@ -21,8 +21,8 @@ pub async fn closed(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)>
     let file = folder.path().join("token");
     fs::write(&file, format!("{FIRST_TOKEN}\n"))?;
     let file = file.to_str().context("a path")?;
-    let switches = [&["--bootstrap-token-file", file], extra].concat();
-    let cluster = TestCluster::prepared(size, &switches, None)?;
+    let flags = [&["--bootstrap-token-file", file], extra].concat();
+    let cluster = TestCluster::prepared(size, &flags, None)?;
     let cluster = cluster.started().await?;
     for id in cluster.ids() {
         wait::until("access control is on", READY_WITHIN, || {

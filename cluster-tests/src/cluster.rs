@@ -54,11 +54,11 @@ struct Member {
 impl TestCluster {
     /// Three nodes, started and ready.
     pub async fn three() -> Result<Self> {
-        Self::with_switches(&[]).await
+        Self::with_flags(&[]).await
     }
 
     /// Three nodes with further switches of `ipamd serve`, started and ready.
-    pub async fn with_switches(extra: &[&str]) -> Result<Self> {
+    pub async fn with_flags(extra: &[&str]) -> Result<Self> {
         Self::prepared(3, extra, None)?.started().await
     }
 
@@ -120,7 +120,7 @@ impl TestCluster {
     }
 
     /// Nodes get these switches too, from their next start on.
-    pub fn add_switches(&mut self, extra: &[&str]) {
+    pub fn add_flags(&mut self, extra: &[&str]) {
         self.extra
             .extend(extra.iter().map(|word| (*word).to_owned()));
     }

@@ -15,7 +15,7 @@ static TURN: Mutex<()> = Mutex::const_new(());
 async fn overload_is_answered_429_and_changes_no_term() -> Result<()> {
     let _turn = TURN.lock().await;
     // A small limit makes three times of it a number of connections that a test can afford.
-    let cluster = TestCluster::with_switches(&["--requests-in-flight-max", "64"]).await?;
+    let cluster = TestCluster::with_flags(&["--requests-in-flight-max", "64"]).await?;
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/8"] });
     let tenant = Tenant::with_pool(&mut connection, "flood", &pool).await?;

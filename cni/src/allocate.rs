@@ -13,9 +13,9 @@ use crate::config::addresses::{Addresses, Origin, Sources};
 use crate::config::range;
 use crate::config::subnet::Layout;
 use crate::failure::{Code, Failure, POOL_CLOSED, POOL_FULL};
+use crate::host::{Host, held};
 use crate::plan::{Plan, Target};
 use crate::range_pools::RangePools;
-use crate::site::{Site, held};
 use crate::state::Held;
 
 /// One address of the attachment.
@@ -31,27 +31,27 @@ pub(crate) struct Allocated {
 /// Claims an address from each source. `holder` has the name, owner and labels of each claim; `is_repeat` is true if an
 /// earlier ADD has returned addresses for this attachment.
 pub(crate) async fn allocate(
-    site: &Site,
+    host: &Host,
     addresses: &Addresses,
     holder: &[ClaimCreate],
     is_repeat: bool,
 ) -> Result<Vec<Allocated>, Failure> {
-    let mut plan = Plan::new(site, addresses)?;
+    let mut plan = Plan::new(host, addresses)?;
     let has_ranges = !addresses.sets().is_empty();
-    let mut is_resolved = site.reach.sticky || addresses.layout != Layout::default();
+    let mut is_resolved = host.reach.sticky || addresses.layout != Layout::default();
     if has_ranges && is_resolved {
         plan.resolve().await?;
     }
-    if site.reach.sticky {
-        plan.prefer(&sticky_pools(site, holder).await?);
+    if host.reach.sticky {
+        plan.prefer(&sticky_pools(host, holder).await?);
     }
     let mut exhausted: Option<Problem> = None;
     let mut probed = std::collections::BTreeSet::new();
     // Each turn drops a target, moves a requested address or adds bounds, so the loop ends.
     loop {
-        let (index, problem) = match apply(site, &plan.batch(holder)).await? {
+        let (index, problem) = match apply(host, &plan.batch(holder)).await? {
             Ok(claims) => {
-                if !is_repeat && narrow(site, addresses, &mut plan, &claims).await? {
+                if !is_repeat && narrow(host, addresses, &mut plan, &claims).await? {
                     continue;
                 }
                 let claims = claims.into_iter().enumerate();
@@ -62,7 +62,7 @@ pub(crate) async fn allocate(
         };
         let code = problem.known_code();
         if code == Some(ProblemCode::ClaimMismatch) {
-            return existing(site, addresses, holder, &problem).await;
+            return existing(host, addresses, holder, &problem).await;
         }
         let is_only = plan.slots.len() == 1;
         let Some(slot) = plan.slots.get_mut(index) else {
@@ -73,13 +73,13 @@ pub(crate) async fn allocate(
             if (is_outside || code == Some(ProblemCode::PoolExhausted))
                 && !slot.within.is_empty()
                 && probed.insert(index)
-                && let Some(block) = usable_block(site, addresses, holder, index).await?
+                && let Some(block) = usable_block(host, addresses, holder, index).await?
             {
                 slot.targets = [Target::Pool(block)].into();
                 continue;
             }
             let Some(address) = slot.exact.filter(|_| is_outside && !is_only) else {
-                return Err(refusal(site, &problem).await);
+                return Err(refusal(host, &problem).await);
             };
             plan.reassign(index, address).map_err(|failure| {
                 let details = format!("{}. {problem}", failure.details);
@@ -87,13 +87,13 @@ pub(crate) async fn allocate(
             })?;
             continue;
         }
-        if let Some(slice) = own_slice(site, &problem) {
+        if let Some(slice) = own_slice(host, &problem) {
             slot.targets = [Target::Pool(slice)].into();
             is_resolved = true;
             continue;
         }
         if !is_outside && !is_unavailable(&problem) {
-            return Err(refusal(site, &problem).await);
+            return Err(refusal(host, &problem).await);
         }
         if !is_resolved {
             is_resolved = true;
@@ -106,7 +106,7 @@ pub(crate) async fn allocate(
         }
         if slot.targets.is_empty() {
             let problem = exhausted.filter(|_| is_outside).unwrap_or(problem);
-            return Err(refusal(site, &problem).await);
+            return Err(refusal(host, &problem).await);
         }
     }
 }
@@ -135,21 +135,21 @@ fn is_unavailable(problem: &Problem) -> bool {
 }
 
 /// Releases the claims that this call created.
-pub(crate) async fn undo(site: &Site, claims: &[Allocated]) {
+pub(crate) async fn undo(host: &Host, claims: &[Allocated]) {
     let new = claims.iter().filter(|one| one.is_new);
     let new: Vec<Held> = new.map(|one| held(&one.claim)).collect();
     // If this fails, the agent releases them.
-    drop(site.release(&new.iter().collect::<Vec<_>>()).await);
+    drop(host.release(&new.iter().collect::<Vec<_>>()).await);
 }
 
 /// The pools that keep an address for a sticky pod. Fails while an earlier container of the pod still holds one: the new
 /// container would get another address, and keep it.
-async fn sticky_pools(site: &Site, holder: &[ClaimCreate]) -> Result<Vec<PoolRef>, Failure> {
+async fn sticky_pools(host: &Host, holder: &[ClaimCreate]) -> Result<Vec<PoolRef>, Failure> {
     let owner = holder.first().and_then(|claim| claim.owner.as_deref());
     let owner = owner.unwrap_or_default();
-    let client = site.client.with_consistency(Consistency::Linearizable);
+    let client = host.client.with_consistency(Consistency::Linearizable);
     let filter = Filter::new().by("owner", owner).limit(1_000);
-    let allocations = client.allocation_list(&site.tenant, &filter).await?;
+    let allocations = client.allocation_list(&host.tenant, &filter).await?;
     let (kept, live): (Vec<Allocation>, Vec<Allocation>) = allocations
         .body
         .items
@@ -174,7 +174,7 @@ async fn sticky_pools(site: &Site, holder: &[ClaimCreate]) -> Result<Vec<PoolRef
 /// Handles addresses that the configuration excludes. A claim from a host's blocks or from a named pool is sent without
 /// bounds, so it can get one. Releases the claims then, adds bounds to the plan, and returns true.
 async fn narrow(
-    site: &Site,
+    host: &Host,
     addresses: &Addresses,
     plan: &mut Plan<'_>,
     claims: &[Allocated],
@@ -198,14 +198,14 @@ async fn narrow(
     let claims = claims.iter().enumerate();
     let claims = claims.filter(|(index, one)| one.is_new || wrong.contains(index));
     let claims: Vec<Held> = claims.map(|(_, one)| held(&one.claim)).collect();
-    let refusals = site.release(&claims.iter().collect::<Vec<_>>()).await?;
+    let refusals = host.release(&claims.iter().collect::<Vec<_>>()).await?;
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
 }
 
 /// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when
 /// one is full, so this claims the excluded addresses for a moment.
 async fn usable_block(
-    site: &Site,
+    host: &Host,
     addresses: &Addresses,
     holder: &[ClaimCreate],
     index: usize,
@@ -227,9 +227,9 @@ async fn usable_block(
                 .map(|name| format!("{name}.{}", probes.len())),
             owner: holder.owner.clone(),
             labels: holder.labels.clone(),
-            ..Target::Block(parent.clone(), *block).claim(&site.node)
+            ..Target::Block(parent.clone(), *block).claim(&host.node)
         };
-        let Ok(claim) = site.client.claim_create(&site.tenant, &probe).await else {
+        let Ok(claim) = host.client.claim_create(&host.tenant, &probe).await else {
             break;
         };
         let status = &claim.body.status;
@@ -241,7 +241,7 @@ async fn usable_block(
             .then(|| status.pool.clone());
         probes.push(held(&claim.body));
     }
-    site.release(&probes.iter().collect::<Vec<_>>()).await?;
+    host.release(&probes.iter().collect::<Vec<_>>()).await?;
     Ok(found)
 }
 
@@ -264,9 +264,9 @@ fn with_origin(addresses: &Addresses, plan: &Plan<'_>, index: usize, one: Alloca
 }
 
 /// This host's slice, if a requested address was refused because it lies in there.
-fn own_slice(site: &Site, problem: &Problem) -> Option<PoolRef> {
+fn own_slice(host: &Host, problem: &Problem) -> Option<PoolRef> {
     let held = taken_by(problem)?;
-    let is_own = held.owner?.as_str() == site.node;
+    let is_own = held.owner?.as_str() == host.node;
     let slice = held.child.filter(|_| is_own)?;
     Some(slice.as_str().into())
 }
@@ -277,7 +277,7 @@ pub(crate) fn taken_by(problem: &Problem) -> Option<Allocation> {
 }
 
 /// The failure for a refusal. For a full pool it includes the pool's usage.
-async fn refusal(site: &Site, problem: &Problem) -> Failure {
+async fn refusal(host: &Host, problem: &Problem) -> Failure {
     let failure = Failure::problem(problem);
     let fact = |key: &str| {
         let text = problem.facts.get(key).and_then(serde_json::Value::as_str);
@@ -288,7 +288,7 @@ async fn refusal(site: &Site, problem: &Problem) -> Failure {
     else {
         return failure;
     };
-    let Ok(shown) = site.client.pool_show(&tenant, &pool).await else {
+    let Ok(shown) = host.client.pool_show(&tenant, &pool).await else {
         return failure;
     };
     let capacity = shown.body.status.capacity;
@@ -300,10 +300,10 @@ async fn refusal(site: &Site, problem: &Problem) -> Failure {
 
 /// Sends the batch. A refusal comes with the index of the claim that caused it.
 async fn apply(
-    site: &Site,
+    host: &Host,
     batch: &Batch,
 ) -> Result<Result<Vec<Allocated>, (usize, Problem)>, client::Error> {
-    match site.client.batch_apply(&site.tenant, batch).await {
+    match host.client.batch_apply(&host.tenant, batch).await {
         Ok(answer) => {
             let claims = answer.body.results.into_iter().filter_map(|result| {
                 Some(Allocated {
@@ -331,21 +331,21 @@ pub(crate) fn culprit(whole: Problem) -> (usize, Problem) {
 
 /// The claims of an earlier ADD, which the attachment keeps although the plan differs.
 async fn existing(
-    site: &Site,
+    host: &Host,
     addresses: &Addresses,
     holder: &[ClaimCreate],
     mismatch: &Problem,
 ) -> Result<Vec<Allocated>, Failure> {
-    let client = site.client.with_consistency(Consistency::Linearizable);
+    let client = host.client.with_consistency(Consistency::Linearizable);
     let mut claims = Vec::new();
     for claim in holder {
         let name = claim.name.as_deref().unwrap_or_default();
         let name = Name::new(name).map_err(|error| Failure::config(error.to_string()))?;
-        let shown = client.claim_show(&site.tenant, &name).await;
+        let shown = client.claim_show(&host.tenant, &name).await;
         let claim = shown.map_err(|_| Failure::problem(mismatch))?.body;
         // In a closed pool the claim is from the backup, and its address may have changed hands.
         let pool = &claim.status.pool;
-        let shown = RangePools::of(site).show(&pool.name).await?;
+        let shown = RangePools::of(host).show(&pool.name).await?;
         if pool.tenant.is_none() && shown.is_some_and(|shown| shown.is_closed()) {
             let message = format!("the pool {pool} is closed after a restore");
             return Err(Failure::new(Code::TryAgain, message).with(POOL_CLOSED));

@@ -29,7 +29,7 @@ pub(crate) enum Command {
 
 /// Where things are, for both.
 #[derive(Debug, Args)]
-pub(crate) struct Places {
+pub(crate) struct Paths {
     /// Where the plugin keeps its files, on the machine.
     #[arg(long, value_name = "DIR", default_value = STATE_DIR)]
     pub(crate) state_dir: PathBuf,
@@ -44,7 +44,7 @@ pub(crate) struct Places {
 #[derive(Debug, Args)]
 pub(crate) struct Agent {
     #[command(flatten)]
-    pub(crate) places: Places,
+    pub(crate) places: Paths,
     /// How often it looks, such as 60s.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = seconds)]
     pub(crate) every: Duration,
@@ -59,7 +59,7 @@ pub(crate) struct Agent {
 #[derive(Debug, Args)]
 pub(crate) struct Install {
     #[command(flatten)]
-    pub(crate) places: Places,
+    pub(crate) places: Paths,
     /// Where the runtime looks for plugins.
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     pub(crate) bin_dir: PathBuf,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-use crate::arguments::{Install, Places};
+use crate::arguments::{Install, Paths};
 use crate::config::{STATE_DIR, defaults};
 use crate::failure::Failure;
 use crate::note;
@@ -40,7 +40,7 @@ pub(crate) fn run(install: &Install) -> Result<(), Failure> {
 }
 
 /// Copies token and authority to where the plugin reads them, if they have changed.
-pub(crate) fn credentials(places: &Places) -> Result<(), Failure> {
+pub(crate) fn credentials(places: &Paths) -> Result<(), Failure> {
     let files = [
         (&places.token, "token", 0o600),
         (&places.ca, "ca.crt", 0o644),

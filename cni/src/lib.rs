@@ -9,21 +9,21 @@
 
 mod agent;
 mod allocate;
-mod answer;
 mod arguments;
-mod by_hand;
 mod call;
+mod cli;
 mod commands;
 mod config;
-mod ended;
 mod failure;
+mod host;
 mod identity;
 mod install;
 mod migrate;
+mod pending_deletes;
 mod plan;
 mod protocol;
 mod range_pools;
-mod site;
+mod result;
 mod state;
 mod token;
 mod version;
@@ -36,11 +36,7 @@ use tokio::runtime::{Builder, Runtime};
 /// Runs the program: a call of the runtime if `CNI_COMMAND` is set, else what the arguments say.
 pub fn run() -> ExitCode {
     let is_call = std::env::var_os("CNI_COMMAND").is_some_and(|command| !command.is_empty());
-    if is_call {
-        protocol::run()
-    } else {
-        by_hand::run()
-    }
+    if is_call { protocol::run() } else { cli::run() }
 }
 
 /// All runs on the thread that asks.

@@ -23,8 +23,8 @@ use crate::config::Config;
 use crate::config::addresses::Addresses;
 use crate::config::subnet::Subnet;
 use crate::failure::{Code, Failure};
+use crate::host::{all_pages, connect};
 use crate::range_pools::{self, MOVED_LABEL, RangePools, SLICES_LABEL, marker_exclusion};
-use crate::site::{all_pages, connect};
 use crate::{identity, note, runtime, token};
 
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -12,8 +12,8 @@ use crate::config::addresses::{Addresses, NodeBlock, Sources};
 use crate::config::range::{self, Range, shown};
 use crate::config::subnet::Subnet;
 use crate::failure::Failure;
+use crate::host::Host;
 use crate::range_pools::{self, NETWORK_LABEL, RangePools, SUBNET_LABEL, own_space, pool_name};
-use crate::site::Site;
 
 /// Where a claim takes its address from.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,7 +59,7 @@ pub(crate) struct Slot {
 /// The claims of an attachment.
 #[derive(Debug)]
 pub(crate) struct Plan<'a> {
-    site: &'a Site,
+    host: &'a Host,
     addresses: &'a Addresses,
     pub(crate) slots: Vec<Slot>,
     /// Requested addresses that a slot's pool has turned out not to contain.
@@ -70,7 +70,7 @@ pub(crate) struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     /// Assumes that each range has its pool in the network's own space. Sends no request.
-    pub(crate) fn new(site: &'a Site, addresses: &'a Addresses) -> Result<Self, Failure> {
+    pub(crate) fn new(host: &'a Host, addresses: &'a Addresses) -> Result<Self, Failure> {
         let slot = |target| Slot {
             targets: VecDeque::from([target]),
             ..Slot::default()
@@ -90,14 +90,14 @@ impl<'a> Plan<'a> {
                     let subnets = addresses.layout.subnets(set);
                     Ok(Slot {
                         within: range::within(set)?,
-                        ..slot(usual_target(&site.network, &subnets))
+                        ..slot(usual_target(&host.network, &subnets))
                     })
                 });
                 slots.collect::<Result<_, Failure>>()?
             }
         };
         let mut plan = Self {
-            site,
+            host,
             addresses,
             slots,
             misfits: BTreeSet::new(),
@@ -109,12 +109,12 @@ impl<'a> Plan<'a> {
 
     /// Looks up the pools of the ranges, and creates those that are missing.
     pub(crate) async fn resolve(&mut self) -> Result<(), Failure> {
-        let pools = RangePools::of(self.site);
+        let pools = RangePools::of(self.host);
         for (slot, set) in self.slots.iter_mut().zip(self.addresses.sets()) {
             slot.targets.clear();
             for subnet in self.addresses.layout.subnets(set) {
                 for pool in pools.resolve(&subnet).await? {
-                    warn_if_outdated(self.site, &subnet, &pool);
+                    warn_if_outdated(self.host, &subnet, &pool);
                     let name = PoolRef::from(pool.name.as_str());
                     self.roots.push(name.clone());
                     let is_sliced = range_pools::has_slices(&pool) && slot.exact.is_none();
@@ -157,7 +157,7 @@ impl<'a> Plan<'a> {
                 owner: holder.owner.clone(),
                 labels: holder.labels.clone(),
                 cidr: slot.exact.map(|exact| Prefix::single(exact).to_string()),
-                ..target.claim(&self.site.node)
+                ..target.claim(&self.host.node)
             };
             if claim.cidr.is_none() && claim.node_block.is_none() {
                 claim.within.clone_from(&slot.within);
@@ -227,9 +227,9 @@ fn usual_target(network: &str, subnets: &[Subnet]) -> Target {
 }
 
 /// Warns of keys that have no effect on an existing pool until an operator acts.
-fn warn_if_outdated(site: &Site, subnet: &Subnet, pool: &Pool) {
+fn warn_if_outdated(host: &Host, subnet: &Subnet, pool: &Pool) {
     const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
-    let (network, name, space) = (&site.network, &pool.name, pool.status.space.as_str());
+    let (network, name, space) = (&host.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
         crate::note(&format!(
             "warning: network {network} keeps the space {space} instead of the shared space {shared} (network_name, \
@@ -252,7 +252,7 @@ fn warn_if_outdated(site: &Site, subnet: &Subnet, pool: &Pool) {
             "warning: node_slice_size does not apply to the existing pool {name} yet. {MIGRATE}"
         ));
     }
-    if site.reach.sticky && pool.grace_seconds.is_none() && pool.reclaim_policy.is_none() {
+    if host.reach.sticky && pool.grace_seconds.is_none() && pool.reclaim_policy.is_none() {
         crate::note(&format!(
             "warning: sticky needs a grace period, and the pool has none. Run `ipamctl pool edit {name} --grace {}`",
             range_pools::STICKY_GRACE_SECONDS

@@ -20,7 +20,7 @@ use client::{Client, Consistency};
 
 use crate::config::subnet::Subnet;
 use crate::failure::Failure;
-use crate::site::{Site, is_tenant_missing};
+use crate::host::{Host, is_tenant_missing};
 
 /// Label: the network for which the pool was created.
 pub(crate) const NETWORK_LABEL: &str = "cni.network";
@@ -94,13 +94,13 @@ enum Attempt {
 }
 
 impl<'a> RangePools<'a> {
-    pub(crate) fn of(site: &'a Site) -> Self {
+    pub(crate) fn of(host: &'a Host) -> Self {
         Self {
-            client: &site.client,
-            tenant: &site.tenant,
-            network: &site.network,
+            client: &host.client,
+            tenant: &host.tenant,
+            network: &host.network,
             template: PoolCreate {
-                grace_seconds: site.reach.sticky.then_some(STICKY_GRACE_SECONDS),
+                grace_seconds: host.reach.sticky.then_some(STICKY_GRACE_SECONDS),
                 ..PoolCreate::default()
             },
         }

@@ -14,6 +14,7 @@ mod commands;
 mod confirm;
 mod context;
 mod failure;
+mod import;
 mod input;
 mod interrupt;
 mod manifest;
@@ -21,7 +22,6 @@ mod output;
 mod progress;
 pub mod reading;
 mod settings;
-mod transfer;
 
 use std::io;
 

@@ -23,7 +23,7 @@ const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:7400";
 /// A cluster, as the configuration file has it.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Place {
+struct ClusterConfig {
     /// Base URLs of nodes.
     #[serde(default)]
     endpoints: Vec<String>,
@@ -46,7 +46,7 @@ struct ConfigFile {
     /// The one that counts.
     context: Option<String>,
     #[serde(default)]
-    contexts: BTreeMap<String, Place>,
+    contexts: BTreeMap<String, ClusterConfig>,
     // Flattened fields cannot be refused where they are unknown.
     #[serde(default)]
     endpoints: Vec<String>,
@@ -59,10 +59,10 @@ struct ConfigFile {
 
 impl ConfigFile {
     /// What it says of the cluster of that name, else of the one that counts.
-    fn place(self, named: Option<&str>) -> Result<Place, Failure> {
+    fn place(self, named: Option<&str>) -> Result<ClusterConfig, Failure> {
         let name = named.map(str::to_owned).or(self.context);
         let Some(name) = name else {
-            return Ok(Place {
+            return Ok(ClusterConfig {
                 endpoints: self.endpoints,
                 tenant: self.tenant,
                 token_file: self.token_file,
@@ -141,7 +141,11 @@ impl Settings {
         Self::resolve(global, &variables, &place)
     }
 
-    fn resolve(global: &Global, variables: &Variables, file: &Place) -> Result<Self, Failure> {
+    fn resolve(
+        global: &Global,
+        variables: &Variables,
+        file: &ClusterConfig,
+    ) -> Result<Self, Failure> {
         let endpoints = [&global.endpoint, &variables.endpoints, &file.endpoints]
             .into_iter()
             .find(|list| !list.is_empty());
@@ -247,7 +251,7 @@ fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
     }
     let text = text::whole(path)?;
     toml::from_str(&text).map_err(|error| {
-        let error = api::lookalikes::explain(&error.to_string(), &text, error.span());
+        let error = api::confusables::explain(&error.to_string(), &text, error.span());
         let path = path.display();
         Failure::File(format!("{path} is not a configuration: {error}"))
     })
@@ -338,7 +342,7 @@ mod tests {
         }
     }
 
-    fn file(text: &str) -> Place {
+    fn file(text: &str) -> ClusterConfig {
         let file: ConfigFile = toml::from_str(text).unwrap();
         file.place(None).unwrap()
     }
@@ -372,7 +376,7 @@ mod tests {
         let from_file = Settings::resolve(&global(), &unset, &file(full)).unwrap();
         assert_eq!(from_file.endpoints, ["http://a:1", "http://b:1"]);
         assert_eq!(from_file.tenant().unwrap().as_str(), "acme");
-        let switches = Global {
+        let flags = Global {
             endpoint: vec!["http://c:1".to_owned()],
             tenant: Name::new("umbrella").ok(),
             ..global()
@@ -385,10 +389,10 @@ mod tests {
         let from_variables = Settings::resolve(&global(), &variables, &file(full)).unwrap();
         assert_eq!(from_variables.endpoints, ["http://d:1", "http://e:1"]);
         assert_eq!(from_variables.tenant().unwrap().as_str(), "initech");
-        let from_switches = Settings::resolve(&switches, &variables, &file(full)).unwrap();
-        assert_eq!(from_switches.endpoints, ["http://c:1"]);
-        assert_eq!(from_switches.tenant().unwrap().as_str(), "umbrella");
-        let nothing = Settings::resolve(&global(), &unset, &Place::default()).unwrap();
+        let from_flags = Settings::resolve(&flags, &variables, &file(full)).unwrap();
+        assert_eq!(from_flags.endpoints, ["http://c:1"]);
+        assert_eq!(from_flags.tenant().unwrap().as_str(), "umbrella");
+        let nothing = Settings::resolve(&global(), &unset, &ClusterConfig::default()).unwrap();
         assert_eq!(nothing.endpoints, [ENDPOINT_DEFAULT]);
         assert_eq!(nothing.tenant().unwrap_err().exit_code(), 2);
     }

@@ -7,12 +7,12 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use raft_store::env::{Env, RealEnv};
 
-use crate::config::{ServeSwitches, Settings};
-use crate::dev::DevSwitches;
-use crate::health_check::{self, HealthSwitches};
+use crate::config::{ServeFlags, Settings};
+use crate::dev::DevFlags;
+use crate::health_check::{self, HealthFlags};
 use crate::logging::Log;
 use crate::offline;
-use crate::tls::authority::{self, Make};
+use crate::tls::ca::{self, Make};
 
 /// Hands out blocks of IP address space, and never the same one twice.
 #[derive(Debug, Parser)]
@@ -25,11 +25,11 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run one node of a cluster
-    Serve(Box<ServeSwitches>),
+    Serve(Box<ServeFlags>),
     /// Run a whole cluster on this machine, with a tenant to try things on
-    Dev(DevSwitches),
+    Dev(DevFlags),
     /// Ask the node of this machine how it is; the exit code is 0 if it is well
-    Health(HealthSwitches),
+    Health(HealthFlags),
     /// Check a backup, or the data of a stopped node
     Verify(offline::Verify),
     /// Back up what a stopped node has (of a running cluster: ipamctl cluster backup)
@@ -49,9 +49,9 @@ const FAILED: u8 = 1;
 /// Does what the command line says. The one place where an error is printed.
 pub fn run() -> ExitCode {
     let outcome = match arguments().command {
-        Command::Serve(switches) => serve(*switches),
-        Command::Dev(switches) => dev(switches),
-        Command::Health(switches) => health(switches),
+        Command::Serve(flags) => serve(*flags),
+        Command::Dev(flags) => dev(flags),
+        Command::Health(flags) => health(flags),
         Command::Verify(what) => on_this_thread(offline::verify(what)).and_then(|told| tell(&told)),
         Command::Backup(save) => on_this_thread(offline::save(save))
             .map(|told| drop(std::io::stderr().write_all(told.as_bytes()))),
@@ -91,8 +91,8 @@ fn arguments() -> Arguments {
     Arguments::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
 }
 
-fn serve(switches: ServeSwitches) -> Result<(), (u8, anyhow::Error)> {
-    let settings = Settings::resolve(switches).map_err(usage)?;
+fn serve(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
+    let settings = Settings::resolve(flags).map_err(usage)?;
     let log = Log::start(settings.log_format, &settings.log_filter).map_err(usage)?;
     // Raft has a thread of its own, and so a core where there are several.
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -108,14 +108,14 @@ fn serve(switches: ServeSwitches) -> Result<(), (u8, anyhow::Error)> {
     served.map_err(failed)
 }
 
-fn dev(switches: DevSwitches) -> Result<(), (u8, anyhow::Error)> {
+fn dev(flags: DevFlags) -> Result<(), (u8, anyhow::Error)> {
     // The kernel ends the nodes when the thread that started them ends.
-    on_this_thread(crate::dev::dev(switches))
+    on_this_thread(crate::dev::dev(flags))
 }
 
 /// Says what warnings there are; the exit code says the rest.
-fn health(switches: HealthSwitches) -> Result<(), (u8, anyhow::Error)> {
-    let warnings = on_this_thread(health_check::check(switches))?;
+fn health(flags: HealthFlags) -> Result<(), (u8, anyhow::Error)> {
+    let warnings = on_this_thread(health_check::check(flags))?;
     let lines = std::iter::once("ok".to_owned());
     let lines = lines.chain(warnings.iter().map(|text| format!("warning: {text}")));
     tell(&(lines.collect::<Vec<_>>().join("\n") + "\n"))
@@ -137,7 +137,7 @@ fn tell(text: &str) -> Result<(), (u8, anyhow::Error)> {
 
 fn cert(what: &Make) -> Result<(), (u8, anyhow::Error)> {
     let now = i64::try_from(RealEnv::new().wall_ms() / 1_000).map_err(failed)?;
-    let made = authority::make(what, now).map_err(failed)?;
+    let made = ca::make(what, now).map_err(failed)?;
     tell(&made)
 }
 

@@ -7,13 +7,13 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use allocator::{command, handout, name, owners, reconcile};
+use allocator::{command, name, network_config, owners, reconcile};
 use clap::Args;
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use parking_lot::Mutex;
 
-use crate::config::ServeSwitches;
-use crate::dev::DevSwitches;
+use crate::config::ServeFlags;
+use crate::dev::DevFlags;
 use crate::http::Limits;
 
 /// A page has what is made for it between these lines.
@@ -41,7 +41,7 @@ fn check(page: &str, made: &str) {
     }
 }
 
-fn switches(command: &clap::Command) -> String {
+fn flags(command: &clap::Command) -> String {
     let mut out = String::from("| switch | variable | |\n|---|---|---|\n");
     let shown = command.get_arguments().filter(|one| !one.is_hide_set());
     for argument in shown {
@@ -71,12 +71,12 @@ fn switches(command: &clap::Command) -> String {
 
 #[test]
 fn the_page_of_configuration_has_every_switch() {
-    let serve = ServeSwitches::augment_args(clap::Command::new("serve"));
-    let dev = DevSwitches::augment_args(clap::Command::new("dev"));
+    let serve = ServeFlags::augment_args(clap::Command::new("serve"));
+    let dev = DevFlags::augment_args(clap::Command::new("dev"));
     let made = format!(
         "## ipamd serve\n\n{}\n## ipamd dev\n\n{}",
-        switches(&serve),
-        switches(&dev)
+        flags(&serve),
+        flags(&dev)
     );
     check("configuration.md", &made);
 }
@@ -180,14 +180,17 @@ fn the_page_of_limits_has_the_numbers_of_the_code() {
             "Tenants that a pool is shared with by name",
             command::Sharing::TENANTS_MAX,
         ),
-        ("Routes of a pool", handout::ROUTES_MAX),
+        ("Routes of a pool", network_config::ROUTES_MAX),
         (
             "Nameservers, search domains and resolver options, each",
-            handout::DNS_ENTRIES_MAX,
+            network_config::DNS_ENTRIES_MAX,
         ),
-        ("Parameters of a pool", handout::PARAMETERS_MAX),
-        ("Bytes of a domain", handout::DOMAIN_BYTES_MAX),
-        ("Bytes of a resolver option", handout::DNS_OPTION_BYTES_MAX),
+        ("Parameters of a pool", network_config::PARAMETERS_MAX),
+        ("Bytes of a domain", network_config::DOMAIN_BYTES_MAX),
+        (
+            "Bytes of a resolver option",
+            network_config::DNS_OPTION_BYTES_MAX,
+        ),
         ("Operations in a batch", command::BATCH_OPERATIONS_MAX),
         (
             "Blocks that one release gives back",

@@ -7,13 +7,13 @@ use api::views::Health;
 use clap::Args;
 use hyper::{Method, StatusCode};
 
-use crate::config::{ConfigError, ListenSwitches};
+use crate::config::{ConfigError, ListenFlags};
 use crate::fetch::{FetchError, Fetcher};
 use crate::tls::trusting_anyone;
 
 /// `ipamd health …`
 #[derive(Debug, Args)]
-pub(crate) struct HealthSwitches {
+pub(crate) struct HealthFlags {
     /// Ask only whether the process should go on running
     #[arg(long)]
     live: bool,
@@ -46,14 +46,14 @@ pub(crate) enum HealthError {
 }
 
 /// Asks; what the node warns of, if anything.
-pub(crate) async fn check(switches: HealthSwitches) -> Result<Vec<String>, HealthError> {
-    let HealthSwitches {
+pub(crate) async fn check(flags: HealthFlags) -> Result<Vec<String>, HealthError> {
+    let HealthFlags {
         live,
         config,
         listen,
         tls_cert,
-    } = switches;
-    let listens = ListenSwitches { listen, tls_cert }.or_of_file(config.as_deref())?;
+    } = flags;
+    let listens = ListenFlags { listen, tls_cert }.or_of_file(config.as_deref())?;
     let address = reached_from_here(listens.address()?);
     let path = if live { "livez" } else { "readyz" };
     let fetcher = Fetcher::with(trusting_anyone());

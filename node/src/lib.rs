@@ -4,7 +4,6 @@
 //! What the packages above this one may see is public; the rest is not.
 
 mod batcher;
-mod causes;
 mod clock;
 pub mod command_line;
 pub mod config;
@@ -12,6 +11,7 @@ mod consensus;
 pub mod dev;
 #[cfg(test)]
 mod docs;
+mod error_chain;
 mod fetch;
 mod formation;
 mod health_check;

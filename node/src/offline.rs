@@ -113,7 +113,7 @@ pub(crate) async fn verify(what: Verify) -> Result<String, OfflineError> {
         ),
     };
     told.push_str(&of_state(&backup));
-    let audited = backup.state().audit();
+    let audited = backup.state().verify();
     audited.map_err(|failure| OfflineError::Wrong(failure.to_string()))?;
     told.push_str("All of it was read and is consistent.\n");
     Ok(told)

@@ -24,7 +24,7 @@ use crate::process::{self, Signals};
 use crate::replica::{
     FatalError, PeerListen, Placement, Replica, ReplicaOptions, StartError, Timers,
 };
-use crate::tls::{Door, Files, Keys, Port, TlsError, host_of};
+use crate::tls::{Acceptor, Files, Keys, Port, TlsError, host_of};
 
 /// How long the replica may take to stop in good order.
 const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -109,17 +109,17 @@ async fn serve_until(
         .iter()
         .find(|(id, _)| *id == settings.node_id);
     let own_host = own.map(|(_, address)| host_of(address));
-    let mut door = |port, files: &Option<Files>| -> Result<_, ServeError> {
+    let mut acceptor = |port, files: &Option<Files>| -> Result<_, ServeError> {
         let Some(files) = files else { return Ok(None) };
         let keys = Keys::load(port, files.clone(), own_host).map_err(ServeError::Certificates)?;
         certificates.push(Arc::clone(&keys));
         watched.spawn(Arc::clone(&keys).keep_up(Arc::clone(&env) as _));
-        Ok(Some(Door::new(keys, settings.allow_plain)))
+        Ok(Some(Acceptor::new(keys, settings.allow_plain)))
     };
-    let clients = door(Port::Http, &settings.tls)?;
-    let net: Arc<dyn Net> = match door(Port::Peers, &settings.peer_tls)? {
+    let clients = acceptor(Port::Http, &settings.tls)?;
+    let net: Arc<dyn Net> = match acceptor(Port::Peers, &settings.peer_tls)? {
         None => Arc::new(TokioNet),
-        Some(door) => Arc::new(SecureNet::new(door)),
+        Some(acceptor) => Arc::new(SecureNet::new(acceptor)),
     };
     let limit = Limit::find(settings.memory_limit_bytes);
     let shares = Shares::of(limit.bytes);

@@ -95,13 +95,13 @@ impl Failures {
 }
 
 /// A core whose panic is published as a failure instead of leaving the others waiting.
-pub(crate) struct Guarded<C> {
+pub(crate) struct FailureGuard<C> {
     name: &'static str,
     failures: Failures,
     core: C,
 }
 
-impl<C: Core> Guarded<C> {
+impl<C: Core> FailureGuard<C> {
     pub(crate) fn new(name: &'static str, failures: Failures, core: C) -> Self {
         Self {
             name,
@@ -111,7 +111,7 @@ impl<C: Core> Guarded<C> {
     }
 }
 
-impl<C: Core> Core for Guarded<C> {
+impl<C: Core> Core for FailureGuard<C> {
     fn step(&mut self) -> Next {
         // After a panic the core is never stepped again, so that its state does not matter.
         match catch_unwind(AssertUnwindSafe(|| self.core.step())) {

@@ -15,20 +15,20 @@ use thiserror::Error;
 
 use crate::applied::{AppliedState, ApplyCore, Loaded};
 use crate::background::{Background, BackgroundOptions, BackgroundParts};
-use crate::backup::Waiting;
+use crate::backup::PendingRestore;
 use crate::checkpoint::{
     self, AppliedBackend, AppliedStore, CheckpointError, Checkpointer, LoadedCheckpoint,
     SledBackend,
 };
-use crate::durable::Durable;
+use crate::compaction_point::Durable;
 use crate::env::{Bell, Env, Fs, inbox};
-use crate::failure::{Failures, Guarded};
+use crate::failure::{FailureGuard, Failures};
 use crate::identity::{Claimed, Directory, IdentityError, MAKING};
-use crate::machine::Machine;
 use crate::snapshot::{self, SnapshotError, Snapshots};
+use crate::state_machine::Machine;
 use crate::store::{Store, StoreControl, StoreTasks};
 use crate::types::LogId;
-use crate::wal::{self, Examined, Owner, Place, WalError, WalOptions};
+use crate::wal::{self, Examined, Owner, WalError, WalLocation, WalOptions};
 use crate::{SilentObserver, StoreObserver};
 
 /// Where a store is and how it behaves.
@@ -230,10 +230,10 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
         failures: failures.clone(),
         observer,
     });
-    let guarded = Guarded::new("apply", failures.clone(), apply_core);
+    let guarded = FailureGuard::new("apply", failures.clone(), apply_core);
     let core = env.spawn_core("apply", apply_bell, Box::new(guarded));
     cores.0.push(core.map_err(OpenError::Thread)?);
-    let guarded = Guarded::new("background", failures.clone(), background_core);
+    let guarded = FailureGuard::new("background", failures.clone(), background_core);
     let core = env.spawn_core("background", bell, Box::new(guarded));
     cores.0.push(core.map_err(OpenError::Thread)?);
 
@@ -265,15 +265,19 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
 }
 
 /// A restored state that waits for its cluster. It has done so if there is a log.
-fn restored(env: &Arc<dyn Env>, dir: &Path, has_log: bool) -> Result<Option<Waiting>, OpenError> {
+fn restored(
+    env: &Arc<dyn Env>,
+    dir: &Path,
+    has_log: bool,
+) -> Result<Option<PendingRestore>, OpenError> {
     let unusable = |source| IdentityError::Unusable {
         dir: dir.to_owned(),
         action: "reading it",
         source,
     };
-    let waiting = Waiting::find(&env.fs(), dir).map_err(unusable)?;
+    let waiting = PendingRestore::find(&env.fs(), dir).map_err(unusable)?;
     if has_log {
-        waiting.iter().for_each(Waiting::done);
+        waiting.iter().for_each(PendingRestore::done);
         return Ok(None);
     }
     Ok(waiting)
@@ -330,13 +334,13 @@ fn make(fs: &dyn Fs, dir: &Path, making: &Path) -> io::Result<()> {
     fs.create_dir_all(&dir.join("wal"))
 }
 
-fn place(env: &Arc<dyn Env>, dir: &Path, directory: &Directory) -> Place {
+fn place(env: &Arc<dyn Env>, dir: &Path, directory: &Directory) -> WalLocation {
     let identity = directory.get();
     let owner = Owner {
         node: identity.node,
         instance: identity.instance,
     };
-    Place {
+    WalLocation {
         fs: env.fs(),
         dir: dir.join("wal"),
         owner,

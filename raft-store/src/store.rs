@@ -8,13 +8,13 @@ use tokio::sync::{oneshot, watch};
 
 use crate::applied::AppliedState;
 use crate::background::{BackgroundOptions, BackgroundRequest};
-use crate::backup::Waiting;
-use crate::durable::Durable;
+use crate::backup::PendingRestore;
+use crate::compaction_point::Durable;
 use crate::env::{CoreHandle, Post};
 use crate::failure::{Failures, StoreFailure};
 use crate::identity::Directory;
-use crate::machine::Machine;
 use crate::snapshot::{SnapshotError, SnapshotFile, Snapshots};
+use crate::state_machine::Machine;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StorageError};
 use crate::wal::{LogShared, LogStore};
 
@@ -38,7 +38,7 @@ pub struct Store {
     /// The store's threads.
     pub tasks: StoreTasks,
     /// A restored state that is yet to become that of a cluster.
-    pub restored: Option<Waiting>,
+    pub restored: Option<PendingRestore>,
 }
 
 /// The store's threads, for who waits for their end. The directory stays locked as long.

@@ -15,8 +15,8 @@ mod correction;
 
 use serde::{Deserialize, Serialize};
 
-use crate::planted::{Bug, planted};
-use crate::words::{Position, Stamp};
+use crate::planted_bugs::{Bug, planted};
+use crate::types::{Position, Stamp};
 
 pub use correction::{Correction, Instant};
 
@@ -41,10 +41,10 @@ pub struct Clock {
     /// By how much tests have moved `now_ms`.
     advanced_ms: u64,
     /// How far `wall_ms` is ahead of the last stamp; 0 if that is jitter or unknown.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     ahead_ms: u64,
     /// The moment before the earliest recent forward step of wall time.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     before_jump: Option<Instant>,
 }
 

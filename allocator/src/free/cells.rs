@@ -115,10 +115,10 @@ impl<A: Width> Cells<A> {
             return visit(Piece::Free(part));
         }
         let place = node.place(part.address);
-        if let Some((block, hold)) = nodes.held_at(node, place)
+        if let Some((block, allocation)) = nodes.held_at(node, place)
             && block == part
         {
-            return visit(Piece::Held(part, hold));
+            return visit(Piece::Held(part, allocation));
         }
         if part.length >= self.length {
             let open = node.roomy.within(places).each();

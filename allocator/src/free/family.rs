@@ -3,7 +3,7 @@
 use core::net::{Ipv4Addr, Ipv6Addr};
 use core::ops::ControlFlow;
 
-use crate::words::{Address, Count, Prefix};
+use crate::types::{Address, Count, Prefix};
 
 use super::cells::Piece;
 use super::find::Wanted;
@@ -145,14 +145,14 @@ impl CidrTrie {
         &mut self,
         nodes: &mut FreeNodes,
         prefix: Prefix,
-        hold: u32,
+        allocation: u32,
     ) -> Result<(), Option<u32>> {
         either!(&mut self.trie, trie => {
             let block = InFamily::block(prefix).ok_or(None)?;
-            let taken = trie.take(InFamily::nodes_mut(nodes), block, hold);
+            let taken = trie.take(InFamily::nodes_mut(nodes), block, allocation);
             taken.map_err(|refused| match refused {
                 Refused::Outside => None,
-                Refused::Taken { hold, .. } => Some(hold),
+                Refused::Taken { allocation, .. } => Some(allocation),
             })
         })
     }
@@ -191,7 +191,7 @@ impl CidrTrie {
     pub(crate) fn covering(&self, nodes: &FreeNodes, prefix: Prefix) -> Option<u32> {
         either!(&self.trie, trie => {
             let covering = trie.covering(InFamily::nodes(nodes), InFamily::block(prefix)?);
-            covering.map(|(_, hold)| hold)
+            covering.map(|(_, allocation)| allocation)
         })
     }
 
@@ -199,13 +199,13 @@ impl CidrTrie {
     pub(crate) fn overlapping(&self, nodes: &FreeNodes, prefix: Prefix) -> Option<u32> {
         either!(&self.trie, trie => {
             let overlapping = trie.overlapping(InFamily::nodes(nodes), InFamily::block(prefix)?);
-            overlapping.map(|(_, hold)| hold)
+            overlapping.map(|(_, allocation)| allocation)
         })
     }
 
     /// Visits the holds whose first address is not below `first`, by address. A `first` of the other
     /// family is before or after all of them, as families are ordered.
-    pub(crate) fn holds_from(
+    pub(crate) fn allocations_from(
         &self,
         nodes: &FreeNodes,
         first: Option<Address>,
@@ -215,7 +215,7 @@ impl CidrTrie {
             None => ControlFlow::Continue(()),
             Some(first) => {
                 let last = trie.cidr().last();
-                trie.holds(InFamily::nodes(nodes), first, last, &mut |_, hold| visit(hold))
+                trie.holds(InFamily::nodes(nodes), first, last, &mut |_, allocation| visit(allocation))
             }
         })
     }
@@ -245,7 +245,7 @@ impl CidrTrie {
             Some(from) => trie.cells(InFamily::nodes(nodes), length, from, &mut |piece| {
                 visit(match piece {
                     Piece::Free(block) => Layout::Free(InFamily::prefix(block)),
-                    Piece::Held(block, hold) => Layout::Held(InFamily::prefix(block), hold),
+                    Piece::Held(block, allocation) => Layout::Held(InFamily::prefix(block), allocation),
                     Piece::Mixed(block, largest) => Layout::Mixed(InFamily::prefix(block), largest),
                 })
             }),
@@ -267,8 +267,8 @@ impl CidrTrie {
         either!(&self.trie, trie => trie.largest())
     }
 
-    /// See [`Trie::audit`].
-    pub(crate) fn audit(&self, nodes: &FreeNodes) -> Result<(), u8> {
-        either!(&self.trie, trie => trie.audit(InFamily::nodes(nodes)))
+    /// See [`Trie::verify`].
+    pub(crate) fn verify(&self, nodes: &FreeNodes) -> Result<(), u8> {
+        either!(&self.trie, trie => trie.verify(InFamily::nodes(nodes)))
     }
 }

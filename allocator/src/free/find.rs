@@ -233,7 +233,7 @@ impl<A: Width> Trie<A> {
     pub fn get(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<u32> {
         self.covering(nodes, block)
             .filter(|(there, _)| *there == block)
-            .map(|(_, hold)| hold)
+            .map(|(_, allocation)| allocation)
     }
 
     /// The held block that contains `block` (or is it).

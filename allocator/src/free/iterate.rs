@@ -19,7 +19,7 @@ impl<A: Width> Trie<A> {
         visit: &mut impl FnMut(Block<A>, u32) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         match self.top {
-            Some(top) => holds_below(nodes, top, (first, last), visit),
+            Some(top) => allocations_below(nodes, top, (first, last), visit),
             None => ControlFlow::Continue(()),
         }
     }
@@ -40,7 +40,7 @@ impl<A: Width> Trie<A> {
 }
 
 /// Each level down is a node, of which the places in the range are looked at.
-fn holds_below<A: Width>(
+fn allocations_below<A: Width>(
     nodes: &Nodes<A>,
     number: u32,
     (first, last): (A, A),
@@ -55,7 +55,7 @@ fn holds_below<A: Width>(
     for place in node.starts.outside(before).each() {
         let link = nodes.link(node, place);
         if node.open.has(place) {
-            holds_below(nodes, link, (first, last), visit)?;
+            allocations_below(nodes, link, (first, last), visit)?;
             continue;
         }
         let block = node.held(place);

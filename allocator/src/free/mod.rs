@@ -15,7 +15,7 @@
 //! A *maximal* free block is an aligned block that is free while the block of one bit less that
 //! contains it is not.
 //!
-//! Invariants, checked by [`Trie::audit`]:
+//! Invariants, checked by [`Trie::verify`]:
 //! 1. The slot of a node lies in the place that leads to it, and a node has a held block or two nodes below it.
 //! 2. A node knows, for each place that leads on, the set of the lengths of the maximal free blocks there.
 //! 3. `counts` of a trie has the number of its maximal free blocks of each length.
@@ -32,8 +32,8 @@ mod find;
 mod iterate;
 mod node;
 mod nodes;
-mod places;
 mod runs;
+mod slots;
 mod trie;
 mod width;
 

@@ -2,21 +2,21 @@
 
 use core::iter;
 
-use super::places::{PLACE_BITS, Places};
 use super::runs::Run;
+use super::slots::{PLACE_BITS, Slots};
 use super::width::{Block, Width};
 
 /// See the module above. What its places lead to or are held by is kept in runs, which [`super::Nodes`] has.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Node<A: Width> {
     /// Places that are not free, and those that the slot is too small for.
-    pub(super) used: Places,
+    pub(super) used: Slots,
     /// The first place of each held block, and each place that leads on.
-    pub(super) starts: Places,
+    pub(super) starts: Slots,
     /// Places that lead to a node.
-    pub(super) open: Places,
+    pub(super) open: Slots,
     /// Those of them below which something is free.
-    pub(super) roomy: Places,
+    pub(super) roomy: Slots,
     /// For each of `starts`: who holds the block, or which node it is.
     pub(super) links: Run,
     /// For each that is open: the lengths of the maximal free blocks there.
@@ -30,12 +30,12 @@ impl<A: Width> Node<A> {
     /// An empty node around an address with places of a length. It hangs in a block of `slot_length`, so that its slot is no larger.
     pub(super) fn new(address: A, length: u8, slot_length: u8) -> Self {
         let slot_length = slot_length.max(length.saturating_sub(PLACE_BITS));
-        let places = Places::around(0, length.saturating_sub(slot_length));
+        let places = Slots::around(0, length.saturating_sub(slot_length));
         Self {
-            used: Places::around(0, PLACE_BITS).outside(places),
-            starts: Places::NONE,
-            open: Places::NONE,
-            roomy: Places::NONE,
+            used: Slots::around(0, PLACE_BITS).outside(places),
+            starts: Slots::NONE,
+            open: Slots::NONE,
+            roomy: Slots::NONE,
             links: Run::NONE,
             rooms: Run::NONE,
             address: Block::around(address, slot_length).address.pack(),
@@ -73,9 +73,9 @@ impl<A: Width> Node<A> {
 
     /// The places that a block overlaps which lies in the slot or contains it.
     #[inline]
-    pub(super) fn places(&self, block: Block<A>) -> Places {
+    pub(super) fn places(&self, block: Block<A>) -> Slots {
         let power = self.length.saturating_sub(block.length).min(self.bits());
-        Places::around(self.place(block.address), power)
+        Slots::around(self.place(block.address), power)
     }
 
     /// A place as a block.
@@ -90,7 +90,7 @@ impl<A: Width> Node<A> {
     /// The held block that starts at a place.
     #[inline]
     pub(super) fn held(&self, start: u8) -> Block<A> {
-        let all = Places::around(0, self.bits());
+        let all = Slots::around(0, self.bits());
         let more = self.used.outside(self.starts).within(all);
         let places = more.count_after(start).wrapping_add(1);
         let power = u8::try_from(places.trailing_zeros()).unwrap_or(0);
@@ -109,7 +109,7 @@ impl<A: Width> Node<A> {
 
     /// The first places of the maximal free blocks of some lengths that are a place or larger.
     #[inline]
-    pub(super) fn holes(&self, lengths: A) -> Places {
+    pub(super) fn holes(&self, lengths: A) -> Slots {
         self.used.hole_starts(lengths.six_bits(self.length))
     }
 
@@ -121,8 +121,8 @@ impl<A: Width> Node<A> {
 
     /// The lengths of those that lie in some places which are not free as a whole.
     #[inline]
-    pub(super) fn hole_lengths(&self, places: Places) -> A {
-        let all = Places::around(0, PLACE_BITS);
+    pub(super) fn hole_lengths(&self, places: Slots) -> A {
+        let all = Slots::around(0, PLACE_BITS);
         let used = self.used.or(all.outside(places));
         A::from_six_bits(used.hole_sizes(), self.length)
     }

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::arena::Arena;
 use super::node::{Node, edge};
-use super::places::PLACE_BITS;
 use super::runs::Runs;
+use super::slots::PLACE_BITS;
 use super::width::{Block, Width};
 
 /// The nodes of all tries of one family.
@@ -118,10 +118,10 @@ impl<A: Width> Nodes<A> {
     }
 
     /// A new node for a held block alone, in a free block of `length`. Its places are as long as the block.
-    pub(super) fn insert_held(&mut self, length: u8, block: Block<A>, hold: u32) -> u32 {
+    pub(super) fn insert_held(&mut self, length: u8, block: Block<A>, allocation: u32) -> u32 {
         let node = Node::new(block.address, block.length, length);
         let number = self.all.insert(node);
-        self.hold(number, block, hold);
+        self.allocation(number, block, allocation);
         number
     }
 
@@ -130,7 +130,7 @@ impl<A: Width> Nodes<A> {
     pub(super) fn insert_above(
         &mut self,
         (length, below): (u8, u32),
-        (block, hold): (Block<A>, u32),
+        (block, allocation): (Block<A>, u32),
         shared: u8,
     ) -> u32 {
         let slot = self.node(below).slot().length;
@@ -139,9 +139,9 @@ impl<A: Width> Nodes<A> {
         let number = self.all.insert(Node::new(block.address, places, length));
         self.hang(number, below);
         if block.length <= places {
-            self.hold(number, block, hold);
+            self.allocation(number, block, allocation);
         } else {
-            let other = self.insert_held(places, block, hold);
+            let other = self.insert_held(places, block, allocation);
             self.hang(number, other);
         }
         number
@@ -149,10 +149,10 @@ impl<A: Width> Nodes<A> {
 
     /// A free block of a node, as large as its places or larger, is held from now on.
     #[inline]
-    pub(super) fn hold(&mut self, number: u32, block: Block<A>, hold: u32) {
+    pub(super) fn allocation(&mut self, number: u32, block: Block<A>, allocation: u32) {
         let node = self.all.get_mut(number);
         let place = node.place(block.address);
-        node.links = self.links.add(node.links, node.starts, place, hold);
+        node.links = self.links.add(node.links, node.starts, place, allocation);
         node.used = node.used.or(node.places(block));
         node.starts = node.starts.with(place);
     }
@@ -166,11 +166,11 @@ impl<A: Width> Nodes<A> {
         if !starts || node.held(place) != block {
             return None;
         }
-        let hold = self.links.get(node.links, node.starts, place);
+        let allocation = self.links.get(node.links, node.starts, place);
         node.links = self.links.take_out(node.links, node.starts, place);
         node.used = node.used.outside(node.places(block));
         node.starts = node.starts.without(place);
-        Some(hold)
+        Some(allocation)
     }
 
     /// Hangs a node in a free place of another one.

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::places::Places;
+use super::slots::Slots;
 
 /// Values of a chunk, a multiple of the longest run. Growth never moves what is there.
 const CHUNK: usize = 4_096;
@@ -46,7 +46,7 @@ impl Run {
 
     /// Where the value of a place is.
     #[inline]
-    fn at(self, places: Places, place: u8) -> u32 {
+    fn at(self, places: Slots, place: u8) -> u32 {
         let before = if self.is_longest() {
             u32::from(place)
         } else {
@@ -80,7 +80,7 @@ impl<T> Default for Runs<T> {
 impl<T: Copy + Default> Runs<T> {
     /// The value of a place that has one.
     #[inline]
-    pub(super) fn get(&self, run: Run, places: Places, place: u8) -> T {
+    pub(super) fn get(&self, run: Run, places: Slots, place: u8) -> T {
         let (chunk, at) = split(run.at(places, place));
         let value = self.chunks.get(chunk).and_then(|chunk| chunk.get(at));
         *value.expect("a run has a value for each place")
@@ -88,7 +88,7 @@ impl<T: Copy + Default> Runs<T> {
 
     /// The same, to be changed.
     #[inline]
-    pub(super) fn get_mut(&mut self, run: Run, places: Places, place: u8) -> &mut T {
+    pub(super) fn get_mut(&mut self, run: Run, places: Slots, place: u8) -> &mut T {
         let (chunk, at) = split(run.at(places, place));
         let chunk = self.chunks.get_mut(chunk);
         let value = chunk.and_then(|chunk| chunk.get_mut(at));
@@ -97,7 +97,7 @@ impl<T: Copy + Default> Runs<T> {
 
     /// Adds the value of a place that has none yet; the run that it is then.
     #[inline]
-    pub(super) fn add(&mut self, run: Run, places: Places, place: u8, value: T) -> Run {
+    pub(super) fn add(&mut self, run: Run, places: Slots, place: u8, value: T) -> Run {
         let mut run = run;
         if !run.is_longest() && places.count() == run.length() {
             run = self.resize(run, places, run.length().wrapping_shl(1).max(2));
@@ -112,7 +112,7 @@ impl<T: Copy + Default> Runs<T> {
 
     /// Takes the value of a place out; the run that it is then.
     #[inline]
-    pub(super) fn take_out(&mut self, run: Run, places: Places, place: u8) -> Run {
+    pub(super) fn take_out(&mut self, run: Run, places: Slots, place: u8) -> Run {
         if !run.is_longest() {
             let (all, at) = self.all(run, places.below(place));
             all.copy_within(at.saturating_add(1).., at);
@@ -128,7 +128,7 @@ impl<T: Copy + Default> Runs<T> {
 
     /// All room of a run, and where in it the value after those of some places is.
     #[inline]
-    fn all(&mut self, run: Run, before: Places) -> (&mut [T], usize) {
+    fn all(&mut self, run: Run, before: Slots) -> (&mut [T], usize) {
         let (chunk, at) = split(run.start());
         let end = at.saturating_add(size(run.length()));
         let chunk = self.chunks.get_mut(chunk);
@@ -138,7 +138,7 @@ impl<T: Copy + Default> Runs<T> {
 
     /// Moves the values of places to a run of another length.
     #[cold]
-    fn resize(&mut self, run: Run, places: Places, length: u32) -> Run {
+    fn resize(&mut self, run: Run, places: Slots, length: u32) -> Run {
         let new = match length {
             0 | 1 => Run::NONE,
             length => Run::new(self.room(power(length)), length),

@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::words::Count;
+use crate::types::Count;
 
 use super::nodes::Nodes;
 use super::width::{Block, Width};
@@ -18,7 +18,7 @@ pub enum Refused<A> {
         /// The held block.
         block: Block<A>,
         /// Who holds it.
-        hold: u32,
+        allocation: u32,
     },
 }
 
@@ -63,19 +63,19 @@ impl<A: Width> Trie<A> {
         &mut self,
         nodes: &mut Nodes<A>,
         block: Block<A>,
-        hold: u32,
+        allocation: u32,
     ) -> Result<(), Refused<A>> {
         if !self.cidr.contains(block) {
             return Err(Refused::Outside);
         }
         let Some(top) = self.top else {
-            self.top = Some(nodes.insert_held(self.cidr.length, block, hold));
+            self.top = Some(nodes.insert_held(self.cidr.length, block, allocation));
             self.counts_split(self.cidr.length, block.length);
             return Ok(());
         };
         let mut number = Self::go(nodes, top, block);
         if nodes.node(number).slot().contains(block) {
-            return self.take_inside(nodes, number, (block, hold));
+            return self.take_inside(nodes, number, (block, allocation));
         }
         while let Some(above) = nodes.way.last()
             && !nodes.node(*above).slot().contains(block)
@@ -83,7 +83,7 @@ impl<A: Width> Trie<A> {
             number = *above;
             nodes.way.pop();
         }
-        self.take_beside(nodes, number, (block, hold))
+        self.take_beside(nodes, number, (block, allocation))
     }
 
     /// Takes a block in the slot of the node at which the way to it ends.
@@ -91,24 +91,24 @@ impl<A: Width> Trie<A> {
         &mut self,
         nodes: &mut Nodes<A>,
         number: u32,
-        (block, hold): (Block<A>, u32),
+        (block, allocation): (Block<A>, u32),
     ) -> Result<(), Refused<A>> {
         let node = nodes.node(number);
         if !node.used.within(node.places(block)).is_empty() {
             let taken = nodes.first_of(number, block);
-            let (block, hold) = taken.expect("what is used is held, or something in it is");
-            return Err(Refused::Taken { block, hold });
+            let (block, allocation) = taken.expect("what is used is held, or something in it is");
+            return Err(Refused::Taken { block, allocation });
         }
         let (length, sizes) = (node.length(), node.used.hole_sizes());
         let whole = node.hole(node.place(block.address)).length;
         self.counts_split(whole, block.length);
         if block.length > length {
-            let below = nodes.insert_held(length, block, hold);
+            let below = nodes.insert_held(length, block, allocation);
             nodes.hang(number, below);
             Self::refresh(nodes, number);
             return Ok(());
         }
-        nodes.hold(number, block, hold);
+        nodes.allocation(number, block, allocation);
         // Mostly there are holes of the same sizes as before, and nobody has to be told.
         if nodes.node(number).used.hole_sizes() != sizes {
             Self::refresh(nodes, number);
@@ -121,17 +121,17 @@ impl<A: Width> Trie<A> {
         &mut self,
         nodes: &mut Nodes<A>,
         below: u32,
-        (block, hold): (Block<A>, u32),
+        (block, allocation): (Block<A>, u32),
     ) -> Result<(), Refused<A>> {
         let there = nodes.node(below).slot();
         if block.contains(there) {
-            let (block, hold) = nodes.lowest_below(below);
-            return Err(Refused::Taken { block, hold });
+            let (block, allocation) = nodes.lowest_below(below);
+            return Err(Refused::Taken { block, allocation });
         }
         let shared = (block.address ^ there.address).high_zeros();
         let above = nodes.way.last().map(|above| nodes.node(*above).length());
         let length = above.unwrap_or(self.cidr.length);
-        let new = nodes.insert_above((length, below), (block, hold), shared);
+        let new = nodes.insert_above((length, below), (block, allocation), shared);
         self.hang_instead(nodes, new);
         self.counts_split(shared.saturating_add(1), block.length);
         Ok(())
@@ -157,14 +157,14 @@ impl<A: Width> Trie<A> {
             return None;
         }
         let sizes = node.used.hole_sizes();
-        let hold = nodes.free(number, block)?;
+        let allocation = nodes.free(number, block)?;
         let mut changed = nodes.node(number).used.hole_sizes() != sizes;
         if nodes.node(number).starts.is_empty() {
             nodes.remove(number);
             let Some(above) = nodes.way.pop() else {
                 self.top = None;
                 self.counts_merge(self.cidr.length, block.length);
-                return Some(hold);
+                return Some(allocation);
             };
             nodes.unhang(above, block.address);
             (number, changed) = (above, true);
@@ -179,7 +179,7 @@ impl<A: Width> Trie<A> {
         } else if changed {
             Self::refresh(nodes, number);
         }
-        Some(hold)
+        Some(allocation)
     }
 
     /// Hangs a node where the way ends, in place of what was there.
@@ -274,7 +274,7 @@ impl<A: Width> Trie<A> {
     ///
     /// # Errors
     /// The number of the invariant (see [`super`]) that does not hold.
-    pub fn audit(&self, nodes: &Nodes<A>) -> Result<(), u8> {
+    pub fn verify(&self, nodes: &Nodes<A>) -> Result<(), u8> {
         let mut recounted = Self::new(self.cidr);
         if let Some(top) = self.top {
             recounted.counts = no_counts(self.cidr);

@@ -4,9 +4,9 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::{Address, EndReason, FreedBy, Name, Prefix};
+use crate::types::{Address, EndReason, FreedBy, Name, Prefix};
 
-use super::{Asked, Extras, Life, TextId};
+use super::{Extras, Lifecycle, Requested, TextId};
 
 /// A holding as it last was. It stands on its own: pool and tenant may be gone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,10 +41,10 @@ pub(crate) struct Ended {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum EndedHolder {
     Claim {
-        asked: Asked,
+        asked: Requested,
         name: Name,
         extras: Option<Arc<Extras>>,
-        life: Option<Arc<Life>>,
+        lifecycle: Option<Arc<Lifecycle>>,
     },
     Child {
         name: Name,
@@ -76,9 +76,9 @@ impl Ended {
     }
 
     /// Lease, confirmation and the like, of a claim that had such.
-    pub(crate) fn life(&self) -> Option<&Life> {
+    pub(crate) fn lifecycle(&self) -> Option<&Lifecycle> {
         match &self.holder {
-            EndedHolder::Claim { life, .. } => life.as_deref(),
+            EndedHolder::Claim { lifecycle, .. } => lifecycle.as_deref(),
             EndedHolder::Child { .. } => None,
         }
     }
@@ -87,11 +87,11 @@ impl Ended {
     /// the same on every platform.
     pub(crate) fn weight(&self) -> u64 {
         let extras = self.extras().map_or(0, Extras::bytes);
-        let life = if self.life().is_some() { 128 } else { 0 };
+        let lifecycle = if self.lifecycle().is_some() { 128 } else { 0 };
         let texts = self.name().as_str().len().saturating_add(extras);
         u64::try_from(texts)
             .unwrap_or(u64::MAX)
             .saturating_add(160)
-            .saturating_add(life)
+            .saturating_add(lifecycle)
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Instant;
-use crate::words::{EventId, EventKind};
+use crate::types::{EventId, EventKind};
 
 /// Number of an interned text; `None` is the empty text.
 pub(crate) type TextId = Option<core::num::NonZeroU32>;
@@ -26,7 +26,7 @@ pub(crate) struct Event {
     /// The low half of the last generation that was given by then.
     pub(crate) given: u32,
     /// The holding's record while it is held; vacant or another's afterwards.
-    pub(crate) hold: u32,
+    pub(crate) allocation: u32,
     pub(crate) kind: EventKind,
     /// A holding is gone with it: the record of how it last was is kept as long as the event. The
     /// holding is that of the event, but for `Returned`: there it is the one before.

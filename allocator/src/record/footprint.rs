@@ -6,13 +6,13 @@
 
 use alloc::sync::Arc;
 
-use crate::words::{
-    Bearer, Grant, Handout, LabelRequirement, Labels, PoolSelector, Sharing, count,
+use crate::types::{
+    Bearer, Grant, LabelRequirement, Labels, NetworkConfig, PoolSelector, Sharing, count,
 };
 
 use super::{
-    Content, Ended, Event, Extras, Hold, Holder, Life, PackedLabels, Pass, Pool, ScopeRecord,
-    Suspect, Tenant,
+    Allocation, Content, Credential, Ended, Event, Extras, Holder, Lifecycle, PackedLabels, Pool,
+    ScopeRecord, Suspect, Tenant,
 };
 
 /// An allocation counts at least this much. A plain claim takes less, but a confirmation, a renewal or a release into a grace
@@ -29,13 +29,13 @@ pub(crate) trait Footprint {
     fn footprint(&self) -> u64;
 }
 
-impl Footprint for Hold {
+impl Footprint for Allocation {
     fn footprint(&self) -> u64 {
         let holder = match &self.holder {
             Holder::Claim(claim) => sum([
                 shared(claim.name.as_str()),
                 claim.extras.as_deref().map_or(0, extras),
-                life(claim.life.as_deref()),
+                lifecycle(claim.lifecycle.as_deref()),
             ]),
             Holder::Child { .. } => 0,
             Holder::Reservation { reason } => sum([192, shared(reason)]),
@@ -51,7 +51,7 @@ impl Footprint for Ended {
             if foreign { 400 } else { 336 },
             shared(self.name().as_str()),
             self.extras().map_or(0, extras),
-            life(self.life()),
+            lifecycle(self.lifecycle()),
         ])
     }
 }
@@ -101,7 +101,7 @@ impl Footprint for Pool {
             spec.owner.as_ref().map_or(0, |it| shared(it.as_str())),
             shared_with,
             sum(exclusions),
-            handout(&spec.handout),
+            network_config(&spec.network_config),
             // The index for selectors has a copy of each label, and a set of pools for it.
             map(&spec.labels).saturating_mul(2),
             each(spec.labels.len(), 384),
@@ -130,7 +130,7 @@ impl Footprint for Suspect {
     }
 }
 
-impl Footprint for Pass {
+impl Footprint for Credential {
     fn footprint(&self) -> u64 {
         let bearer = match &self.spec.bearer {
             Bearer::Token(_) => 0,
@@ -160,8 +160,8 @@ impl Footprint for Pass {
     }
 }
 
-fn life(life: Option<&Life>) -> u64 {
-    life.map_or(0, |_| LIFE)
+fn lifecycle(lifecycle: Option<&Lifecycle>) -> u64 {
+    lifecycle.map_or(0, |_| LIFE)
 }
 
 fn extras(extras: &Extras) -> u64 {
@@ -190,16 +190,19 @@ fn selector(selector: &PoolSelector) -> u64 {
     sum([64, tenant, sum(requirements)])
 }
 
-fn handout(handout: &Handout) -> u64 {
-    let dns = handout.dns.as_deref().map_or(0, |dns| {
+fn network_config(network_config: &NetworkConfig) -> u64 {
+    let dns = network_config.dns.as_deref().map_or(0, |dns| {
         let texts = dns.domain.iter().chain(&dns.search).chain(&dns.options);
         let texts = sum(texts.map(|text| listed(text)));
         sum([128, each(dns.nameservers.len(), 32), texts])
     });
     sum([
-        handout.routes.as_ref().map_or(0, |it| each(it.len(), 112)),
+        network_config
+            .routes
+            .as_ref()
+            .map_or(0, |it| each(it.len(), 112)),
         dns,
-        handout.parameters.as_deref().map_or(0, map),
+        network_config.parameters.as_deref().map_or(0, map),
     ])
 }
 

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::Labels;
+use crate::types::Labels;
 
 /// Labels as one text: key, value, key, value, in order of the keys, with the end of each.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

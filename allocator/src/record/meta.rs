@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clock, Correction};
 use crate::rules;
-use crate::words::{Activated, EventId, MemoryBudget, Restore, Settings, TokenHash};
+use crate::types::{Activated, EventId, MemoryBudget, Restore, Settings, TokenHash};
 
 /// What there is once.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,25 +32,25 @@ pub(crate) struct Meta {
     /// Wall time of that event.
     pub(crate) dropped_at_ms: u64,
     /// When the active version was switched on; `None` for the first.
-    #[serde(with = "crate::since::v2")]
+    #[serde(with = "crate::versioned::v2")]
     pub(crate) activated: Option<Activated>,
     /// The revision since which only those are let in who have a pass.
-    #[serde(with = "crate::since::v3")]
+    #[serde(with = "crate::versioned::v3")]
     pub(crate) access_since: Option<u64>,
     /// The latest restores, oldest first.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) restores: Vec<Restore>,
     /// The cluster was restored, and no operator has ended the recovery yet.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) recovering: bool,
     /// The latest corrections of wall time, oldest first.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) corrections: Vec<Correction>,
     /// The memory that each voter has for the state, by node.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) memory_budgets: Vec<MemoryBudget>,
     /// The latest recovery tokens, oldest first. Shared, since each savepoint copies this record.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
 }
 

@@ -4,26 +4,26 @@
 //! are vacant; what outlives its object (an event, an ended holding) therefore refers to texts and to
 //! numbers that are never given again.
 
+mod allocation;
+mod credential;
 mod ended;
 mod event;
 mod footprint;
-mod hold;
 mod labels;
-mod life;
+mod lifecycle;
 mod meta;
-mod pass;
 mod pool;
 mod suspect;
 mod tenant;
 
+pub(crate) use allocation::{Allocation, Claim, Extras, Holder, Requested};
+pub(crate) use credential::Credential;
 pub(crate) use ended::{Ended, EndedHolder};
 pub(crate) use event::{EVENT_WEIGHT, Event, TextId, low_half};
 pub(crate) use footprint::Footprint;
-pub(crate) use hold::{Asked, Claim, Extras, Hold, Holder};
 pub(crate) use labels::PackedLabels;
-pub(crate) use life::{Kept, Lease, Life, Past, ms};
+pub(crate) use lifecycle::{Kept, Lease, Lifecycle, Past, ms};
 pub(crate) use meta::Meta;
-pub(crate) use pass::Pass;
 pub(crate) use pool::{Closure, Content, Pool, PoolBlock};
 pub(crate) use suspect::{ScopeRecord, Suspect};
 pub(crate) use tenant::Tenant;
@@ -33,14 +33,14 @@ pub(crate) type TenantId = u32;
 /// Number of a pool's record.
 pub(crate) type PoolId = u32;
 /// Number of a hold's record.
-pub(crate) type HoldId = u32;
+pub(crate) type AllocationId = u32;
 /// Number of the record of a scope of live sets.
 pub(crate) type ScopeId = u32;
 /// Number of a suspect's record.
 pub(crate) type SuspectId = u32;
 
 /// Number of the record of a token or binding.
-pub(crate) type PassId = u32;
+pub(crate) type CredentialId = u32;
 
 /// The numbers of the tables, in pages and in the digest.
 pub(crate) mod table {

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::{Address, Family, Gateway, Name, PoolSpec, Prefix};
+use crate::types::{Address, Family, Gateway, Name, PoolSpec, Prefix};
 
-use super::{HoldId, PoolId, TenantId, TextId, ms};
+use super::{AllocationId, PoolId, TenantId, TextId, ms};
 
 /// A pool as it was asked for, and what that came to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub(crate) struct Pool {
     pub(crate) space: Name,
     pub(crate) family: Family,
     /// The pool that a child is carved from, and the hold of it there.
-    pub(crate) parent: Option<(PoolId, HoldId)>,
+    pub(crate) parent: Option<(PoolId, AllocationId)>,
     /// 1 for a root.
     pub(crate) depth: u8,
     /// In the order in which they were stated.
@@ -33,7 +33,7 @@ pub(crate) struct Pool {
     pub(crate) created_revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) closure: Closure,
 }
 
@@ -74,7 +74,7 @@ pub(crate) struct Content {
     /// Of a pool with `NextFit`: the last address of the block that was handed out last.
     pub(crate) cursor: Option<Address>,
     /// By the log's clock, since when it has held nothing; only of a pool that goes back then.
-    #[serde(with = "crate::since::v3")]
+    #[serde(with = "crate::versioned::v3")]
     pub(crate) empty_since_ms: Option<u64>,
 }
 

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::SuspectHolder;
+use crate::types::SuspectHolder;
 
 use super::{ScopeId, TenantId};
 

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::words::{HostReport, Name, TenantSpec};
+use crate::types::{HostReport, Name, TenantSpec};
 
 use super::TextId;
 
@@ -22,6 +22,6 @@ pub(crate) struct Tenant {
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
     /// The reports of its hosts since the last restore.
-    #[serde(with = "crate::since::v4")]
+    #[serde(with = "crate::versioned::v4")]
     pub(crate) reports: Arc<BTreeMap<Name, HostReport>>,
 }

@@ -9,20 +9,20 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::planted::{Bug, planted};
-use crate::record::{Pass, PassId};
+use crate::planted_bugs::{Bug, planted};
+use crate::record::{Credential, CredentialId};
 use crate::rules::Rule;
-use crate::words::{
-    Bearer, ClaimFrom, ClaimSpec, Command, Deed, ENDED_KEPT_MS, EventKind, Grant, Guarded, Name,
-    NodeBlock, NodeGrant, ObjectKind, Operation, Outcome, OwnerHoldings, OwnerMatch, PASSES_MAX,
-    Page, PassKind, PassSpec, PassView, PoolRef, PoolSource, Rejection, Role, Scope, ShownPass,
-    TokenHash, is_of_node,
+use crate::types::{
+    Bearer, ClaimFrom, ClaimSpec, Command, Conditional, CredentialKind, CredentialSpec,
+    CredentialView, ENDED_KEPT_MS, EventKind, Grant, Name, NodeBlock, NodeGrant, ObjectKind,
+    Operation, Outcome, OwnerHoldings, OwnerMatch, PASSES_MAX, Page, Permission, PoolRef,
+    PoolSource, PresentedCredential, Rejection, Role, Scope, TokenHash, is_of_node,
 };
 
 use self::node_role::{may_set_claim, may_set_pool};
 use super::State;
-use super::refusals::number_check;
-use super::store::{Happened, Who};
+use super::store::{Actor, Happened};
+use super::validation::number_check;
 
 /// Name of the token with which access control begins.
 const FIRST_TOKEN: &str = "bootstrap";
@@ -35,7 +35,7 @@ pub struct Held {
     /// Its number.
     pub id: u64,
     /// As it was asked for.
-    pub spec: Arc<PassSpec>,
+    pub spec: Arc<CredentialSpec>,
     /// When it was last used, as far as is noted.
     pub used_at_ms: Option<u64>,
 }
@@ -47,13 +47,13 @@ impl State {
     }
 
     /// The pass of a bearer.
-    pub fn pass_of(&self, bearer: &Bearer) -> Option<Held> {
-        let id = self.index.passes.bearers.get(bearer)?;
-        let pass = self.tables.passes.get(*id)?;
+    pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
+        let id = self.index.credentials.bearers.get(bearer)?;
+        let credential = self.tables.credentials.get(*id)?;
         Some(Held {
-            id: pass.serial,
-            spec: self.spec_now(pass),
-            used_at_ms: pass.used_at_ms,
+            id: credential.serial,
+            spec: self.spec_now(credential),
+            used_at_ms: credential.used_at_ms,
         })
     }
 
@@ -63,14 +63,14 @@ impl State {
     }
 
     /// The pass of that number is not revoked.
-    pub fn pass_stands(&self, id: u64) -> bool {
-        self.index.passes.serials.contains_key(&id)
+    pub fn credential_is_valid(&self, id: u64) -> bool {
+        self.index.credentials.serials.contains_key(&id)
     }
 
     /// The first revision that a pass sees of a tenant, or of all. A role in one tenant sees nothing of an earlier or later
     /// tenant of that name. `None` if the pass is revoked or has no role there.
-    pub fn pass_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
-        let pass = self.pass_record(*self.index.passes.serials.get(&id)?);
+    pub fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
+        let credential = self.credential_record(*self.index.credentials.serials.get(&id)?);
         let from = |grant: &Grant| match grant.tenant() {
             None => Some(0),
             Some(own) if Some(own) == tenant => {
@@ -79,17 +79,17 @@ impl State {
             }
             Some(_) => None,
         };
-        self.grants_now(pass).filter_map(from).min()
+        self.grants_now(credential).filter_map(from).min()
     }
 
     /// Passes of a kind by name.
-    pub fn passes(
+    pub fn credentials(
         &self,
-        kind: PassKind,
+        kind: CredentialKind,
         after: Option<&Name>,
         limit: usize,
-    ) -> Page<PassView, Name> {
-        let names = &self.index.passes.names;
+    ) -> Page<CredentialView, Name> {
+        let names = &self.index.credentials.names;
         let mut left = match after {
             Some(after) => {
                 let begin = Bound::Excluded((kind, after.clone()));
@@ -98,107 +98,111 @@ impl State {
             None => names.range(..),
         }
         .filter(|((of, _), _)| *of == kind);
-        let items: Vec<PassView> = left
+        let items: Vec<CredentialView> = left
             .by_ref()
             .take(limit)
-            .map(|(_, id)| self.pass_view(*id))
+            .map(|(_, id)| self.credential_view(*id))
             .collect();
-        let last = items.last().map(|pass| pass.spec.name.clone());
+        let last = items.last().map(|credential| credential.spec.name.clone());
         Page {
             next: last.filter(|_| left.next().is_some()),
             items,
         }
     }
 
-    fn pass_record(&self, id: PassId) -> &Pass {
-        let pass = self.tables.passes.get(id);
-        pass.expect("an id of a pass leads to it")
+    fn credential_record(&self, id: CredentialId) -> &Credential {
+        let credential = self.tables.credentials.get(id);
+        credential.expect("an id of a pass leads to it")
     }
 
     /// The grants of a pass whose tenants are still there.
-    fn grants_now<'s>(&'s self, pass: &'s Pass) -> impl Iterator<Item = &'s Grant> {
+    fn grants_now<'s>(&'s self, credential: &'s Credential) -> impl Iterator<Item = &'s Grant> {
         let is_there = |(grant, serial): &(&Grant, &u64)| {
             grant.tenant().is_none_or(|name| {
                 let id = self.tenant_find(name);
                 id.is_ok_and(|id| self.tables.tenant(id).serial == **serial)
             })
         };
-        let grants = pass.spec.grants.iter().zip(&pass.tenants);
+        let grants = credential.spec.grants.iter().zip(&credential.tenants);
         grants.filter(is_there).map(|(grant, _)| grant)
     }
 
-    fn spec_now(&self, pass: &Pass) -> Arc<PassSpec> {
-        if self.grants_now(pass).count() == pass.spec.grants.len() {
-            return Arc::clone(&pass.spec);
+    fn spec_now(&self, credential: &Credential) -> Arc<CredentialSpec> {
+        if self.grants_now(credential).count() == credential.spec.grants.len() {
+            return Arc::clone(&credential.spec);
         }
-        Arc::new(PassSpec {
-            grants: self.grants_now(pass).cloned().collect(),
-            ..PassSpec::clone(&pass.spec)
+        Arc::new(CredentialSpec {
+            grants: self.grants_now(credential).cloned().collect(),
+            ..CredentialSpec::clone(&credential.spec)
         })
     }
 
-    fn pass_view(&self, id: PassId) -> PassView {
-        let pass = self.pass_record(id);
-        PassView {
-            spec: PassSpec::clone(&self.spec_now(pass)),
-            id: pass.serial,
-            revision: pass.revision,
-            created_at_ms: pass.created_at_ms,
-            created_by: pass.created_by.clone(),
-            used_at_ms: pass.used_at_ms,
+    fn credential_view(&self, id: CredentialId) -> CredentialView {
+        let credential = self.credential_record(id);
+        CredentialView {
+            spec: CredentialSpec::clone(&self.spec_now(credential)),
+            id: credential.serial,
+            revision: credential.revision,
+            created_at_ms: credential.created_at_ms,
+            created_by: credential.created_by.clone(),
+            used_at_ms: credential.used_at_ms,
         }
     }
 
-    pub(super) fn pass_create(
+    pub(super) fn credential_create(
         &mut self,
-        who: Who<'_>,
-        spec: &PassSpec,
+        who: Actor<'_>,
+        spec: &CredentialSpec,
     ) -> Result<Outcome, Rejection> {
         let kind = spec.bearer.kind();
         let wall_ms = self.meta.clock.wall_ms();
         for tenant in spec.grants.iter().filter_map(Grant::tenant) {
             self.tenant_find(tenant)?;
         }
-        let index = &self.index.passes;
+        let index = &self.index.credentials;
         let named = index.names.get(&(kind, spec.name.clone())).copied();
         let known = index.bearers.get(&spec.bearer).copied();
         if let Some(id) = named.or(known) {
-            let there = self.spec_now(self.pass_record(id));
+            let there = self.spec_now(self.credential_record(id));
             if *there == *spec {
-                return Ok(Outcome::PassRepeated(Box::new(self.pass_view(id))));
+                return Ok(Outcome::CredentialRepeated(Box::new(
+                    self.credential_view(id),
+                )));
             }
             let is_over = there.ends_at_ms.is_some_and(|end| end <= wall_ms);
             if !is_over || known.is_some_and(|known| known != id) {
                 return Err(Rejection::AlreadyExists {
                     kind: match kind {
-                        PassKind::Token => ObjectKind::Token,
-                        PassKind::Binding => ObjectKind::Binding,
+                        CredentialKind::Token => ObjectKind::Token,
+                        CredentialKind::Binding => ObjectKind::Binding,
                     },
                     name: there.name.clone(),
                     field: String::from(if named.is_some() { "roles" } else { "name" }),
                 });
             }
             self.revision_open();
-            self.pass_remove(id);
+            self.credential_remove(id);
         } else {
-            let count = u64::try_from(self.index.passes.serials.len()).unwrap_or(u64::MAX);
+            let count = u64::try_from(self.index.credentials.serials.len()).unwrap_or(u64::MAX);
             number_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
         }
         // Each that comes takes up to two along that ended long ago.
         for _ in 0..2 {
-            let first = self.index.passes.ends.first().copied();
+            let first = self.index.credentials.ends.first().copied();
             if let Some((end, id)) = first
                 && end.saturating_add(ENDED_KEPT_MS) < self.meta.clock.cautious_wall_ms()
             {
                 self.revision_open();
-                self.pass_remove(id);
+                self.credential_remove(id);
             }
         }
-        let id = self.pass_make(who, spec);
-        Ok(Outcome::PassCreated(Box::new(self.pass_view(id))))
+        let id = self.credential_build(who, spec);
+        Ok(Outcome::CredentialCreated(Box::new(
+            self.credential_view(id),
+        )))
     }
 
-    fn pass_make(&mut self, who: Who<'_>, spec: &PassSpec) -> PassId {
+    fn credential_build(&mut self, who: Actor<'_>, spec: &CredentialSpec) -> CredentialId {
         let revision = self.revision_open();
         self.meta.serial = self.meta.serial.saturating_add(1);
         let serial = |grant: &Grant| {
@@ -206,7 +210,7 @@ impl State {
             id.map_or(0, |id| self.tables.tenant(id).serial)
         };
         let tenants = spec.grants.iter().map(serial).collect();
-        let id = self.pass_insert(Pass {
+        let id = self.credential_insert(Credential {
             spec: Arc::new(spec.clone()),
             tenants,
             serial: self.meta.serial,
@@ -216,43 +220,48 @@ impl State {
             used_at_ms: None,
         });
         let kind = match spec.bearer.kind() {
-            PassKind::Token => EventKind::TokenCreated,
-            PassKind::Binding => EventKind::BindingCreated,
+            CredentialKind::Token => EventKind::TokenCreated,
+            CredentialKind::Binding => EventKind::BindingCreated,
         };
-        self.pass_event(who, kind, &spec.name);
+        self.credential_event(who, kind, &spec.name);
         id
     }
 
-    pub(super) fn pass_delete(
+    pub(super) fn credential_delete(
         &mut self,
-        who: Who<'_>,
-        kind: PassKind,
+        who: Actor<'_>,
+        kind: CredentialKind,
         name: &Name,
     ) -> Result<Outcome, Rejection> {
-        let id = self.index.passes.names.get(&(kind, name.clone())).copied();
-        let id = id.ok_or_else(|| Rejection::PassNotFound {
+        let id = self
+            .index
+            .credentials
+            .names
+            .get(&(kind, name.clone()))
+            .copied();
+        let id = id.ok_or_else(|| Rejection::CredentialNotFound {
             kind,
             name: name.clone(),
         })?;
         self.revision_open();
-        let view = self.pass_view(id);
-        self.pass_remove(id);
+        let view = self.credential_view(id);
+        self.credential_remove(id);
         let event = match kind {
-            PassKind::Token => EventKind::TokenRevoked,
-            PassKind::Binding => EventKind::BindingDeleted,
+            CredentialKind::Token => EventKind::TokenRevoked,
+            CredentialKind::Binding => EventKind::BindingDeleted,
         };
-        self.pass_event(who, event, name);
-        Ok(Outcome::PassDeleted(Box::new(view)))
+        self.credential_event(who, event, name);
+        Ok(Outcome::CredentialDeleted(Box::new(view)))
     }
 
     /// Its name stands where that of a pool does in other events.
-    fn pass_event(&mut self, who: Who<'_>, kind: EventKind, name: &Name) {
+    fn credential_event(&mut self, who: Actor<'_>, kind: EventKind, name: &Name) {
         let name = self.text_intern(name.as_str());
         self.event_push(who, Happened::of(kind, None, name));
     }
 
     /// From here on only those are let in who have a pass; the first is an administrator's token. Happens once.
-    pub(super) fn access_begin(&mut self, who: Who<'_>, hash: TokenHash) -> Outcome {
+    pub(super) fn access_begin(&mut self, who: Actor<'_>, hash: TokenHash) -> Outcome {
         if self.meta.access_since.is_none() || self.awaits_first_token() {
             let revision = self.revision_open();
             self.meta.access_since = Some(revision);
@@ -262,7 +271,7 @@ impl State {
     }
 
     /// Another administrator's token, for a cluster in which nobody has one any more.
-    pub(super) fn access_recover(&mut self, who: Who<'_>, hash: TokenHash) -> Outcome {
+    pub(super) fn access_recover(&mut self, who: Actor<'_>, hash: TokenHash) -> Outcome {
         let is_new = !self.follows(Rule::RecoveryTokenOnce) || self.recovery_token_use(hash);
         if self.awaits_first_token() {
             return self.access_begin(who, hash);
@@ -288,14 +297,14 @@ impl State {
     }
 
     /// Makes the token, with a number behind the name where that is taken; one that is there stays.
-    fn admin_token(&mut self, who: Who<'_>, name: &str, hash: TokenHash) {
+    fn admin_token(&mut self, who: Actor<'_>, name: &str, hash: TokenHash) {
         let bearer = Bearer::Token(hash);
-        if self.index.passes.bearers.contains_key(&bearer) {
+        if self.index.credentials.bearers.contains_key(&bearer) {
             return;
         }
         let taken = |name: &Name| {
-            let key = (PassKind::Token, name.clone());
-            self.index.passes.names.contains_key(&key)
+            let key = (CredentialKind::Token, name.clone());
+            self.index.credentials.names.contains_key(&key)
         };
         let first = Name::new(name).ok();
         let next = self.meta.serial.saturating_add(1);
@@ -303,7 +312,7 @@ impl State {
             .filter(|name| !taken(name))
             .or_else(|| Name::new(&alloc::format!("{name}-{next}")).ok())
             .expect("our own words are names");
-        let spec = PassSpec {
+        let spec = CredentialSpec {
             name,
             bearer,
             grants: vec![Grant::Role {
@@ -312,27 +321,27 @@ impl State {
             }],
             ends_at_ms: None,
         };
-        self.pass_make(who, &spec);
+        self.credential_build(who, &spec);
     }
 
     /// Notes when passes were used; those that are gone meanwhile are left out.
-    pub(super) fn passes_used(&mut self, uses: &[(u64, u64)]) -> Outcome {
+    pub(super) fn credentials_used(&mut self, uses: &[(u64, u64)]) -> Outcome {
         for (serial, at_ms) in uses {
-            let Some(id) = self.index.passes.serials.get(serial).copied() else {
+            let Some(id) = self.index.credentials.serials.get(serial).copied() else {
                 continue;
             };
-            let pass = self.pass_record(id);
+            let credential = self.credential_record(id);
             // A use may be noted after the clock that dated it was corrected.
             let is_corrected = !self.meta.corrections.is_empty();
             let latest_ms = is_corrected.then(|| self.meta.clock.wall_ms());
             let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
-            if pass.used_at_ms < Some(at_ms) {
-                let pass = Pass {
+            if credential.used_at_ms < Some(at_ms) {
+                let credential = Credential {
                     used_at_ms: Some(at_ms),
-                    ..pass.clone()
+                    ..credential.clone()
                 };
                 self.revision_open();
-                self.pass_replace(id, pass);
+                self.credential_replace(id, credential);
             }
         }
         Outcome::Done
@@ -342,20 +351,20 @@ impl State {
     pub(super) fn admit(
         &self,
         command: &Command,
-        shown: Option<&ShownPass>,
+        shown: Option<&PresentedCredential>,
     ) -> Result<(), Rejection> {
-        let (Some(deed), Some(_)) = (command.deed(), self.meta.access_since) else {
+        let (Some(permission), Some(_)) = (command.permission(), self.meta.access_since) else {
             return Ok(());
         };
-        let shown = shown.ok_or(Rejection::PassOver)?;
-        let id = self.index.passes.serials.get(&shown.id);
+        let shown = shown.ok_or(Rejection::CredentialInvalid)?;
+        let id = self.index.credentials.serials.get(&shown.id);
         if id.is_none() && planted(Bug::RevokedTokenAccepted) {
             return Ok(());
         }
-        let pass = self.pass_record(*id.ok_or(Rejection::PassOver)?);
+        let credential = self.credential_record(*id.ok_or(Rejection::CredentialInvalid)?);
         let tenant = command.tenant();
-        let is_covered = self.grants_now(pass).any(|grant| match grant {
-            Grant::Role { .. } => grant.covers(deed, tenant),
+        let is_covered = self.grants_now(credential).any(|grant| match grant {
+            Grant::Role { .. } => grant.covers(permission, tenant),
             Grant::Node(grant) => {
                 let node = grant.node.as_ref().or(shown.node.as_ref());
                 tenant == Some(&grant.tenant)
@@ -366,7 +375,7 @@ impl State {
             Ok(())
         } else {
             Err(Rejection::NotPermitted {
-                role: deed.role(),
+                role: permission.role(),
                 tenant: tenant.cloned(),
             })
         }
@@ -383,7 +392,7 @@ impl State {
             Command::ClaimCreate(spec) => self.node_may_claim(grant, node, spec),
             Command::ClaimRelease(release)
             | Command::IfRevision {
-                change: Guarded::ClaimRelease(release),
+                change: Conditional::ClaimRelease(release),
                 ..
             } => holds(&release.name),
             Command::ClaimConfirm(confirm) => holds(&confirm.name),
@@ -461,13 +470,18 @@ impl State {
     }
 
     /// The caller may read the whole tenant, or is that host.
-    pub(super) fn may_see_host(&self, caller: &ShownPass, tenant: &Name, host: &Name) -> bool {
-        let id = self.index.passes.serials.get(&caller.id);
+    pub(super) fn may_see_host(
+        &self,
+        caller: &PresentedCredential,
+        tenant: &Name,
+        host: &Name,
+    ) -> bool {
+        let id = self.index.credentials.serials.get(&caller.id);
         let mut grants = id
             .into_iter()
-            .flat_map(|id| self.grants_now(self.pass_record(*id)));
+            .flat_map(|id| self.grants_now(self.credential_record(*id)));
         grants.any(|grant| match grant {
-            Grant::Role { .. } => grant.covers(Deed::Look, Some(tenant)),
+            Grant::Role { .. } => grant.covers(Permission::Read, Some(tenant)),
             Grant::Node(grant) => grant.node.as_ref().or(caller.node.as_ref()) == Some(host),
         })
     }
@@ -476,7 +490,7 @@ impl State {
     pub fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
         let id = self.tenant_find(tenant).ok();
         let id = id.and_then(|tenant| self.claim_find(tenant, claim));
-        let claim = id.and_then(|id| self.tables.hold(id).claim());
+        let claim = id.and_then(|id| self.tables.allocation(id).claim());
         claim.is_none_or(|claim| claim.owner().is_some_and(|owner| is_of_node(owner, node)))
     }
 }

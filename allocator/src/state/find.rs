@@ -3,9 +3,9 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::ordered::Key;
-use crate::record::{HoldId, Holder, PoolId, TenantId};
-use crate::words::{ClaimView, Name, OwnerMatch, PoolRef, Prefix, Rejection};
+use crate::ordered_index::Key;
+use crate::record::{AllocationId, Holder, PoolId, TenantId};
+use crate::types::{ClaimView, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
 use super::State;
 
@@ -67,7 +67,7 @@ impl State {
     }
 
     /// The claim of that name.
-    pub(crate) fn claim_find(&self, tenant: TenantId, name: &Name) -> Option<HoldId> {
+    pub(crate) fn claim_find(&self, tenant: TenantId, name: &Name) -> Option<AllocationId> {
         self.index.claim_names.get(
             Key::text(u64::from(tenant), name.as_str()),
             self.tables.claim_keys(),
@@ -79,7 +79,7 @@ impl State {
         let serial = self.tables.tenant(tenant).serial;
         let kept = self
             .index
-            .life
+            .lifecycle
             .kept_of_name(&self.tables, tenant, name)
             .map(|id| self.claim_view_of(id));
         let ended = self
@@ -106,11 +106,13 @@ impl State {
         name: &Name,
         generation: u64,
     ) -> Option<ClaimView> {
-        let kept = self.index.life.generations.get(&generation);
-        let kept = kept.map(|id| self.tables.hold(*id));
-        if let Some((hold, claim)) = kept.and_then(|hold| Some((hold, hold.claim()?))) {
+        let kept = self.index.lifecycle.generations.get(&generation);
+        let kept = kept.map(|id| self.tables.allocation(*id));
+        if let Some((allocation, claim)) =
+            kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
+        {
             let same = claim.tenant == tenant && claim.name == *name;
-            return same.then(|| self.claim_view(hold, claim));
+            return same.then(|| self.claim_view(allocation, claim));
         }
         let ended = self.index.ended.of_generation(&self.tables, generation)?;
         let same = ended.tenant_serial == self.tables.tenant(tenant).serial && ended.name() == name;
@@ -118,11 +120,11 @@ impl State {
     }
 
     /// What claims of those owners hold, in no order that matters.
-    pub(crate) fn owned_holds<'s>(
+    pub(crate) fn owned_allocations<'s>(
         &'s self,
         tenant: TenantId,
         owners: &OwnerMatch,
-    ) -> Box<dyn Iterator<Item = HoldId> + 's> {
+    ) -> Box<dyn Iterator<Item = AllocationId> + 's> {
         let index = &self.index.owners;
         index.held.matching(&self.tables, tenant, owners)
     }
@@ -134,14 +136,15 @@ impl State {
         tenant: TenantId,
         space: &Name,
         block: Prefix,
-    ) -> (Vec<PoolId>, Vec<HoldId>) {
-        let depth = |chain: &(Vec<PoolId>, Vec<HoldId>)| {
+    ) -> (Vec<PoolId>, Vec<AllocationId>) {
+        let depth = |chain: &(Vec<PoolId>, Vec<AllocationId>)| {
             let innermost = chain.1.last();
             innermost.map_or(0, |id| {
-                self.tables.hold(*id).block.length().saturating_add(1)
+                self.tables.allocation(*id).block.length().saturating_add(1)
             })
         };
-        let further = |one: (Vec<PoolId>, Vec<HoldId>), other: (Vec<PoolId>, Vec<HoldId>)| {
+        let further = |one: (Vec<PoolId>, Vec<AllocationId>),
+                       other: (Vec<PoolId>, Vec<AllocationId>)| {
             if depth(&other) > depth(&one) {
                 other
             } else {
@@ -160,7 +163,7 @@ impl State {
         tenant: TenantId,
         space: &Name,
         block: Prefix,
-    ) -> impl Iterator<Item = (Vec<PoolId>, Vec<HoldId>)> {
+    ) -> impl Iterator<Item = (Vec<PoolId>, Vec<AllocationId>)> {
         let root = self.index.root_overlapping(tenant, space, block);
         let root = root.filter(|(cidr, _)| cidr.contains(block));
         let own = root.map(|(_, pool)| self.chain_from(tenant, Some(pool), None, block));
@@ -169,11 +172,11 @@ impl State {
             .foreign
             .around(tenant, block)
             .filter(move |id| {
-                let pool = self.tables.hold(*id).pool;
+                let pool = self.tables.allocation(*id).pool;
                 self.tables.pool(pool).space == *space
             })
             .map(move |id| {
-                let next = match self.tables.hold(id).holder {
+                let next = match self.tables.allocation(id).holder {
                     Holder::Child { pool } => Some(pool),
                     Holder::Claim(_) | Holder::Reservation { .. } => None,
                 };
@@ -187,21 +190,24 @@ impl State {
         &self,
         tenant: TenantId,
         mut next: Option<PoolId>,
-        begin: Option<HoldId>,
+        begin: Option<AllocationId>,
         block: Prefix,
-    ) -> (Vec<PoolId>, Vec<HoldId>) {
-        let mut holds: Vec<HoldId> = begin.into_iter().collect();
-        let mut pools: Vec<PoolId> = holds.iter().map(|id| self.tables.hold(*id).pool).collect();
+    ) -> (Vec<PoolId>, Vec<AllocationId>) {
+        let mut allocations: Vec<AllocationId> = begin.into_iter().collect();
+        let mut pools: Vec<PoolId> = allocations
+            .iter()
+            .map(|id| self.tables.allocation(*id).pool)
+            .collect();
         // A child lies in its parent and is one deeper: at most as many steps as pools nest.
         while let Some(pool) = next {
             pools.push(pool);
-            let hold = self
+            let allocation = self
                 .pool_index(pool)
                 .trie(block)
                 .and_then(|trie| trie.covering(&self.index.nodes, block));
-            next = hold.and_then(|id| {
-                holds.push(id);
-                match self.tables.hold(id).holder {
+            next = allocation.and_then(|id| {
+                allocations.push(id);
+                match self.tables.allocation(id).holder {
                     Holder::Child { pool } => Some(pool),
                     Holder::Claim(_) | Holder::Reservation { .. } => None,
                 }
@@ -212,7 +218,7 @@ impl State {
                 pool.tenant == tenant || pool.spec.shared_with.allows(self.tenant_name(tenant))
             });
         }
-        (pools, holds)
+        (pools, allocations)
     }
 
     /// What a tenant holds inside a block of other tenants' pools in a space of that name; of at most so
@@ -222,13 +228,13 @@ impl State {
         tenant: TenantId,
         space: &Name,
         block: Prefix,
-    ) -> impl Iterator<Item = HoldId> {
+    ) -> impl Iterator<Item = AllocationId> {
         self.index
             .foreign
             .inside(tenant, block)
             .take(LIST_ROWS_MAX)
             .filter(move |id| {
-                let pool = self.tables.hold(*id).pool;
+                let pool = self.tables.allocation(*id).pool;
                 self.tables.pool(pool).space == *space
             })
     }

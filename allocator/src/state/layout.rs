@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolBlock};
-use crate::words::{
+use crate::types::{
     Address, Exclusion, Family, Gateway, Prefix, address_number, address_of_number, blocks_of,
 };
 

@@ -11,8 +11,9 @@ use alloc::vec::Vec;
 
 use crate::record::Footprint;
 use crate::rules::Rule;
-use crate::words::{
-    ClaimSpec, Command, Envelope, Guarded, MemoryBudget, MemoryUse, Operation, Outcome, Rejection,
+use crate::types::{
+    ClaimSpec, Command, Conditional, Envelope, MemoryBudget, MemoryUse, Operation, Outcome,
+    Rejection,
 };
 
 use super::State;
@@ -98,7 +99,7 @@ impl State {
                 Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
             };
             let id = self.claim_find(self.tenant_find(tenant).ok()?, name)?;
-            Some(self.tables.hold(id).footprint())
+            Some(self.tables.allocation(id).footprint())
         });
         sizes.fold(0, u64::saturating_add)
     }
@@ -175,9 +176,9 @@ impl State {
             | Command::PoolCreate(_)
             | Command::PoolEdit(_)
             | Command::ClaimEdit(_)
-            | Command::PassCreate(_)
+            | Command::CredentialCreate(_)
             | Command::IfRevision {
-                change: Guarded::TenantEdit(_) | Guarded::ClaimEdit(_),
+                change: Conditional::TenantEdit(_) | Conditional::ClaimEdit(_),
                 ..
             } => Growth::Ordinary,
             Command::Tick
@@ -196,13 +197,13 @@ impl State {
             | Command::SettingsEdit(_)
             | Command::Batch { .. }
             | Command::IfRevision {
-                change: Guarded::TenantDelete(_) | Guarded::ClaimRelease(_),
+                change: Conditional::TenantDelete(_) | Conditional::ClaimRelease(_),
                 ..
             }
-            | Command::PassDelete { .. }
+            | Command::CredentialDelete { .. }
             | Command::AccessBegin { .. }
             | Command::AccessRecover { .. }
-            | Command::PassesUsed { .. }
+            | Command::CredentialsUsed { .. }
             | Command::PoolOpen { .. }
             | Command::RecoveryEnd
             | Command::TimeCorrect

@@ -5,7 +5,7 @@
 //! commands. For each kind of command a *plan* looks at the state and either refuses or says what is
 //! to be done; a *commit* does it and cannot fail. Writes go through `store` and nowhere else.
 //!
-//! Invariants, recomputed the slow way by [`State::audit`]:
+//! Invariants, recomputed the slow way by [`State::verify`]:
 //! 1. No two holds of a pool overlap, and each lies in one of the pool's blocks.
 //! 2. Root pools of one (tenant, space) do not overlap.
 //! 3. A child pool is exactly one hold of its parent, of the same family and space, one deeper.
@@ -27,54 +27,54 @@
 //! 15. All that a pool's policy withholds is reserved or, where it was held before, held; nothing else is
 //!     reserved. The holders that its policy would not have allowed are counted.
 //! 16. A suspect has its scope, a scope its tenant; neither was seen after now.
-//! 17. What a pool hands to its holders is within the bounds of [`crate::handout`].
+//! 17. What a pool hands to its holders is within the bounds of [`crate::network_config`].
 //! 18. The memory counts are the sums over all records.
 
 mod access;
-mod audit;
 mod bulk;
 mod claims;
 mod find;
+mod history;
 mod layout;
 mod memory;
-mod past;
 mod pools;
 mod reads;
 mod recovery;
-mod refusals;
 mod restore;
 mod settings;
 mod store;
 mod tenant;
+mod validation;
+mod verify;
 mod views;
 mod wall_time;
 
 use alloc::vec::Vec;
 
 use crate::clock::Clock;
+use crate::cow_pages::LOADED;
 use crate::digest::Digester;
-use crate::paged::LOADED;
 use crate::record::Meta;
 use crate::rules;
 use crate::rules::Rule;
-use crate::words::{
-    Activated, Answer, Command, Entry, Envelope, Guarded, Name, Outcome, Position, Rejection,
+use crate::types::{
+    Activated, Answer, Command, Conditional, Entry, Envelope, Name, Outcome, Position, Rejection,
     Stamp, Swept,
 };
 
 use memory::Alarm;
-use refusals::revision_check;
 use store::index::Index;
+use store::interner::TextIndex;
 use store::memory::MemoryCounts;
 use store::tables::Tables;
-use store::texts::TextIndex;
-use store::{Undo, Who};
+use store::{Actor, Undo};
+use validation::revision_check;
 
-pub use crate::words::history::Compacted;
+pub use crate::types::history::Compacted;
 pub use access::Held;
-pub use audit::AuditFailure;
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
+pub use verify::VerifyFailure;
 
 /// Events that the end of an entry may drop.
 const DROPPED_PER_ENTRY: u64 = 256;
@@ -157,7 +157,7 @@ impl State {
     }
 
     fn command_do(&mut self, envelope: &Envelope, alarm: Option<Alarm>) -> Answer {
-        let who = Who {
+        let who = Actor {
             actor: &envelope.actor,
             source: &envelope.source,
         };
@@ -165,7 +165,7 @@ impl State {
         self.swept = Swept::default();
         self.swept_in_vain = 0;
         self.alarm = alarm;
-        if let Err(refused) = self.admit(&envelope.command, envelope.pass.as_ref()) {
+        if let Err(refused) = self.admit(&envelope.command, envelope.credential.as_ref()) {
             return self.answer(Err(refused));
         }
         let growth = self.growth_of(&envelope.command);
@@ -173,7 +173,7 @@ impl State {
         self.answer(result)
     }
 
-    fn dispatch(&mut self, who: Who<'_>, command: &Command) -> Result<Outcome, Rejection> {
+    fn dispatch(&mut self, who: Actor<'_>, command: &Command) -> Result<Outcome, Rejection> {
         match command {
             Command::Tick => Ok(Outcome::Done),
             Command::Form { cluster_id } => self.form(*cluster_id),
@@ -211,11 +211,11 @@ impl State {
                 operations,
             } => self.batch_each(who, tenant, operations),
             Command::IfRevision { revision, change } => self.guarded(who, *revision, change),
-            Command::PassCreate(spec) => self.pass_create(who, spec),
-            Command::PassDelete { kind, name } => self.pass_delete(who, *kind, name),
+            Command::CredentialCreate(spec) => self.credential_create(who, spec),
+            Command::CredentialDelete { kind, name } => self.credential_delete(who, *kind, name),
             Command::AccessBegin { hash } => Ok(self.access_begin(who, *hash)),
             Command::AccessRecover { hash } => Ok(self.access_recover(who, *hash)),
-            Command::PassesUsed { uses } => Ok(self.passes_used(uses)),
+            Command::CredentialsUsed { uses } => Ok(self.credentials_used(uses)),
             Command::PoolRecover(spec) => self.pool_recover(who, spec),
             Command::PoolOpen { tenant, pool } => self.pool_open(who, tenant, pool),
             Command::RecoveryReport(report) => self.recovery_report(report),
@@ -322,15 +322,15 @@ impl State {
 
     pub(crate) fn guarded(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         revision: u64,
-        change: &Guarded,
+        change: &Conditional,
     ) -> Result<Outcome, Rejection> {
         let current = match change {
-            Guarded::TenantEdit(edit) => self.revision_of_tenant(&edit.tenant),
-            Guarded::TenantDelete(tenant) => self.revision_of_tenant(tenant),
-            Guarded::ClaimEdit(edit) => self.revision_of_claim(&edit.tenant, &edit.name),
-            Guarded::ClaimRelease(release) => {
+            Conditional::TenantEdit(edit) => self.revision_of_tenant(&edit.tenant),
+            Conditional::TenantDelete(tenant) => self.revision_of_tenant(tenant),
+            Conditional::ClaimEdit(edit) => self.revision_of_claim(&edit.tenant, &edit.name),
+            Conditional::ClaimRelease(release) => {
                 self.revision_of_claim(&release.tenant, &release.name)
             }
         };
@@ -339,10 +339,10 @@ impl State {
             revision_check(Some(revision), current)?;
         }
         match change {
-            Guarded::TenantEdit(edit) => self.tenant_edit(who, edit),
-            Guarded::TenantDelete(tenant) => self.tenant_delete(who, tenant),
-            Guarded::ClaimEdit(edit) => self.claim_edit(who, edit),
-            Guarded::ClaimRelease(release) => self.claim_release(who, release),
+            Conditional::TenantEdit(edit) => self.tenant_edit(who, edit),
+            Conditional::TenantDelete(tenant) => self.tenant_delete(who, tenant),
+            Conditional::ClaimEdit(edit) => self.claim_edit(who, edit),
+            Conditional::ClaimRelease(release) => self.claim_release(who, release),
         }
     }
 
@@ -353,6 +353,6 @@ impl State {
 
     fn revision_of_claim(&self, tenant: &Name, claim: &Name) -> Option<u64> {
         let id = self.claim_find(self.tenant_find(tenant).ok()?, claim)?;
-        Some(self.tables.hold(id).revision)
+        Some(self.tables.allocation(id).revision)
     }
 }

@@ -1,6 +1,6 @@
 //! The recovery after a restore: its state, the hosts' reports, and revisions that only a lost cluster had.
 //!
-//! Closed pools are in [`super::pools::closure`], recovery claims in [`super::claims::recover`].
+//! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -8,14 +8,14 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::record::{Hold, Tenant};
-use crate::words::{
-    CONFLICT_MESSAGES_MAX, Compacted, HostReport, Name, Outcome, REPORTS_MAX, RecoveryReport,
-    RecoveryView, Rejection, Restore, ShownPass, count,
+use crate::record::{Allocation, Tenant};
+use crate::types::{
+    CONFLICT_MESSAGES_MAX, Compacted, HostReport, Name, Outcome, PresentedCredential, REPORTS_MAX,
+    RecoveryReport, RecoveryView, Rejection, Restore, count,
 };
 
 use super::State;
-use super::refusals::{invalid, number_check};
+use super::validation::{invalid, number_check};
 
 /// No member lags this many revisions behind its cluster.
 const LAG_MAX: u64 = 1 << 32_u32;
@@ -50,7 +50,7 @@ impl State {
     pub fn host_reports(
         &self,
         tenant: &Name,
-        caller: Option<&ShownPass>,
+        caller: Option<&PresentedCredential>,
     ) -> Vec<(Name, HostReport)> {
         let id = self.tenant_find(tenant).ok();
         let reports = id.iter().flat_map(|id| &*self.tables.tenant(*id).reports);
@@ -88,9 +88,10 @@ impl State {
     }
 
     /// Its holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a live allocation.
-    pub(super) fn is_recovered(&self, hold: &Hold) -> bool {
+    pub(super) fn is_recovered(&self, allocation: &Allocation) -> bool {
         let restore = self.meta.restores.last();
-        hold.kept().is_none() && restore.is_none_or(|restore| hold.revision >= restore.revision)
+        allocation.kept().is_none()
+            && restore.is_none_or(|restore| allocation.revision >= restore.revision)
     }
 
     pub(super) fn recovery_report(

@@ -7,13 +7,13 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::planted::{Bug, planted};
+use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, Tenant};
 use crate::rules;
-use crate::words::{Activated, Command, Envelope, Name, PassKind, Restore};
+use crate::types::{Activated, Command, CredentialKind, Envelope, Name, Restore};
 
 use super::State;
-use super::store::Who;
+use super::store::Actor;
 
 /// Counters stay below this, so that JSON numbers represent them exactly.
 const COUNTER_END: u64 = 1 << 53_u32;
@@ -114,15 +114,15 @@ impl State {
     }
 
     fn tokens_drop(&mut self) -> u64 {
-        let names = self.index.passes.names.keys();
-        let tokens = names.filter(|(kind, _)| *kind == PassKind::Token);
+        let names = self.index.credentials.names.keys();
+        let tokens = names.filter(|(kind, _)| *kind == CredentialKind::Token);
         let tokens: Vec<Name> = tokens.map(|(_, name)| name.clone()).collect();
         let mut dropped = 0_u64;
         for name in tokens {
-            let kind = PassKind::Token;
+            let kind = CredentialKind::Token;
             let answer = self.command_apply(&Envelope {
                 actor: Box::from(ACTOR),
-                ..Envelope::of_node(Command::PassDelete { kind, name })
+                ..Envelope::of_node(Command::CredentialDelete { kind, name })
             });
             assert!(answer.result.is_ok(), "an existing token can be revoked");
             dropped = dropped.saturating_add(1);
@@ -145,7 +145,7 @@ impl State {
         if planted(Bug::RestoredPoolOpen) {
             return 0;
         }
-        let who = Who {
+        let who = Actor {
             actor: ACTOR,
             source: "",
         };
@@ -154,6 +154,6 @@ impl State {
             self.revision_open = false;
             self.closure_set(who, *id, Closure::Closed { since_ms });
         }
-        crate::words::count(pools.len())
+        crate::types::count(pools.len())
     }
 }

@@ -2,12 +2,12 @@
 
 use alloc::format;
 
-use crate::words::{
+use crate::types::{
     EVENTS_AGE_SECONDS, EVENTS_BYTES, EVENTS_COUNT, Outcome, Rejection, Settings, SettingsEdit,
 };
 
 use super::State;
-use super::refusals::Problems;
+use super::validation::Problems;
 
 /// Milliseconds of a second.
 const SECOND_MS: u64 = 1_000;

@@ -5,20 +5,20 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{Tenant, TenantId};
-use crate::words::{
+use crate::types::{
     EventKind, Family, Name, ObjectKind, Outcome, Prefix, Rejection, TenantChange, TenantEdit,
     TenantSpec, usage_of,
 };
 
 use super::State;
-use super::refusals;
-use super::refusals::{Problems, labels_check};
-use super::store::{Happened, Who};
+use super::store::{Actor, Happened};
+use super::validation;
+use super::validation::{Problems, labels_check};
 
 impl State {
     pub(super) fn tenant_create(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &TenantSpec,
     ) -> Result<Outcome, Rejection> {
         let Ok(id) = self.tenant_find(&spec.name) else {
@@ -35,7 +35,7 @@ impl State {
         }
     }
 
-    fn tenant_commit(&mut self, who: Who<'_>, spec: &TenantSpec) -> TenantId {
+    fn tenant_commit(&mut self, who: Actor<'_>, spec: &TenantSpec) -> TenantId {
         let revision = self.revision_open();
         let wall_ms = self.meta.clock.wall_ms();
         let text = self.text_intern(spec.name.as_str());
@@ -56,7 +56,7 @@ impl State {
 
     pub(super) fn tenant_delete(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         tenant: &Name,
     ) -> Result<Outcome, Rejection> {
         let id = self.tenant_find(tenant)?;
@@ -76,7 +76,7 @@ impl State {
         Ok(Outcome::TenantDeleted(Box::new(view)))
     }
 
-    fn tenant_event(&mut self, who: Who<'_>, kind: EventKind, tenant: &Name) {
+    fn tenant_event(&mut self, who: Actor<'_>, kind: EventKind, tenant: &Name) {
         let tenant = self.text_intern(tenant.as_str());
         self.event_push(who, Happened::of(kind, tenant, None));
     }
@@ -116,7 +116,7 @@ impl State {
 
     pub(crate) fn tenant_edit(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         edit: &TenantEdit,
     ) -> Result<Outcome, Rejection> {
         let id = self.tenant_find(&edit.tenant)?;
@@ -148,7 +148,7 @@ fn difference(there: &TenantSpec, spec: &TenantSpec) -> Option<&'static str> {
         ("description", there.description == spec.description),
         ("quota", there.quota == spec.quota),
     ];
-    refusals::difference(fields)
+    validation::difference(fields)
 }
 
 /// Used and asked together are within a limit.

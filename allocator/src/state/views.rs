@@ -5,14 +5,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{
-    Asked, Claim, Ended, EndedHolder, Extras, Hold, HoldId, Holder, Kept, Pool, PoolBlock, PoolId,
-    TenantId, TextId,
+    Allocation, AllocationId, Claim, Ended, EndedHolder, Extras, Holder, Kept, Pool, PoolBlock,
+    PoolId, Requested, TenantId, TextId,
 };
 use crate::state::store::index::pool::PoolIndex;
-use crate::words::{
-    AllocationView, Blocks, Capacity, ClaimFrom, ClaimLife, ClaimSpec, ClaimView, Count, Handout,
-    Labels, Name, Phase, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix, TenantSpec, TenantView,
-    count, minus, plus,
+use crate::types::{
+    AllocationView, Blocks, Capacity, ClaimFrom, ClaimLifecycle, ClaimSpec, ClaimView, Count,
+    Labels, Name, NetworkConfig, Phase, PoolCidrView, PoolRef, PoolSpec, PoolView, Prefix,
+    TenantSpec, TenantView, count, minus, plus,
 };
 
 use super::State;
@@ -58,7 +58,7 @@ impl State {
             min_prefix_length: pool.min_prefix_length,
             max_prefix_length: pool.max_prefix_length,
             default_prefix_length: pool.default_prefix_length,
-            handout: self.handout_in_force(pool),
+            network_config: self.effective_network_config(pool),
             capacity,
             blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
                 prefix_length,
@@ -83,13 +83,13 @@ impl State {
     }
 
     /// The claim that a hold is by.
-    pub(super) fn claim_view(&self, hold: &Hold, claim: &Claim) -> ClaimView {
-        let pool = self.tables.pool(hold.pool);
-        let (subnet, gateway) = holder_network(pool, hold.block);
+    pub(super) fn claim_view(&self, allocation: &Allocation, claim: &Claim) -> ClaimView {
+        let pool = self.tables.pool(allocation.pool);
+        let (subnet, gateway) = holder_network(pool, allocation.block);
         let tenant = self.tenant_name(claim.tenant);
-        let life = claim.life.as_deref();
-        let past = life.and_then(|life| life.returned);
-        let (lease, kept) = (hold.lease(), hold.kept());
+        let lifecycle = claim.lifecycle.as_deref();
+        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
+        let (lease, kept) = (allocation.lease(), allocation.kept());
         let named = Named {
             tenant,
             name: &claim.name,
@@ -99,30 +99,31 @@ impl State {
         ClaimView {
             spec: claim_spec(
                 &named,
-                hold.block,
+                allocation.block,
                 claim.asked,
                 claim.extras.as_deref(),
-                claim.life_asked(),
+                claim.lifecycle_asked(),
             ),
             pool_tenant: pool.spec.tenant.clone(),
             pool: pool.spec.name.clone(),
-            phase: hold.phase,
-            block: hold.block,
+            phase: allocation.phase,
+            block: allocation.block,
             subnet,
             gateway,
-            handout: self.handout_in_force(pool),
-            generation: hold.generation,
-            returned: hold.returned,
-            allocated_at_ms: hold.allocated_at_ms,
-            first_allocated_at_ms: past
-                .map_or(hold.allocated_at_ms, |past| past.first_allocated_at_ms),
+            network_config: self.effective_network_config(pool),
+            generation: allocation.generation,
+            returned: allocation.returned,
+            allocated_at_ms: allocation.allocated_at_ms,
+            first_allocated_at_ms: past.map_or(allocation.allocated_at_ms, |past| {
+                past.first_allocated_at_ms
+            }),
             previously_released_at_ms: past.map(|past| past.released_at_ms),
-            in_use_at_ms: life.and_then(|life| life.in_use_at_ms),
+            in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
             expires_at_ms: lease.map(|lease| self.meta.clock.wall_at(lease.expires_ms)),
             expiring_since_ms: lease.and_then(|lease| lease.told_at_ms),
             released_at_ms: kept.map(|kept| kept.released_at_ms),
             reclaim_at_ms: self.reclaim_at_ms(kept),
-            revision: hold.revision,
+            revision: allocation.revision,
         }
     }
 
@@ -146,14 +147,14 @@ impl State {
         let EndedHolder::Claim {
             asked,
             extras,
-            life,
+            lifecycle,
             ..
         } = &ended.holder
         else {
             return None;
         };
-        let life = life.as_deref();
-        let past = life.and_then(|life| life.returned);
+        let lifecycle = lifecycle.as_deref();
+        let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
         let subnet = Prefix::around(ended.block.first(), ended.subnet_length);
         Some(ClaimView {
             spec: claim_spec(
@@ -161,7 +162,7 @@ impl State {
                 ended.block,
                 *asked,
                 extras.as_deref(),
-                life.map_or_else(ClaimLife::default, |life| life.asked),
+                lifecycle.map_or_else(ClaimLifecycle::default, |lifecycle| lifecycle.asked),
             ),
             pool_tenant: named.pool_tenant.clone(),
             pool: named.pool.clone(),
@@ -169,29 +170,29 @@ impl State {
             block: ended.block,
             subnet: subnet.unwrap_or(ended.block),
             gateway: ended.gateway,
-            handout: Handout::default(),
+            network_config: NetworkConfig::default(),
             generation: ended.generation,
             returned: ended.returned,
             allocated_at_ms: ended.allocated_at_ms,
             first_allocated_at_ms: past
                 .map_or(ended.allocated_at_ms, |past| past.first_allocated_at_ms),
             previously_released_at_ms: past.map(|past| past.released_at_ms),
-            in_use_at_ms: life.and_then(|life| life.in_use_at_ms),
+            in_use_at_ms: lifecycle.and_then(|lifecycle| lifecycle.in_use_at_ms),
             expires_at_ms: None,
             expiring_since_ms: None,
             released_at_ms: Some(ended.until_ms),
             // What was kept has been reclaimed, or went back to its holder.
-            reclaim_at_ms: life
-                .is_none_or(|life| life.kept.is_none())
+            reclaim_at_ms: lifecycle
+                .is_none_or(|lifecycle| lifecycle.kept.is_none())
                 .then_some(ended.until_ms),
             revision: ended.revision,
         })
     }
 
-    pub(super) fn allocation_view(&self, id: HoldId) -> AllocationView {
-        let hold = self.tables.hold(id);
-        let pool = self.tables.pool(hold.pool);
-        let (claim, child, reason, owner) = match &hold.holder {
+    pub(super) fn allocation_view(&self, id: AllocationId) -> AllocationView {
+        let allocation = self.tables.allocation(id);
+        let pool = self.tables.pool(allocation.pool);
+        let (claim, child, reason, owner) = match &allocation.holder {
             Holder::Claim(claim) => {
                 let names = (self.tenant_name(claim.tenant).clone(), claim.name.clone());
                 (Some(names), None, None, claim.owner().cloned())
@@ -206,45 +207,48 @@ impl State {
             }
         };
         AllocationView {
-            cidr: hold.block,
+            cidr: allocation.block,
             space: pool.space.clone(),
             tenant: pool.spec.tenant.clone(),
             pool: pool.spec.name.clone(),
-            purpose: hold.purpose(),
+            purpose: allocation.purpose(),
             claim,
             child,
             reason,
             owner,
-            phase: hold.phase,
-            generation: hold.generation,
-            allocated_at_ms: hold.allocated_at_ms,
-            expires_at_ms: hold
+            phase: allocation.phase,
+            generation: allocation.generation,
+            allocated_at_ms: allocation.allocated_at_ms,
+            expires_at_ms: allocation
                 .lease()
                 .map(|lease| self.meta.clock.wall_at(lease.expires_ms)),
-            released_at_ms: hold.kept().map(|kept| kept.released_at_ms),
-            reclaim_at_ms: self.reclaim_at_ms(hold.kept()),
-            revision: hold.revision,
+            released_at_ms: allocation.kept().map(|kept| kept.released_at_ms),
+            reclaim_at_ms: self.reclaim_at_ms(allocation.kept()),
+            revision: allocation.revision,
         }
     }
 
-    pub(crate) fn claim_view_of(&self, id: HoldId) -> ClaimView {
-        let hold = self.tables.hold(id);
-        self.claim_view(hold, hold.claim().expect("a claim's name leads to a claim"))
+    pub(crate) fn claim_view_of(&self, id: AllocationId) -> ClaimView {
+        let allocation = self.tables.allocation(id);
+        self.claim_view(
+            allocation,
+            allocation.claim().expect("a claim's name leads to a claim"),
+        )
     }
 
     /// What the holders of a pool's blocks get: of each part the pool's own, else that of the next pool
     /// above that states one. Looks at the pool's ancestors and at nothing else.
-    pub(crate) fn handout_in_force(&self, pool: &Pool) -> Handout {
-        let mut handout = pool.spec.handout.clone();
+    pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
+        let mut network_config = pool.spec.network_config.clone();
         let mut above = pool.parent;
         while let Some((id, _)) = above
-            && !handout.is_whole()
+            && !network_config.is_whole()
         {
             let pool = self.tables.pool(id);
-            handout.inherit(&pool.spec.handout);
+            network_config.inherit(&pool.spec.network_config);
             above = pool.parent;
         }
-        handout
+        network_config
     }
 
     /// How many holders of a pool its present policy would not have allowed.
@@ -265,9 +269,9 @@ struct Named<'a> {
 fn claim_spec(
     named: &Named<'_>,
     block: Prefix,
-    asked: Asked,
+    asked: Requested,
     extras: Option<&Extras>,
-    life: ClaimLife,
+    lifecycle: ClaimLifecycle,
 ) -> ClaimSpec {
     let foreign = named.pool_tenant != named.tenant;
     ClaimSpec {
@@ -286,7 +290,7 @@ fn claim_spec(
         within: extras.map_or_else(Vec::new, |extras| extras.within.to_vec()),
         family: asked.family.then_some(block.family()),
         owner: extras.and_then(|extras| extras.owner.clone()),
-        life,
+        lifecycle,
         labels: extras.map_or_else(Labels::new, |extras| extras.labels.to_labels()),
         annotations: extras.map_or_else(Labels::new, |extras| extras.annotations.to_labels()),
         description: extras.map_or_else(|| Box::from(""), |extras| extras.description.clone()),

@@ -10,7 +10,7 @@
 use crate::clock::{Correction, Instant};
 use crate::record::Event;
 use crate::rules::Rule;
-use crate::words::{Outcome, Position, Stamp};
+use crate::types::{Outcome, Position, Stamp};
 
 use super::State;
 

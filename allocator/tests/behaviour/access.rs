@@ -1,15 +1,15 @@
 //! Passes: who is let in, and what a revocation ends.
 
 use allocator::access::{
-    Bearer, Deed, Grant, Identity, NodeGrant, PassKind, PassSpec, PassView, Role, ShownPass,
-    TokenHash,
+    Bearer, CredentialKind, CredentialSpec, CredentialView, Grant, Identity, NodeGrant, Permission,
+    PresentedCredential, Role, TokenHash,
 };
 use allocator::command::NodeBlock;
 
 use crate::prelude::*;
 
-fn token(text: &str, hash: u8, grants: Vec<Grant>) -> PassSpec {
-    PassSpec {
+fn token(text: &str, hash: u8, grants: Vec<Grant>) -> CredentialSpec {
+    CredentialSpec {
         name: name(text),
         bearer: Bearer::Token(TokenHash([hash; 32])),
         grants,
@@ -24,8 +24,8 @@ fn role(role: Role, tenant: Option<&str>) -> Grant {
     }
 }
 
-fn shown(id: u64) -> ShownPass {
-    ShownPass { id, node: None }
+fn shown(id: u64) -> PresentedCredential {
+    PresentedCredential { id, node: None }
 }
 
 /// A state with access control, and the number of the first token.
@@ -35,15 +35,15 @@ fn closed() -> (Harness, u64) {
     harness.pool(root("q", "10.0.1.0/24"));
     let hash = TokenHash([0; 32]);
     harness.ok(Command::AccessBegin { hash });
-    let first = harness.state.pass_of(&Bearer::Token(hash)).unwrap();
+    let first = harness.state.credential_of(&Bearer::Token(hash)).unwrap();
     (harness, first.id)
 }
 
 impl Harness {
-    fn pass(&mut self, admin: u64, spec: PassSpec) -> PassView {
-        let create = Command::PassCreate(Box::new(spec));
+    fn credential(&mut self, admin: u64, spec: CredentialSpec) -> CredentialView {
+        let create = Command::CredentialCreate(Box::new(spec));
         match self.ok((shown(admin), create)) {
-            Outcome::PassCreated(view) => *view,
+            Outcome::CredentialCreated(view) => *view,
             other => panic!("not made: {other:?}"),
         }
     }
@@ -58,21 +58,21 @@ fn each_role_may_do_what_the_table_says_where_it_has_it() {
     ));
     let commands = [
         (
-            Deed::Hold,
+            Permission::Claim,
             Command::ClaimCreate(Box::new(claim("c", "p", ""))),
         ),
-        (Deed::Hold, Command::ClaimRelease(release("c", None))),
+        (Permission::Claim, Command::ClaimRelease(release("c", None))),
         (
-            Deed::Manage,
+            Permission::Manage,
             Command::PoolCreate(Box::new(child("k", "p", "28"))),
         ),
-        (Deed::Manage, pool_delete("k")),
+        (Permission::Manage, pool_delete("k")),
         (
-            Deed::Administer,
+            Permission::Administer,
             Command::TenantCreate(Box::new(tenant("new"))),
         ),
         (
-            Deed::Administer,
+            Permission::Administer,
             Command::TenantDelete {
                 tenant: name("new"),
             },
@@ -83,16 +83,16 @@ fn each_role_may_do_what_the_table_says_where_it_has_it() {
         for place in [None, Some(TENANT), Some("other")] {
             hash += 1;
             let spec = token(&format!("t{hash}"), hash, vec![role(holds, place)]);
-            let id = harness.pass(admin, spec).id;
-            for (deed, command) in &commands {
-                assert_eq!(command.deed(), Some(*deed));
+            let id = harness.credential(admin, spec).id;
+            for (permission, command) in &commands {
+                assert_eq!(command.permission(), Some(*permission));
                 let is_there = place.is_none() || command.tenant().map(Name::as_str) == place;
                 let answer = harness.answer((shown(id), command.clone()));
                 let is_refused = matches!(
                     answer.result,
-                    Err(Rejection::NotPermitted { role, .. }) if role == deed.role()
+                    Err(Rejection::NotPermitted { role, .. }) if role == permission.role()
                 );
-                let may = holds >= deed.role() && is_there;
+                let may = holds >= permission.role() && is_there;
                 assert_eq!(is_refused, !may, "{holds} in {place:?}: {answer:?}");
             }
         }
@@ -103,13 +103,13 @@ fn each_role_may_do_what_the_table_says_where_it_has_it() {
 fn what_a_revoked_token_let_in_is_not_done() {
     let (mut harness, admin) = closed();
     let user = vec![role(Role::User, Some(TENANT))];
-    let first = harness.pass(admin, token("ci", 1, user.clone())).id;
+    let first = harness.credential(admin, token("ci", 1, user.clone())).id;
     let asked = claim("c", "p", "");
     let claim = Command::ClaimCreate(Box::new(asked));
     harness.ok((shown(first), claim.clone()));
 
-    let revoke = || Command::PassDelete {
-        kind: PassKind::Token,
+    let revoke = || Command::CredentialDelete {
+        kind: CredentialKind::Token,
         name: name("ci"),
     };
     harness.ok((shown(admin), revoke()));
@@ -121,7 +121,7 @@ fn what_a_revoked_token_let_in_is_not_done() {
     harness.refuses((shown(admin), revoke()), "pass_not_found token ci");
 
     // The name is free for another token, which is another pass: what the first one asked for is a repeat.
-    let second = harness.pass(admin, token("ci", 2, user)).id;
+    let second = harness.credential(admin, token("ci", 2, user)).id;
     assert_ne!(first, second);
     harness.refuses((shown(first), claim.clone()), "pass_over");
     harness.repeats((shown(second), claim));
@@ -138,12 +138,12 @@ fn access_control_begins_once_and_can_be_recovered() {
     assert!(
         harness
             .state
-            .pass_of(&Bearer::Token(TokenHash([9; 32])))
+            .credential_of(&Bearer::Token(TokenHash([9; 32])))
             .is_none()
     );
 
-    let bootstrap = Command::PassDelete {
-        kind: PassKind::Token,
+    let bootstrap = Command::CredentialDelete {
+        kind: CredentialKind::Token,
         name: name("bootstrap"),
     };
     harness.ok((shown(admin), bootstrap));
@@ -152,7 +152,10 @@ fn access_control_begins_once_and_can_be_recovered() {
             hash: TokenHash([hash; 32]),
         });
     }
-    let tokens = harness.state.passes(PassKind::Token, None, 10).items;
+    let tokens = harness
+        .state
+        .credentials(CredentialKind::Token, None, 10)
+        .items;
     assert_eq!(tokens.len(), 2, "{tokens:?}");
     harness.ok((
         shown(tokens[0].id),
@@ -172,17 +175,17 @@ fn a_machine_claims_and_frees_for_itself_alone() {
         }))
     };
     let one = harness
-        .pass(admin, token("one", 1, vec![grant(Some("node-1"))]))
+        .credential(admin, token("one", 1, vec![grant(Some("node-1"))]))
         .id;
-    let subject = PassSpec {
+    let subject = CredentialSpec {
         bearer: Bearer::Subject(Identity {
             issuer: "https://cluster".into(),
             name: "system:serviceaccount:kube-system:cni".into(),
         }),
         ..token("cni", 0, vec![grant(None)])
     };
-    let any = harness.pass(admin, subject).id;
-    let on = |node: &str| ShownPass {
+    let any = harness.credential(admin, subject).id;
+    let on = |node: &str| PresentedCredential {
         id: any,
         node: Some(name(node)),
     };
@@ -211,7 +214,7 @@ fn a_machine_claims_and_frees_for_itself_alone() {
     harness.ok((shown(one), from_block("own", "node-1")));
     harness.ok((shown(one), owned("a", "p", "node-1/pod-a")));
     harness.ok((on("node-2"), owned("b", "p", "node-2/pod-b")));
-    for (pass, command) in [
+    for (credential, command) in [
         (shown(one), owned("x", "p", "node-10/pod")),
         (shown(one), owned("x", "q", "node-1/pod")),
         (shown(one), owned("b", "p", "node-1/pod")),
@@ -225,7 +228,7 @@ fn a_machine_claims_and_frees_for_itself_alone() {
         (on("node-1"), free("b")),
         (shown(any), free("b")),
     ] {
-        harness.refuses((pass, command), "not_permitted");
+        harness.refuses((credential, command), "not_permitted");
     }
     harness.ok((on("node-1"), free("a")));
     harness.ok((on("node-2"), free("b")));
@@ -248,7 +251,11 @@ fn who_did_it_is_known_of_each_change() {
     assert_eq!(held[0].from_by.as_ref(), Some(&asker));
     assert_eq!(held[0].end.as_ref().unwrap().by.as_ref(), Some(&asker));
 
-    harness.ok(Command::PassCreate(Box::new(token("t", 1, Vec::new()))));
+    harness.ok(Command::CredentialCreate(Box::new(token(
+        "t",
+        1,
+        Vec::new(),
+    ))));
     let of = |filter: &ChangeFilter| {
         let changes = walked(|after| harness.state.changes(filter, after, 2));
         let told = changes.iter().map(|change| format!("{:?}", change.kind));
@@ -276,11 +283,11 @@ fn who_did_it_is_known_of_each_change() {
 #[test]
 fn a_token_that_ended_gives_its_name_back() {
     let mut harness = Harness::newest();
-    let ends = |hash: u8, at: u64| PassSpec {
+    let ends = |hash: u8, at: u64| CredentialSpec {
         ends_at_ms: Some(at),
         ..token("t", hash, Vec::new())
     };
-    let create = |spec| Command::PassCreate(Box::new(spec));
+    let create = |spec| Command::CredentialCreate(Box::new(spec));
     harness.ok(create(ends(1, 2_000_000)));
     harness.refuses(create(ends(2, 2_000_000)), "already_exists");
     let mut harness = Harness::newest();
@@ -289,7 +296,7 @@ fn a_token_that_ended_gives_its_name_back() {
     assert!(
         harness
             .state
-            .pass_of(&Bearer::Token(TokenHash([1; 32])))
+            .credential_of(&Bearer::Token(TokenHash([1; 32])))
             .is_none()
     );
 }
@@ -302,10 +309,10 @@ fn a_role_ends_with_its_tenant_and_not_with_another_of_that_name() {
         tenant: name("new"),
     };
     let roles = vec![role(Role::Operator, Some("new"))];
-    let early = Command::PassCreate(Box::new(token("early", 1, roles.clone())));
+    let early = Command::CredentialCreate(Box::new(token("early", 1, roles.clone())));
     harness.refuses((shown(admin), early), "tenant_not_found new");
     harness.ok((shown(admin), create()));
-    let id = harness.pass(admin, token("t", 1, roles.clone())).id;
+    let id = harness.credential(admin, token("t", 1, roles.clone())).id;
     let root = PoolSpec {
         tenant: name("new"),
         ..root("r", "10.9.0.0/24")
@@ -323,7 +330,7 @@ fn a_role_ends_with_its_tenant_and_not_with_another_of_that_name() {
     harness.refuses((shown(id), pool), "not_permitted operator");
     let held = harness
         .state
-        .pass_of(&Bearer::Token(TokenHash([1; 32])))
+        .credential_of(&Bearer::Token(TokenHash([1; 32])))
         .unwrap();
     assert!(held.spec.grants.is_empty(), "{held:?}");
 }
@@ -348,11 +355,11 @@ fn closed_at(version: u32) -> (Harness, u64) {
     }
     let hash = TokenHash([0; 32]);
     harness.ok(Command::AccessBegin { hash });
-    let first = harness.state.pass_of(&Bearer::Token(hash)).unwrap();
+    let first = harness.state.credential_of(&Bearer::Token(hash)).unwrap();
     (harness, first.id)
 }
 
-fn node_token(text: &str, hash: u8, pools: &[&str]) -> PassSpec {
+fn node_token(text: &str, hash: u8, pools: &[&str]) -> CredentialSpec {
     let grant = NodeGrant {
         tenant: name(TENANT),
         node: Some(name("host")),
@@ -368,14 +375,14 @@ fn from_version_4_a_recovery_token_works_once() {
         let (mut harness, admin) = closed_at(version);
         let hash = TokenHash([7; 32]);
         harness.ok(Command::AccessRecover { hash });
-        let revoke = Command::PassDelete {
-            kind: PassKind::Token,
+        let revoke = Command::CredentialDelete {
+            kind: CredentialKind::Token,
             name: name("recovery"),
         };
         harness.ok((shown(admin), revoke));
         harness.ok(Command::AccessRecover { hash });
-        let pass = harness.state.pass_of(&Bearer::Token(hash));
-        assert_eq!(pass.is_some(), is_revived, "version {version}");
+        let credential = harness.state.credential_of(&Bearer::Token(hash));
+        assert_eq!(credential.is_some(), is_revived, "version {version}");
     }
 }
 
@@ -383,7 +390,7 @@ fn from_version_4_a_recovery_token_works_once() {
 fn from_version_4_the_role_node_sets_only_listed_fields() {
     for version in [3, 4] {
         let (mut harness, admin) = closed_at(version);
-        let host = harness.pass(admin, node_token("host", 1, &[])).id;
+        let host = harness.credential(admin, node_token("host", 1, &[])).id;
         let own = |text: &str| PoolSpec {
             owner: Some(owner("host")),
             labels: labels(&[("rack", "1")]),
@@ -440,9 +447,9 @@ fn from_version_4_the_role_node_claims_from_a_shared_pool_by_name() {
         Command::ClaimCreate(Box::new(spec))
     };
     let (mut harness, admin) = closed_at(3);
-    let host = harness.pass(admin, node_token("host", 1, &[])).id;
+    let host = harness.credential(admin, node_token("host", 1, &[])).id;
     let limited = harness
-        .pass(admin, node_token("limited", 2, &["shared"]))
+        .credential(admin, node_token("limited", 2, &["shared"]))
         .id;
     harness.refuses((shown(host), from("other/shared")), "not_permitted");
     harness.ok(Command::ActivateVersion { version: 4 });

@@ -444,8 +444,8 @@ proptest! {
         for text in TENANTS {
             let mut spec = pool_of(text, root("p", "10.0.0.0/26"));
             spec.shared_with = if text == "acme" { Sharing::Everyone } else { Sharing::Private };
-            let life = PoolLife { grace_seconds: Some(grace), ..PoolLife::default() };
-            let spec = living(bounds(spec, Some(26), Some(32), Some(32)), life);
+            let lifecycle = PoolLifecycle { grace_seconds: Some(grace), ..PoolLifecycle::default() };
+            let spec = living(bounds(spec, Some(26), Some(32), Some(32)), lifecycle);
             naive.note(&Outcome::PoolCreated(Box::new(harness.pool(spec))));
         }
         for numbers in before {

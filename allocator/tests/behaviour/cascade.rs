@@ -153,14 +153,14 @@ fn a_late_repeat_leaves_a_later_pool_of_that_name_alone() {
 #[test]
 fn nothing_is_kept_under_a_pool_that_goes() {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         grace_seconds: Some(3_600),
         allow_retain: Some(true),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
-    harness.pool(living(root("p", "10.0.0.0/24"), life));
+    harness.pool(living(root("p", "10.0.0.0/24"), lifecycle));
     let mut spec = claim("retained", "p", "");
-    spec.life.reclaim_policy = Some(ReclaimPolicy::Retain);
+    spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     harness.claim(spec);
     harness.take("left", "p", "");
     harness.take("held", "p", "");

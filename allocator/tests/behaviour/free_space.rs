@@ -46,8 +46,8 @@ impl<A: Width> Model<A> {
         self.free(block, &mut free);
         if free.contains(&block) {
             out.push(Piece::Free(block));
-        } else if let Some((_, hold)) = self.held.iter().find(|(there, _)| *there == block) {
-            out.push(Piece::Held(block, *hold));
+        } else if let Some((_, allocation)) = self.held.iter().find(|(there, _)| *there == block) {
+            out.push(Piece::Held(block, *allocation));
         } else if block.length >= length {
             out.push(Piece::Mixed(
                 block,
@@ -149,32 +149,34 @@ fn take<A: Width>(
     trie: &mut Trie<A>,
     nodes: &mut Nodes<A>,
     model: &mut Model<A>,
-    (block, hold): (Block<A>, u32),
+    (block, allocation): (Block<A>, u32),
 ) {
     let expected = model
         .overlapping(block)
-        .map_or(Ok(()), |(block, hold)| Err(Refused::Taken { block, hold }));
-    assert_eq!(trie.take(nodes, block, hold), expected);
+        .map_or(Ok(()), |(block, allocation)| {
+            Err(Refused::Taken { block, allocation })
+        });
+    assert_eq!(trie.take(nodes, block, allocation), expected);
     if expected.is_ok() {
-        model.held.push((block, hold));
+        model.held.push((block, allocation));
     }
-    assert_eq!(trie.audit(nodes), Ok(()));
+    assert_eq!(trie.verify(nodes), Ok(()));
 }
 
 fn give<A: Width>(trie: &mut Trie<A>, nodes: &mut Nodes<A>, model: &mut Model<A>, place: usize) {
     if model.held.is_empty() {
         return;
     }
-    let (block, hold) = model.held.swap_remove(place % model.held.len());
+    let (block, allocation) = model.held.swap_remove(place % model.held.len());
     let around = Block::around(block.address, block.length - 1);
     assert_eq!(
         trie.give(nodes, around),
         None,
         "only what was taken is held"
     );
-    assert_eq!(trie.give(nodes, block), Some(hold));
+    assert_eq!(trie.give(nodes, block), Some(allocation));
     assert_eq!(trie.give(nodes, block), None, "a block is given back once");
-    assert_eq!(trie.audit(nodes), Ok(()));
+    assert_eq!(trie.verify(nodes), Ok(()));
 }
 
 fn compare<A: Width>(
@@ -200,8 +202,8 @@ fn compare<A: Width>(
     assert!(visited.is_continue());
     assert_eq!(found, free);
     let mut holds = Vec::new();
-    let visited = trie.holds(nodes, at(40), at(200), &mut |block, hold| {
-        holds.push((block, hold));
+    let visited = trie.holds(nodes, at(40), at(200), &mut |block, allocation| {
+        holds.push((block, allocation));
         ControlFlow::Continue(())
     });
     assert!(visited.is_continue());
@@ -285,7 +287,7 @@ fn compare<A: Width>(
                 trie.get(nodes, block),
                 covering
                     .filter(|(there, _)| *there == block)
-                    .map(|(_, hold)| hold)
+                    .map(|(_, allocation)| allocation)
             );
         }
     }
@@ -376,7 +378,7 @@ fn the_whole_of_a_family_is_a_cidr() {
         trie.take(&mut nodes, whole, 2),
         Err(Refused::Taken {
             block: last,
-            hold: 1
+            allocation: 1
         })
     );
     assert_eq!(trie.give(&mut nodes, last), Some(1));
@@ -384,7 +386,7 @@ fn the_whole_of_a_family_is_a_cidr() {
     assert_eq!(trie.available(128), Count::ZERO);
     assert_eq!(trie.largest(), None);
     assert_eq!(trie.give(&mut nodes, whole), Some(3));
-    assert_eq!(trie.audit(&nodes), Ok(()));
+    assert_eq!(trie.verify(&nodes), Ok(()));
 }
 
 #[test]

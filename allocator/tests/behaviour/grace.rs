@@ -263,11 +263,11 @@ fn what_is_retained_waits_for_an_operator() {
         (ReclaimPolicy::Retain, "10.0.0.1/32", 1),
     ] {
         let mut harness = Harness::new();
-        let life = PoolLife {
+        let lifecycle = PoolLifecycle {
             reclaim_policy: Some(policy),
-            ..PoolLife::default()
+            ..PoolLifecycle::default()
         };
-        harness.pool(living(root("p", "10.0.0.0/31"), life));
+        harness.pool(living(root("p", "10.0.0.0/31"), lifecycle));
         let first = harness.claim(claim("a", "p", ""));
         let view = harness.release("a");
         let freed = (policy == ReclaimPolicy::Delete).then_some(view.released_at_ms);
@@ -329,13 +329,13 @@ fn an_operator_reclaims_by_generation_and_only_what_was_released() {
 #[test]
 fn a_claim_states_its_own_grace_within_the_pools_bound() {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         grace_seconds: Some(10),
         max_grace_seconds: Some(20),
         allow_retain: Some(true),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
-    harness.pool(living(root("p", "10.0.0.0/24"), life));
+    harness.pool(living(root("p", "10.0.0.0/24"), lifecycle));
     let table = [
         (None, None, Some(10)),
         (Some(0), None, Some(0)),
@@ -344,7 +344,8 @@ fn a_claim_states_its_own_grace_within_the_pools_bound() {
     ];
     for (row, (grace_seconds, reclaim_policy, kept_s)) in table.into_iter().enumerate() {
         let mut spec = claim(&format!("c{row}"), "p", "");
-        (spec.life.grace_seconds, spec.life.reclaim_policy) = (grace_seconds, reclaim_policy);
+        (spec.lifecycle.grace_seconds, spec.lifecycle.reclaim_policy) =
+            (grace_seconds, reclaim_policy);
         assert_eq!(harness.claim(spec.clone()).spec, spec);
         let view = harness.release(&format!("c{row}"));
         let wall_ms = harness.state.clock().wall_ms();
@@ -419,7 +420,7 @@ fn leases_that_end_in_a_grace_do_not_hide_a_block_whose_grace_is_over() {
     for number in 0..256 {
         let mut spec = claim(&format!("c{number}"), "p", "");
         if number < 200 {
-            spec.life.ttl_seconds = Some(1_800);
+            spec.lifecycle.ttl_seconds = Some(1_800);
         }
         harness.claim(spec);
     }

@@ -69,7 +69,7 @@ impl Harness {
             "a change has a revision"
         );
         self.state.entry_end();
-        if let Err(failure) = self.state.audit() {
+        if let Err(failure) = self.state.verify() {
             panic!("{failure}");
         }
         answer
@@ -85,7 +85,7 @@ impl Harness {
         };
         let mono_ms = self.index * 10 + self.skipped_ms;
         let answers = self.state.apply(at, &entry(mono_ms, commands));
-        self.state.audit().unwrap();
+        self.state.verify().unwrap();
         let outcomes = answers.into_iter().map(|answer| answer.result.unwrap());
         outcomes.collect()
     }

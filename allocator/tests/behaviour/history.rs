@@ -22,7 +22,7 @@ fn all(state: &State, filter: &HistoryFilter, limit: usize) -> Vec<HoldingView> 
 }
 
 /// The same filter, as the slow way judges it.
-type Passes = Box<dyn Fn(&HoldingView) -> bool>;
+type Credentials = Box<dyn Fn(&HoldingView) -> bool>;
 
 fn acme() -> HistoryFilter {
     HistoryFilter {
@@ -60,7 +60,7 @@ fn is_reserved(view: &LookupView) -> bool {
 }
 
 /// A claim or child pool holds something inside a block.
-fn holds_inside(state: &State, query: Prefix) -> bool {
+fn allocations_inside(state: &State, query: Prefix) -> bool {
     let filter = AllocationFilter {
         within: Some(query),
         ..AllocationFilter::default()
@@ -120,11 +120,11 @@ proptest! {
             let wall_ms = harness.state.clock().wall_ms();
             for query in questions() {
                 let view = harness.state.lookup(&tenant, &space, query).unwrap();
-                let inside = view.held_in_part && holds_inside(&harness.state, query);
+                let inside = view.held_in_part && allocations_inside(&harness.state, query);
                 then.push((revision, wall_ms, query, view, inside));
             }
         }
-        let pages: Vec<_> = harness.state.cut().pages().collect();
+        let pages: Vec<_> = harness.state.snapshot().pages().collect();
         let other = State::from_pages(pages).unwrap();
         for (revision, wall_ms, query, view, inside) in &then {
             if is_reserved(view) {
@@ -166,7 +166,7 @@ proptest! {
             prop_assert!(end.is_none_or(|end| from <= end.revision && end.gone_revision.is_none_or(|gone| end.revision <= gone)));
         }
         let cidr = block("10.0.0.8/29");
-        let filters: Vec<(HistoryFilter, Passes)> = vec![
+        let filters: Vec<(HistoryFilter, Credentials)> = vec![
             (HistoryFilter { cidr: Some(cidr), ..acme() }, Box::new(move |one| one.cidr.overlaps(cidr))),
             (HistoryFilter { cidr: Some(block("10.0.9.1/32")), ..acme() }, Box::new(|one| one.cidr.overlaps(block("10.0.9.1/32")))),
             (HistoryFilter { claim: Some(name("c3")), ..acme() }, Box::new(|one| one.purpose == Purpose::Claim && one.holder.1 == name("c3"))),
@@ -200,19 +200,19 @@ fn lines(holdings: &[HoldingView]) -> Vec<String> {
 #[test]
 fn a_holding_says_why_it_ended() {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         grace_seconds: Some(60),
         allow_retain: Some(true),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
-    harness.pool(living(root("p", "10.0.0.0/28"), life));
-    let leased = ClaimLife {
+    harness.pool(living(root("p", "10.0.0.0/28"), lifecycle));
+    let leased = ClaimLifecycle {
         ttl_seconds: Some(10),
         grace_seconds: Some(0),
-        ..ClaimLife::default()
+        ..ClaimLifecycle::default()
     };
     let mut expired = claim("expired", "p", "");
-    expired.life = leased;
+    expired.lifecycle = leased;
     harness.claim(expired);
     harness.later(10_000);
     harness.expire();
@@ -223,7 +223,7 @@ fn a_holding_says_why_it_ended() {
     harness.later(60_000);
     harness.expire();
     let mut retained = claim("retained", "p", "");
-    retained.life.reclaim_policy = Some(ReclaimPolicy::Retain);
+    retained.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     let generation = harness.claim(retained).generation;
     harness.ok(release("retained", None));
     let kept = all(&harness.state, &acme(), 10).pop().unwrap();

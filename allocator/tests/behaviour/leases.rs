@@ -11,11 +11,11 @@ fn view(outcome: Outcome) -> ClaimView {
 
 fn leased(max_ttl_seconds: Option<u32>) -> Harness {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         max_ttl_seconds,
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
-    harness.pool(living(root("p", "10.0.0.0/24"), life));
+    harness.pool(living(root("p", "10.0.0.0/24"), lifecycle));
     harness
 }
 
@@ -56,9 +56,9 @@ fn a_lease_is_the_claims_own_or_the_pools_longest() {
     for (row, (most, asked, given)) in table.into_iter().enumerate() {
         let mut harness = leased(most);
         let mut spec = claim("c", "p", "");
-        spec.life.ttl_seconds = asked;
+        spec.lifecycle.ttl_seconds = asked;
         let held = harness.claim(spec);
-        assert_eq!(held.spec.life.ttl_seconds, asked);
+        assert_eq!(held.spec.lifecycle.ttl_seconds, asked);
         assert_eq!(
             remains_ms(&harness, &held),
             given.map(|seconds: u64| seconds * 1_000),
@@ -127,7 +127,7 @@ fn a_renewal_counts_from_now() {
     assert_eq!(remains_ms(&harness, &renewed), Some(100_000));
     // A shorter one is the lease from then on.
     let renewed = view(harness.ok(renew("c", None, None, Some(40))));
-    assert_eq!(renewed.spec.life.ttl_seconds, Some(40));
+    assert_eq!(renewed.spec.lifecycle.ttl_seconds, Some(40));
     assert_eq!(remains_ms(&harness, &renewed), Some(40_000));
     harness.later(36_500);
     assert_eq!(harness.expire().expiring, 1);
@@ -149,12 +149,12 @@ fn a_renewal_counts_from_now() {
 #[test]
 fn an_expired_lease_has_its_grace() {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         grace_seconds: Some(50),
         max_ttl_seconds: Some(100),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
-    harness.pool(living(root("p", "10.0.0.0/32"), life));
+    harness.pool(living(root("p", "10.0.0.0/32"), lifecycle));
     harness.claim(claim("c", "p", ""));
     harness.later(100_000);
     // Nobody else gets the block: first the lease ends, then the grace.
@@ -174,7 +174,7 @@ fn a_step_is_bounded_and_takes_the_earliest_first() {
     harness.pool(root("p", "10.0.0.0/16"));
     for number in 0..20 {
         let mut spec = claim(&format!("c{number}"), "p", "");
-        spec.life.ttl_seconds = Some(200 - number);
+        spec.lifecycle.ttl_seconds = Some(200 - number);
         harness.claim(spec);
     }
     harness.later(1_000_000);

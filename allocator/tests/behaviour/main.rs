@@ -7,7 +7,9 @@ mod all_tenants;
 #[cfg(test)]
 mod cascade;
 #[cfg(test)]
-mod durable;
+mod combined;
+#[cfg(test)]
+mod conditional;
 #[cfg(test)]
 mod edits;
 #[cfg(test)]
@@ -17,9 +19,7 @@ mod gateways;
 #[cfg(test)]
 mod grace;
 #[cfg(test)]
-mod guarded;
-#[cfg(test)]
-mod handouts;
+mod grace_and_edits;
 #[cfg(test)]
 mod harness;
 #[cfg(test)]
@@ -27,11 +27,11 @@ mod history;
 #[cfg(test)]
 mod holders;
 #[cfg(test)]
-mod kept_and_edited;
+mod idempotency;
 #[cfg(test)]
 mod leases;
 #[cfg(test)]
-mod life;
+mod lifecycle;
 #[cfg(test)]
 mod lists;
 #[cfg(test)]
@@ -41,9 +41,13 @@ mod memory;
 #[cfg(test)]
 mod model;
 #[cfg(test)]
+mod network_config;
+#[cfg(test)]
 mod node_blocks;
 #[cfg(test)]
 mod owners;
+#[cfg(test)]
+mod persistence;
 #[cfg(test)]
 mod policy;
 #[cfg(test)]
@@ -58,8 +62,6 @@ mod recovery;
 mod refusals;
 #[cfg(test)]
 mod refused_batches;
-#[cfg(test)]
-mod repeats;
 #[cfg(test)]
 mod reservations;
 #[cfg(test)]
@@ -76,8 +78,6 @@ mod strategies;
 mod tables;
 #[cfg(test)]
 mod time;
-#[cfg(test)]
-mod together;
 #[cfg(test)]
 mod wall_time;
 #[cfg(test)]

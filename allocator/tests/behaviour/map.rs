@@ -28,8 +28,8 @@ fn map(harness: &Harness, length: Option<u8>, limit: usize) -> Vec<MapRun> {
 fn line(run: &MapRun) -> String {
     let kind = match &run.kind {
         MapKind::Free => "free".into(),
-        MapKind::Claims(phase) => format!("{phase:?} {}", run.holds),
-        MapKind::Reserved => format!("reserved {}", run.holds),
+        MapKind::Claims(phase) => format!("{phase:?} {}", run.allocations),
+        MapKind::Reserved => format!("reserved {}", run.allocations),
         MapKind::Child(_, name) => format!("child {name}"),
         MapKind::Mixed(largest) => format!("mixed {largest:?}"),
     };

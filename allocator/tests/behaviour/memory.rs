@@ -1,6 +1,6 @@
 //! The memory alarm.
 
-use allocator::access::{Bearer, Grant, PassSpec, Role, TokenHash};
+use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 use allocator::state::RestoreOptions;
 
 use crate::prelude::*;
@@ -15,7 +15,7 @@ fn filled(mut harness: Harness) -> Harness {
         harness.claim(large(&format!("c{number}"), "p"));
     }
     let mut leased = claim("leased", "kept", "");
-    leased.life.ttl_seconds = Some(600);
+    leased.lifecycle.ttl_seconds = Some(600);
     leased.owner = Some(owner("node-1/pod"));
     harness.claim(leased);
     harness
@@ -43,7 +43,7 @@ fn full() -> Harness {
 #[test]
 fn every_way_to_grow_is_refused() {
     let description = || Box::from("d".repeat(500));
-    let token = PassSpec {
+    let token = CredentialSpec {
         name: name("token"),
         bearer: Bearer::Token(TokenHash([1; 32])),
         grants: vec![Grant::Role {
@@ -60,7 +60,7 @@ fn every_way_to_grow_is_refused() {
         Command::TenantCreate(Box::new(tenant("other"))),
         Command::PoolCreate(Box::new(root("new", "10.3.0.0/24"))),
         Command::PoolCreate(Box::new(child("new", "p", "28"))),
-        Command::PassCreate(Box::new(token)),
+        Command::CredentialCreate(Box::new(token)),
         tenant_edit(vec![TenantChange::Description(description())]),
         pool_edit("p", vec![PoolChange::Description(description())]),
         pool_edit("p", vec![exclusions(&[("10.0.9.1", "10.0.9.200")])]),
@@ -131,7 +131,7 @@ fn the_smallest_budget_applies_until_it_is_removed() {
     let mut harness = full();
     budget(&mut harness, 2, Some(1 << 30));
     harness.refuses(claim("new", "p", ""), "memory_full");
-    harness.state = State::from_pages(harness.state.cut().pages()).unwrap();
+    harness.state = State::from_pages(harness.state.snapshot().pages()).unwrap();
     harness.refuses(claim("new", "p", ""), "memory_full");
     budget(&mut harness, 1, None);
     harness.claim(claim("new", "p", ""));

@@ -1,11 +1,12 @@
 //! What every test uses: the words of the allocator, commands, and a state that is audited after each of them.
 
 pub(crate) use allocator::{
-    State, answer::*, cascade::*, command::*, count::*, edit::*, filter::*, handout::*, history::*,
-    life::*, name::*, owners::*, prefix::*, reconcile::*, rules, settings::*, view::*, watch::*,
+    State, answer::*, cascade::*, command::*, count::*, edit::*, filter::*, history::*,
+    lifecycle::*, name::*, network_config::*, owners::*, prefix::*, reconcile::*, rules,
+    settings::*, view::*, watch::*,
 };
 
-use allocator::access::ShownPass;
+use allocator::access::PresentedCredential;
 
 pub(crate) use crate::harness::Harness;
 pub(crate) use crate::refusals::line;
@@ -103,15 +104,15 @@ pub(crate) fn bounds(
 }
 
 /// Released blocks are kept for so many seconds.
-pub(crate) fn grace(seconds: u32) -> PoolLife {
-    PoolLife {
+pub(crate) fn grace(seconds: u32) -> PoolLifecycle {
+    PoolLifecycle {
         grace_seconds: Some(seconds),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     }
 }
 
-pub(crate) fn living(mut spec: PoolSpec, life: PoolLife) -> PoolSpec {
-    spec.life = life;
+pub(crate) fn living(mut spec: PoolSpec, lifecycle: PoolLifecycle) -> PoolSpec {
+    spec.lifecycle = lifecycle;
     spec
 }
 
@@ -329,20 +330,20 @@ impl From<Command> for Given {
     }
 }
 
-impl From<(ShownPass, Command)> for Given {
-    fn from((pass, command): (ShownPass, Command)) -> Self {
-        Self(command, Some(pass))
+impl From<(PresentedCredential, Command)> for Given {
+    fn from((credential, command): (PresentedCredential, Command)) -> Self {
+        Self(command, Some(credential))
     }
 }
 
 /// A command, however it was built, and the pass that let it in.
-pub(crate) struct Given(pub(crate) Command, pub(crate) Option<ShownPass>);
+pub(crate) struct Given(pub(crate) Command, pub(crate) Option<PresentedCredential>);
 
 /// The envelope of a command.
 pub(crate) fn envelope(given: impl Into<Given>) -> Envelope {
-    let Given(command, pass) = given.into();
+    let Given(command, credential) = given.into();
     Envelope {
-        pass,
+        credential,
         actor: Box::from("tester"),
         source: Box::from("192.0.2.1"),
         command,

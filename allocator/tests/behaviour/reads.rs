@@ -178,7 +178,7 @@ fn a_tree_has_at_most_a_thousand_pools() {
             .state
             .command_apply(&envelope(child(&format!("kid{number}"), "top", "28")));
     }
-    harness.state.audit().unwrap();
+    harness.state.verify().unwrap();
     let tree = harness.state.tree(&name(TENANT), &name("top")).unwrap();
     assert_eq!((tree.children.len(), tree.children_total), (999, 1_005));
     assert_eq!(tree.children[998].cidrs, [block("10.0.62.96/28")]);

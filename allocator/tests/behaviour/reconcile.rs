@@ -361,9 +361,9 @@ fn one_tenant_does_not_take_the_scopes_of_all() {
 fn suspects_outlive_a_restart() {
     let mut harness = nodes();
     said(&mut harness, live("node-1 node-1/x", 1, 2, 60));
-    let cut = harness.state.cut();
-    State::audit_cut(&cut).unwrap();
-    harness.state = State::from_pages(cut.pages()).unwrap();
+    let snapshot = harness.state.snapshot();
+    State::verify_snapshot(&snapshot).unwrap();
+    harness.state = State::from_pages(snapshot.pages()).unwrap();
     harness.later(60_000);
     let older = harness.refused(given(live("", 0, 2, 0)));
     assert_eq!(line(&older), "epoch_stale 0 1");

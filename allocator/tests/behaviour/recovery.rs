@@ -20,7 +20,7 @@ fn filled() -> Harness {
     harness.claim(claim("gone", "p", ""));
     harness.release("gone");
     let mut leased = claim("leased", "p", "");
-    leased.life.ttl_seconds = Some(600);
+    leased.lifecycle.ttl_seconds = Some(600);
     harness.claim(leased);
     harness
 }
@@ -35,7 +35,7 @@ fn options(random: u64) -> RestoreOptions {
 
 fn restored(mut harness: Harness, random: u64) -> Harness {
     harness.state.restore(options(random));
-    harness.state.audit().unwrap();
+    harness.state.verify().unwrap();
     harness.ok(Command::Form { cluster_id: 2 });
     harness
 }
@@ -296,13 +296,13 @@ fn access_control_stays_on_and_a_new_first_token_is_taken_unless_tokens_are_kept
             keep_tokens,
             ..options(1)
         });
-        harness.state.audit().unwrap();
+        harness.state.verify().unwrap();
         assert_eq!(restored.tokens_dropped, u64::from(!keep_tokens));
         assert!(harness.state.access_since().is_some());
         assert_eq!(harness.state.awaits_first_token(), !keep_tokens);
         let hash = TokenHash([8; 32]);
         harness.ok(Command::AccessBegin { hash });
-        let stands = |hash| harness.state.pass_of(&Bearer::Token(hash)).is_some();
+        let stands = |hash| harness.state.credential_of(&Bearer::Token(hash)).is_some();
         assert_eq!((stands(HASH), stands(hash)), (keep_tokens, !keep_tokens));
         assert!(!harness.state.awaits_first_token());
     }

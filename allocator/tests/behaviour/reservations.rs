@@ -5,13 +5,13 @@ use crate::prelude::*;
 /// A /24 from which claims get /28s, with a grace and a longest lease.
 fn harness() -> Harness {
     let mut harness = Harness::new();
-    let life = PoolLife {
+    let lifecycle = PoolLifecycle {
         grace_seconds: Some(60),
         max_ttl_seconds: Some(600),
-        ..PoolLife::default()
+        ..PoolLifecycle::default()
     };
     let spec = bounds(root("p", "10.0.0.0/24"), Some(28), Some(28), None);
-    harness.pool(living(spec, life));
+    harness.pool(living(spec, lifecycle));
     harness
 }
 
@@ -71,9 +71,9 @@ fn a_reservation_that_is_released_is_free_at_once() {
 fn what_a_reservation_cannot_ask_for_is_told_by_its_field() {
     let mut harness = harness();
     let mut kept = reservation("r", "28");
-    kept.life.grace_seconds = Some(0);
+    kept.lifecycle.grace_seconds = Some(0);
     let mut retained = reservation("r", "28");
-    retained.life.reclaim_policy = Some(ReclaimPolicy::Retain);
+    retained.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     for (spec, field) in [(kept, "graceSeconds"), (retained, "reclaimPolicy")] {
         assert!(matches!(
             harness.refused(spec),
@@ -101,7 +101,7 @@ fn what_a_reservation_cannot_ask_for_is_told_by_its_field() {
 fn a_reservation_may_have_a_lease_and_ends_with_it() {
     let mut harness = harness();
     let mut spec = reservation("window", "10.0.0.0/28");
-    spec.life.ttl_seconds = Some(10);
+    spec.lifecycle.ttl_seconds = Some(10);
     harness.claim(spec);
     harness.later(10_000);
     harness.expire();

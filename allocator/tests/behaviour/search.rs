@@ -1,6 +1,6 @@
 //! Looking through the records, some at a time.
 
-use allocator::search::{Found, SearchPlace, Seen};
+use allocator::search::{Found, SearchCursor, Seen};
 
 use crate::prelude::*;
 
@@ -25,7 +25,7 @@ fn every_object_is_looked_at_once_however_many_at_a_time() {
     let search = |own: Option<&str>, step: u32| {
         let own = own.map(name);
         let searched = harness.state.searched(own.as_ref()).unwrap();
-        let (mut places, mut from) = (Vec::new(), Some(SearchPlace::default()));
+        let (mut places, mut from) = (Vec::new(), Some(SearchCursor::default()));
         while let Some(place) = from {
             from = searched.look(place, step, &mut |at, seen| {
                 if is_mail(seen) {
@@ -62,7 +62,7 @@ fn what_is_somebody_elses_by_now_is_not_found() {
     harness.claim(claim("mine", "p", ""));
     let searched = harness.state.searched(Some(&name(TENANT))).unwrap();
     let mut places = Vec::new();
-    searched.look(SearchPlace::default(), 1_000, &mut |at, seen| {
+    searched.look(SearchCursor::default(), 1_000, &mut |at, seen| {
         if seen.name().as_str() == "mine" {
             places.push(at);
         }

@@ -31,7 +31,7 @@ fn settings_are_edited_within_their_bounds_and_reset() {
     assert_eq!(harness.ok(edit(all)), Outcome::SettingsEdited(expected));
     assert_eq!(harness.ok(edit(all)), Outcome::SettingsEdited(expected));
     assert_eq!(harness.state.revision(), revision + 1);
-    let loaded = State::from_pages(harness.state.cut().pages()).unwrap();
+    let loaded = State::from_pages(harness.state.snapshot().pages()).unwrap();
     assert_eq!(loaded.settings(), expected);
     let wrong = SettingsEdit {
         events_max_age_seconds: SettingChange::To(59),

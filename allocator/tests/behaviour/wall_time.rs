@@ -1,6 +1,6 @@
 //! Clocks that are wrong and are corrected: wall time returns, and the history gets the right dates.
 
-use allocator::access::{Bearer, Grant, PassSpec, Role, TokenHash};
+use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 use allocator::command::{Entry, Position, Stamp};
 use allocator::history::Moment;
 use allocator::state::RestoreOptions;
@@ -56,10 +56,10 @@ impl World {
         let commands = vec![envelope(given)];
         let answers = self.state.apply(at, &Entry { stamp, commands });
         assert!(answers[0].result.is_ok(), "{answers:?}");
-        self.state.audit().unwrap();
+        self.state.verify().unwrap();
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn credential(&mut self, ms: u64) {
         self.true_ms += ms;
         self.mono_ms += ms;
         self.ok(Command::Tick);
@@ -72,7 +72,7 @@ impl World {
 
     /// Ten seconds later the address goes to the next claim.
     fn hand_over(&mut self) {
-        self.pass(10_000);
+        self.credential(10_000);
         if let Some((last, _)) = self.holders.last().cloned() {
             self.ok(release(&last, None));
         }
@@ -176,10 +176,10 @@ fn a_small_step_back_is_slewed_and_events_stay_apart() {
     let mut world = World::new(4);
     world.error_ms = -30_000;
     let before = world.state.clock().wall_ms();
-    world.pass(10_000);
+    world.credential(10_000);
     assert_eq!(world.state.clock().wall_ms(), before + 5_000);
     for _ in 0..10 {
-        world.pass(10_000);
+        world.credential(10_000);
     }
     assert_eq!(world.state.clock().wall_ms(), world.true_ms - 30_000);
 }
@@ -187,7 +187,7 @@ fn a_small_step_back_is_slewed_and_events_stay_apart() {
 #[test]
 fn a_wrong_date_ends_no_lease_and_purges_no_token() {
     let token = |number: u8, ends_at_ms| {
-        Command::PassCreate(Box::new(PassSpec {
+        Command::CredentialCreate(Box::new(CredentialSpec {
             name: name(&format!("t{number}")),
             bearer: Bearer::Token(TokenHash([number; 32])),
             grants: vec![Grant::Role {
@@ -200,25 +200,25 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
     let has = |world: &World| {
         world
             .state
-            .pass_of(&Bearer::Token(TokenHash([1; 32])))
+            .credential_of(&Bearer::Token(TokenHash([1; 32])))
             .is_some()
     };
     let mut world = World::new(4);
     world.ok(token(1, Some(TODAY + DAY)));
     world.ok(root("q", "10.1.0.0/24"));
     let mut leased = claim("leased", "q", "32");
-    leased.life.ttl_seconds = Some(3_600);
+    leased.lifecycle.ttl_seconds = Some(3_600);
     world.ok(leased);
     let expires_at_ms = world.true_ms + 3_600_000;
     world.error_ms = YEAR;
     world.ok(token(2, None));
     world.ok(Command::Expire { holds_max: 10 });
     world.error_ms = 0;
-    world.pass(15_000);
+    world.credential(15_000);
     let leased = world.state.claim(&name(TENANT), &name("leased")).unwrap();
     assert_eq!(leased.expires_at_ms, Some(expires_at_ms));
     assert!(has(&world));
-    world.pass(9 * DAY);
+    world.credential(9 * DAY);
     world.ok(token(3, None));
     assert!(!has(&world), "a token that has really expired is purged");
 }

@@ -70,7 +70,7 @@ fn a_watcher_cut_off_at_any_of_10_000_revisions_goes_on_with_the_next_event_on_a
     }
     assert!(state.revision() >= 10_000, "{}", state.revision());
     // Another node, which has all that from a snapshot.
-    let other = State::from_pages(state.cut().pages()).unwrap();
+    let other = State::from_pages(state.snapshot().pages()).unwrap();
     let told = all(&state, START, &everything(), 1_000);
     let ids: Vec<(EventId, EventKind)> = told.iter().map(|event| (event.id, event.kind)).collect();
     assert_eq!(ids, live);
@@ -137,9 +137,9 @@ fn lived() -> Harness {
     harness.claim(ClaimSpec {
         owner: Some(owner("node-1")),
         labels: labels(&[("app", "web")]),
-        life: ClaimLife {
+        lifecycle: ClaimLifecycle {
             ttl_seconds: Some(100),
-            ..ClaimLife::default()
+            ..ClaimLifecycle::default()
         },
         ..claim("web", "p", "")
     });

@@ -13,8 +13,8 @@ mod tree;
 
 use serde::de::Deserialize;
 
-use crate::check::Place;
 use crate::problem::Problem;
+use crate::validation::FieldPath;
 pub(crate) use tree::Tree;
 
 /// Reads the body of a request.
@@ -30,7 +30,7 @@ pub(crate) fn read<'a, T: Deserialize<'a>>(document: Tree<'a>) -> Result<T, Prob
 /// Reads a part of a document on its own; `place` is where it stands.
 pub(crate) fn read_part<'a, T: Deserialize<'a>>(
     part: Tree<'a>,
-    place: Place,
+    place: FieldPath,
 ) -> Result<T, Problem> {
     T::deserialize(part).map_err(|fault| Problem::invalid_fields(&[fault.at(place)]))
 }

@@ -12,9 +12,9 @@ use serde::forward_to_deserialize_any;
 use serde_json::Number;
 
 use super::tree::Tree;
-use crate::check::Place;
 use crate::parse::shown;
 use crate::scalar::NUMBER_MAX;
+use crate::validation::FieldPath;
 
 /// The numbers of one byte are prefix lengths; this is the one of a single IPv6 address.
 const PREFIX_LENGTH_MAX: u8 = 128;
@@ -44,7 +44,7 @@ impl Fault {
     }
 
     /// The fault of a part of a document that stands at `place`.
-    pub(super) fn at(self, place: Place) -> FieldProblem {
+    pub(super) fn at(self, place: FieldPath) -> FieldProblem {
         let place = Step::Key(place.to_string());
         self.below(place).into()
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: every [`Rejection`] has its own arm, so a new one does not compile until it is mapped.
 
-use allocator::access::PassKind;
+use allocator::access::CredentialKind;
 use allocator::answer::{Clash, ObjectKind, Rejection};
 use allocator::count::Count;
 use allocator::name::Name;
@@ -298,19 +298,19 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         // The operations of a batch are not batches: one inside of another cannot be made.
         Rejection::BatchRefused { .. } | Rejection::NotApplied => Problem::not_applied(),
         Rejection::NotTogether(clash) => not_together(clash),
-        Rejection::PassNotFound {
-            kind: PassKind::Token,
+        Rejection::CredentialNotFound {
+            kind: CredentialKind::Token,
             name,
         } => {
             problem!(TokenNotFound, "There is no token {name}."; "name": name)
         }
-        Rejection::PassNotFound {
-            kind: PassKind::Binding,
+        Rejection::CredentialNotFound {
+            kind: CredentialKind::Binding,
             name,
         } => {
             problem!(BindingNotFound, "There is no binding {name}."; "name": name)
         }
-        Rejection::PassOver => Problem::unauthenticated("Your token was revoked."),
+        Rejection::CredentialInvalid => Problem::unauthenticated("Your token was revoked."),
         Rejection::NotPermitted { role, tenant } => Problem::forbidden(*role, tenant.as_ref()),
     }
 }

@@ -1,16 +1,16 @@
 //! Makes tokens and bindings.
 
 use allocator::access::{
-    Bearer, GRANTS_MAX, Grant, Identity, NodeGrant, PassSpec, Role, TokenHash,
+    Bearer, CredentialSpec, GRANTS_MAX, Grant, Identity, NodeGrant, Role, TokenHash,
 };
 use allocator::command::Command;
 use allocator::name::Name;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::{Check, Checked};
 use crate::fields::Ignored;
 use crate::problem::Problem;
+use crate::validation::{Check, Checked};
 use crate::views::access::RoleRequest;
 use crate::{json, parse};
 
@@ -71,17 +71,17 @@ impl TokenCreate {
         let mut check = Check::default();
         let name = check.text("name", &document.name, parse::name);
         let grants = grants(&mut check, &document.roles);
-        let life = document.expires_in_seconds;
-        let life = check.number("expiresInSeconds", life, 1..=LIFE_SECONDS_MAX);
+        let lifecycle = document.expires_in_seconds;
+        let lifecycle = check.number("expiresInSeconds", lifecycle, 1..=LIFE_SECONDS_MAX);
         let spec = name.and_then(|name| {
-            Ok(PassSpec {
+            Ok(CredentialSpec {
                 name,
                 bearer: Bearer::Token(hash),
                 grants: grants?,
-                ends_at_ms: life?.map(|seconds| now_ms + seconds * 1_000),
+                ends_at_ms: lifecycle?.map(|seconds| now_ms + seconds * 1_000),
             })
         });
-        Ok(Command::PassCreate(Box::new(check.finish(spec)?)))
+        Ok(Command::CredentialCreate(Box::new(check.finish(spec)?)))
     }
 }
 
@@ -94,14 +94,14 @@ impl BindingCreate {
         let grants = grants(&mut check, &document.roles);
         let bearer = document.bearer(&mut check);
         let spec = name.and_then(|name| {
-            Ok(PassSpec {
+            Ok(CredentialSpec {
                 name,
                 bearer: bearer?,
                 grants: grants?,
                 ends_at_ms: None,
             })
         });
-        Ok(Command::PassCreate(Box::new(check.finish(spec)?)))
+        Ok(Command::CredentialCreate(Box::new(check.finish(spec)?)))
     }
 
     fn bearer(&self, check: &mut Check) -> Checked<Bearer> {

@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::claim::{ClaimCreate, generated_name};
-use crate::check::{Check, Checked, Place};
 use crate::json::{self, Tree};
 use crate::parse;
 use crate::problem::Problem;
+use crate::validation::{Check, Checked, FieldPath};
 use crate::views::BatchResult;
 
 /// Several claims and releases in one request.
@@ -206,7 +206,7 @@ impl Asked<'_> {
         match self {
             Self::CreateClaim(part) => {
                 let operation = "createClaim";
-                let place = Place { index, operation };
+                let place = FieldPath { index, operation };
                 let create: ClaimCreate = json::read_part(part, place)?;
                 let mut check = Check::below(place);
                 let spec = create.create(&mut check, tenant, || generated_name(random));
@@ -215,7 +215,7 @@ impl Asked<'_> {
             }
             Self::ReleaseClaim(part) => {
                 let operation = "releaseClaim";
-                let place = Place { index, operation };
+                let place = FieldPath { index, operation };
                 let release: ClaimRelease = json::read_part(part, place)?;
                 let mut check = Check::below(place);
                 let name = check.text("name", &release.name, parse::name);

@@ -4,13 +4,13 @@ use std::fmt;
 
 use allocator::command::{ClaimFrom, ClaimSpec, Command, NodeBlock, PoolRef};
 use allocator::edit::{ClaimChange, ClaimEdit};
-use allocator::life::ClaimLife;
+use allocator::lifecycle::ClaimLifecycle;
 use allocator::name::Name;
 
-use crate::check::{Check, Checked};
 use crate::fields::ClaimPurpose;
 use crate::patch::{self, Stated};
 use crate::problem::Problem;
+use crate::validation::{Check, Checked};
 pub use crate::views::claim::ClaimCreate;
 use crate::{headers, json, parse};
 
@@ -131,7 +131,7 @@ impl ClaimCreate {
             within: within?,
             family: self.family,
             owner: owner?,
-            life: ClaimLife {
+            lifecycle: ClaimLifecycle {
                 ttl_seconds: self.ttl_seconds,
                 grace_seconds: self.grace_seconds,
                 reclaim_policy: self.reclaim_policy,
@@ -206,14 +206,17 @@ impl ClaimCreate {
             ("within", ClaimChange::Within(spec.within)),
             ("family", ClaimChange::Family(spec.family)),
             ("owner", ClaimChange::Owner(spec.owner)),
-            ("ttlSeconds", ClaimChange::TtlSeconds(spec.life.ttl_seconds)),
+            (
+                "ttlSeconds",
+                ClaimChange::TtlSeconds(spec.lifecycle.ttl_seconds),
+            ),
             (
                 "graceSeconds",
-                ClaimChange::GraceSeconds(spec.life.grace_seconds),
+                ClaimChange::GraceSeconds(spec.lifecycle.grace_seconds),
             ),
             (
                 "reclaimPolicy",
-                ClaimChange::ReclaimPolicy(spec.life.reclaim_policy),
+                ClaimChange::ReclaimPolicy(spec.lifecycle.reclaim_policy),
             ),
             ("labels", ClaimChange::Labels(labels)),
             ("annotations", ClaimChange::Annotations(annotations)),

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::Check;
 use crate::json;
 use crate::parse::shown;
 use crate::problem::Problem;
+use crate::validation::Check;
 
 /// Longest address or URL of a member, in bytes.
 const ADDRESS_BYTES_MAX: usize = 512;

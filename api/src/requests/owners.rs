@@ -6,11 +6,11 @@ use allocator::owners::{self, OwnedBefore, OwnerHoldings, OwnerMatch, RELEASE_BL
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::{Check, Checked, each};
 use crate::fields::PoolRef;
 use crate::json;
 use crate::parse;
 use crate::problem::Problem;
+use crate::validation::{Check, Checked, each};
 
 /// Most pools that a release names.
 const POOLS_MAX: usize = 64;

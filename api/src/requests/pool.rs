@@ -5,16 +5,16 @@ use allocator::command::{
     Range, SPACE_DEFAULT, Sharing,
 };
 use allocator::edit::{DnsChange, PoolChange, PoolEdit};
-use allocator::handout::{Dns, Handout};
-use allocator::life::PoolLife;
+use allocator::lifecycle::PoolLifecycle;
 use allocator::name::{Labels, Name};
+use allocator::network_config::{Dns, NetworkConfig};
 
-use crate::check::{Check, Checked, each};
 use crate::fields::{self, PoolRef};
 use crate::patch::{self, Stated};
 use crate::problem::Problem;
+use crate::validation::{Check, Checked, each};
 pub use crate::views::pool::PoolCreate;
-use crate::{handout, json, parse};
+use crate::{json, network_config, parse};
 
 impl PoolCreate {
     /// The command that a body asks for in `tenant`.
@@ -46,8 +46,11 @@ impl PoolCreate {
         let subnet = check.optional("subnet", self.subnet.as_deref(), parse::cidr);
         let gateway = check.optional("gateway", self.gateway.as_deref(), parse::gateway);
         let routes = self.routes.as_deref();
-        let routes = routes.map(|routes| handout::read_routes(check, routes));
-        let dns = self.dns.as_ref().map(|dns| handout::read_dns(check, dns));
+        let routes = routes.map(|routes| network_config::read_routes(check, routes));
+        let dns = self
+            .dns
+            .as_ref()
+            .map(|dns| network_config::read_dns(check, dns));
         let labels = check.labels("labels", &self.labels);
         let annotations = check.labels("annotations", &self.annotations);
         let description = check.description("description", &self.description);
@@ -69,14 +72,14 @@ impl PoolCreate {
             exclude: exclude?,
             subnet: subnet?,
             gateway: gateway?,
-            handout: Handout {
+            network_config: NetworkConfig {
                 routes: routes.transpose()?.map(Into::into),
                 dns: dns.transpose()?.map(Into::into),
                 mtu: self.mtu,
                 // Their bounds are the state machine's to judge: after a merge they hold for what comes of it.
                 parameters: self.parameters.as_ref().map(|set| Labels::from(set).into()),
             },
-            life: PoolLife {
+            lifecycle: PoolLifecycle {
                 grace_seconds: self.grace_seconds,
                 reclaim_policy: self.reclaim_policy,
                 max_grace_seconds: self.max_grace_seconds,
@@ -169,10 +172,10 @@ impl PoolCreate {
             cidrs: Vec::new(),
         };
         let spec = self.spec(check, tenant, Ok(pool.clone()), Ok(source))?;
-        let (handout, life) = (spec.handout, spec.life);
-        let parameters = handout.parameters.map(|set| Labels::clone(&set));
+        let (network_config, lifecycle) = (spec.network_config, spec.lifecycle);
+        let parameters = network_config.parameters.map(|set| Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels("parameters", set));
-        let dns = handout.dns.map(|dns| {
+        let dns = network_config.dns.map(|dns| {
             let dns = Dns::clone(&dns);
             let parts = [
                 ("nameservers", DnsChange::Nameservers(dns.nameservers)),
@@ -216,25 +219,31 @@ impl PoolCreate {
             ("gateway", PoolChange::Gateway(spec.gateway)),
             (
                 "routes",
-                PoolChange::Routes(handout.routes.map(|routes| routes.to_vec())),
+                PoolChange::Routes(network_config.routes.map(|routes| routes.to_vec())),
             ),
             ("dns", PoolChange::Dns(dns)),
-            ("mtu", PoolChange::Mtu(handout.mtu)),
+            ("mtu", PoolChange::Mtu(network_config.mtu)),
             ("parameters", PoolChange::Parameters(parameters)),
-            ("graceSeconds", PoolChange::GraceSeconds(life.grace_seconds)),
+            (
+                "graceSeconds",
+                PoolChange::GraceSeconds(lifecycle.grace_seconds),
+            ),
             (
                 "maxGraceSeconds",
-                PoolChange::MaxGraceSeconds(life.max_grace_seconds),
+                PoolChange::MaxGraceSeconds(lifecycle.max_grace_seconds),
             ),
             (
                 "maxTtlSeconds",
-                PoolChange::MaxTtlSeconds(life.max_ttl_seconds),
+                PoolChange::MaxTtlSeconds(lifecycle.max_ttl_seconds),
             ),
             (
                 "reclaimPolicy",
-                PoolChange::ReclaimPolicy(life.reclaim_policy),
+                PoolChange::ReclaimPolicy(lifecycle.reclaim_policy),
             ),
-            ("allowRetain", PoolChange::AllowRetain(life.allow_retain)),
+            (
+                "allowRetain",
+                PoolChange::AllowRetain(lifecycle.allow_retain),
+            ),
             ("labels", PoolChange::Labels(labels)),
             ("annotations", PoolChange::Annotations(annotations)),
             ("description", PoolChange::Description(spec.description)),

@@ -7,11 +7,11 @@ use serde::de::{Error as _, Unexpected};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::{Check, Checked};
 use crate::fields::Labels;
 use crate::json;
 use crate::parse;
 use crate::problem::Problem;
+use crate::validation::{Check, Checked};
 
 /// In how many calls a holder has to be a suspect where it is not stated.
 const SIGHTINGS_DEFAULT: u8 = 2;

@@ -6,8 +6,8 @@ use allocator::recovery::{self, CONFLICT_MESSAGE_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::check::Check;
 use crate::problem::Problem;
+use crate::validation::Check;
 use crate::{json, parse};
 
 /// Reports that a host has recovered the addresses that it uses. It replaces the host's previous report.

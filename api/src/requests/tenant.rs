@@ -4,9 +4,9 @@ use allocator::command::{self, Command, TenantSpec};
 use allocator::edit::{TenantChange, TenantEdit};
 use allocator::name::Name;
 
-use crate::check::{Check, Checked};
 use crate::problem::Problem;
 use crate::scalar::NUMBER_MAX;
+use crate::validation::{Check, Checked};
 pub use crate::views::tenant::{QuotaRequest as Quota, TenantCreate};
 use crate::{json, parse, patch};
 

@@ -6,7 +6,7 @@
 mod parameters;
 mod table;
 
-use allocator::access::Deed;
+use allocator::access::Permission;
 
 use crate::problem::Code;
 
@@ -47,9 +47,9 @@ pub enum Needs {
     /// Everyone.
     Nothing,
     /// Whoever is known. What he may not see is left out.
-    Pass,
+    Credential,
     /// Whoever may do that.
-    Deed(Deed),
+    Permission(Permission),
 }
 
 /// An HTTP method.
@@ -93,7 +93,7 @@ pub struct Parameter {
     /// Its name.
     pub name: &'static str,
     /// Where it stands.
-    pub place: Place,
+    pub place: ParameterLocation,
     /// Its values.
     pub values: Values,
     /// What it does.
@@ -102,7 +102,7 @@ pub struct Parameter {
 
 /// Where a parameter stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ParameterLocation {
     /// In the query string.
     Query,
     /// In a header.
@@ -188,7 +188,7 @@ impl Operation {
     /// It takes that header.
     pub fn takes_header(&self, name: &str) -> bool {
         self.query_and_headers()
-            .any(|parameter| parameter.place == Place::Header && parameter.name == name)
+            .any(|parameter| parameter.place == ParameterLocation::Header && parameter.name == name)
     }
 
     /// It changes something.
@@ -207,8 +207,8 @@ impl Operation {
         codes.extend_from_slice(general);
         match self.needs {
             Needs::Nothing => {}
-            Needs::Pass => codes.push(Code::Unauthenticated),
-            Needs::Deed(_) => codes.extend([Code::Unauthenticated, Code::Forbidden]),
+            Needs::Credential => codes.push(Code::Unauthenticated),
+            Needs::Permission(_) => codes.extend([Code::Unauthenticated, Code::Forbidden]),
         }
         if self.request.is_some() {
             codes.extend_from_slice(&[
@@ -232,6 +232,10 @@ impl Operation {
 pub fn operation(id: &str) -> Option<&'static Operation> {
     operations().find(|operation| operation.id == id)
 }
+
+// Names of 0.2.0, which programs that use `ipam-client` may still have.
+#[doc(hidden)]
+pub use ParameterLocation as Place;
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,7 @@
 //! Query parameters and headers. The query parsers use them too, so names and bounds stand here alone.
 
 use super::Values::{Flag, Needed, Number, Text, Words};
-use super::{LIMIT_MAX, Parameter, Place, Values};
+use super::{LIMIT_MAX, Parameter, ParameterLocation, Values};
 use crate::scalar::NUMBER_MAX;
 
 const REVISIONS: Values = up_to(NUMBER_MAX);
@@ -23,7 +23,7 @@ macro_rules! parameters {
     ($($id:ident $place:ident $name:literal $values:expr, $doc:literal;)*) => {$(
         const $id: Parameter = Parameter {
             name: $name,
-            place: Place::$place,
+            place: ParameterLocation::$place,
             values: $values,
             doc: $doc,
         };

@@ -1,6 +1,6 @@
 //! Tokens, bindings, and who somebody is.
 
-use allocator::access::{Bearer, Grant, PassView};
+use allocator::access::{Bearer, CredentialView, Grant};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -144,8 +144,8 @@ impl From<&Grant> for Role {
     }
 }
 
-impl From<&PassView> for PassStatus {
-    fn from(view: &PassView) -> Self {
+impl From<&CredentialView> for PassStatus {
+    fn from(view: &CredentialView) -> Self {
         Self {
             created_at: Time(view.created_at_ms),
             created_by: Some(view.created_by.to_string()).filter(|by| !by.is_empty()),
@@ -158,7 +158,7 @@ impl From<&PassView> for PassStatus {
 
 impl Token {
     /// As it is; with the secret where it was just made.
-    pub fn of(view: &PassView, secret: Option<&str>) -> Self {
+    pub fn of(view: &CredentialView, secret: Option<&str>) -> Self {
         Self {
             name: view.spec.name.clone(),
             roles: view.spec.grants.iter().map(Role::from).collect(),
@@ -169,8 +169,8 @@ impl Token {
     }
 }
 
-impl From<&PassView> for Binding {
-    fn from(view: &PassView) -> Self {
+impl From<&CredentialView> for Binding {
+    fn from(view: &CredentialView) -> Self {
         let mut binding = Self {
             name: view.spec.name.clone(),
             issuer: None,

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use allocator::command::ClaimFrom;
-use allocator::life::ReclaimPolicy;
+use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::{Name, Owner};
 use allocator::prefix::{Address, Family};
 use allocator::view::{ClaimView, Phase};
@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use super::Condition;
 use crate::fields::{ClaimPurpose, Labels, NodeBlock, PoolRef};
-use crate::handout::{Dns, Route, routes_of};
+use crate::network_config::{Dns, Route, routes_of};
 use crate::pool_selector::PoolSelector;
 use crate::resource::resource;
 use crate::scalar::{Cidr, ScalarText, Time};
@@ -176,9 +176,9 @@ impl From<&ClaimView> for Claim {
             within: spec.within.iter().map(ToString::to_string).collect(),
             family: spec.family,
             owner: spec.owner.clone(),
-            ttl_seconds: spec.life.ttl_seconds,
-            grace_seconds: spec.life.grace_seconds,
-            reclaim_policy: spec.life.reclaim_policy,
+            ttl_seconds: spec.lifecycle.ttl_seconds,
+            grace_seconds: spec.lifecycle.grace_seconds,
+            reclaim_policy: spec.lifecycle.reclaim_policy,
             labels: Labels::from(&spec.labels),
             annotations: Labels::from(&spec.annotations),
             description: spec.description.to_string(),
@@ -207,10 +207,10 @@ impl From<&ClaimView> for ClaimStatus {
             address,
             subnet: Cidr(view.subnet),
             gateway: view.gateway,
-            routes: routes_of(&view.handout),
-            dns: view.handout.dns.as_deref().map(Dns::from),
-            mtu: view.handout.mtu,
-            parameters: view.handout.parameters.as_deref().map(Labels::from),
+            routes: routes_of(&view.network_config),
+            dns: view.network_config.dns.as_deref().map(Dns::from),
+            mtu: view.network_config.mtu,
+            parameters: view.network_config.parameters.as_deref().map(Labels::from),
             pool,
             generation: view.generation,
             returned: view.returned,

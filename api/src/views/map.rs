@@ -89,7 +89,7 @@ impl Run {
             first: run.first,
             last: run.last,
             state: RunState::Free,
-            holds: (run.holds > 0).then_some(run.holds),
+            holds: (run.allocations > 0).then_some(run.allocations),
             child: None,
             tenant: None,
             largest_free_prefix_length: None,

@@ -3,7 +3,7 @@
 use allocator::command::{
     self, ChildBlock, Gateway, PRIORITY_DEFAULT, PoolSource, Sharing, Strategy,
 };
-use allocator::life::ReclaimPolicy;
+use allocator::lifecycle::ReclaimPolicy;
 use allocator::name::{Name, Owner};
 use allocator::prefix::{Address, Family};
 use allocator::view::{self, PoolPhase, PoolView};
@@ -13,7 +13,7 @@ use utoipa::openapi::schema::Object;
 
 use super::Condition;
 use crate::fields::{Exclusion, Labels, PoolCidr, PoolRef};
-use crate::handout::{Dns, Route, routes_of};
+use crate::network_config::{Dns, Route, routes_of};
 use crate::resource::resource;
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
@@ -297,15 +297,15 @@ impl From<&PoolView> for Pool {
                 }
                 _ => spec.gateway.map(gateway_text),
             },
-            routes: routes_of(&spec.handout),
-            dns: spec.handout.dns.as_deref().map(Dns::from),
-            mtu: spec.handout.mtu,
-            parameters: spec.handout.parameters.as_deref().map(Labels::from),
-            grace_seconds: spec.life.grace_seconds,
-            reclaim_policy: spec.life.reclaim_policy,
-            max_grace_seconds: spec.life.max_grace_seconds,
-            allow_retain: spec.life.allow_retain,
-            max_ttl_seconds: spec.life.max_ttl_seconds,
+            routes: routes_of(&spec.network_config),
+            dns: spec.network_config.dns.as_deref().map(Dns::from),
+            mtu: spec.network_config.mtu,
+            parameters: spec.network_config.parameters.as_deref().map(Labels::from),
+            grace_seconds: spec.lifecycle.grace_seconds,
+            reclaim_policy: spec.lifecycle.reclaim_policy,
+            max_grace_seconds: spec.lifecycle.max_grace_seconds,
+            allow_retain: spec.lifecycle.allow_retain,
+            max_ttl_seconds: spec.lifecycle.max_ttl_seconds,
             labels: Labels::from(&spec.labels),
             annotations: Labels::from(&spec.annotations),
             description: spec.description.to_string(),
@@ -330,10 +330,10 @@ impl From<&PoolView> for PoolStatus {
             min_prefix_length: view.min_prefix_length,
             max_prefix_length: view.max_prefix_length,
             default_prefix_length: view.default_prefix_length,
-            routes: routes_of(&view.handout),
-            dns: view.handout.dns.as_deref().map(Dns::from),
-            mtu: view.handout.mtu,
-            parameters: view.handout.parameters.as_deref().map(Labels::from),
+            routes: routes_of(&view.network_config),
+            dns: view.network_config.dns.as_deref().map(Dns::from),
+            mtu: view.network_config.mtu,
+            parameters: view.network_config.parameters.as_deref().map(Labels::from),
             capacity: Capacity::from(&view.capacity),
             blocks: view.blocks.as_ref().map(Blocks::from),
             utilization: Ratio(view.utilization_e4),

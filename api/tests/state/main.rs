@@ -33,7 +33,7 @@ impl Api {
     fn apply(&mut self, command: Result<Command, Problem>) -> (u16, Value) {
         let envelope = match command {
             Ok(command) => Envelope {
-                pass: None,
+                credential: None,
                 actor: "".into(),
                 source: "".into(),
                 command,
@@ -51,7 +51,7 @@ impl Api {
             commands: vec![envelope],
         };
         let answers = self.state.apply(at, &entry);
-        self.state.audit().unwrap();
+        self.state.verify().unwrap();
         match Reply::of(&answers[0], Viewer::Tenant(&acme())) {
             Ok(reply) => (reply.status, serde_json::to_value(reply.body).unwrap()),
             Err(problem) => (problem.status, serde_json::to_value(problem).unwrap()),

@@ -5,8 +5,8 @@ use allocator::command::{
     TenantSpec,
 };
 use allocator::count::Count;
-use allocator::handout::{Dns, Handout, Route};
 use allocator::name::{Labels, Name, Owner};
+use allocator::network_config::{Dns, NetworkConfig, Route};
 use allocator::prefix::{Family, Prefix};
 use allocator::view::{
     AllocationView, Blocks, Capacity, ClaimCounts, ClaimView, Phase, PoolCidrView, PoolView,
@@ -60,7 +60,7 @@ pub(crate) fn capacity() -> Capacity {
     }
 }
 
-fn handout() -> Handout {
+fn network_config() -> NetworkConfig {
     let route = Route {
         dst: block("0.0.0.0/0"),
         gw: Some("10.0.0.1".parse().unwrap()),
@@ -70,7 +70,7 @@ fn handout() -> Handout {
         table: None,
         scope: None,
     };
-    Handout {
+    NetworkConfig {
         routes: Some([route].into()),
         dns: Some(
             Dns {
@@ -96,8 +96,8 @@ pub(crate) fn root() -> PoolView {
                 text: "10.0.0.0/24".into(),
             }],
             gateway: Some(Gateway::First),
-            handout: handout(),
-            life: allocator::life::PoolLife::default(),
+            network_config: network_config(),
+            lifecycle: allocator::lifecycle::PoolLifecycle::default(),
             labels: labels(),
             ..PoolSpec::new(
                 name("acme"),
@@ -123,7 +123,7 @@ pub(crate) fn root() -> PoolView {
         min_prefix_length: 24,
         max_prefix_length: 32,
         default_prefix_length: Some(32),
-        handout: handout(),
+        network_config: network_config(),
         capacity: capacity(),
         blocks: Some(Blocks {
             prefix_length: 32,
@@ -163,7 +163,7 @@ pub(crate) fn child() -> PoolView {
     };
     view.spec.owner = Some(Owner::new("node-7").unwrap());
     view.spec.exclude.clear();
-    view.spec.handout = Handout::default();
+    view.spec.network_config = NetworkConfig::default();
     view.cidrs[0].cidr = block("10.0.1.0/24");
     view.exhausted_since_ms = Some(1_772_366_460_000);
     view
@@ -173,7 +173,7 @@ pub(crate) fn claim() -> ClaimView {
     ClaimView {
         spec: ClaimSpec {
             owner: Some(Owner::new("node-7/eth0").unwrap()),
-            life: allocator::life::ClaimLife::default(),
+            lifecycle: allocator::lifecycle::ClaimLifecycle::default(),
             labels: labels(),
             ..ClaimSpec::new(
                 name("acme"),
@@ -190,7 +190,7 @@ pub(crate) fn claim() -> ClaimView {
         block: block("10.0.1.5/32"),
         subnet: block("10.0.0.0/16"),
         gateway: Some("10.0.0.1".parse().unwrap()),
-        handout: handout(),
+        network_config: network_config(),
         generation: 7,
         returned: false,
         allocated_at_ms: 1_772_366_400_123,

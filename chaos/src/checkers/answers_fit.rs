@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::Case;
-use super::story::{Ask, Story};
+use super::parsed_history::{Ask, ParsedHistory};
 use super::verdict::Notes;
 
 const NAME: &str = "answers_fit";
@@ -41,7 +41,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-fn fits(story: &Story<'_>, (pool, cidr): (&str, Option<Prefix>), block: Prefix) -> bool {
+fn fits(story: &ParsedHistory<'_>, (pool, cidr): (&str, Option<Prefix>), block: Prefix) -> bool {
     story.pools.get(pool).is_some_and(|pool| match cidr {
         Some(cidr) => cidr == block && pool.contains(block),
         None => pool.may_give(block),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Case;
-use super::story::DigestShown;
+use super::parsed_history::DigestShown;
 use super::verdict::Notes;
 
 const NAME: &str = "digests";

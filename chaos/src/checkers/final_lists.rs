@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Case;
-use super::story::List;
+use super::parsed_history::List;
 use super::verdict::Notes;
 
 const NAME: &str = "final_lists";

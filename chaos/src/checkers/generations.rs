@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Case;
 use super::holding::{Given, Holding, gives};
-use super::story::At;
+use super::parsed_history::At;
 use super::verdict::{Notes, Proof};
 
 const NAME: &str = "generations";

@@ -2,7 +2,7 @@
 
 use allocator::prefix::Prefix;
 
-use super::story::At;
+use super::parsed_history::At;
 use super::verdict::Proof;
 
 /// Stands for "never", in microseconds.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::holding::{Ending, Given, Holding, NEVER_US, Sighting, Term, shows_a_holding};
-use super::story::{Ask, At, Fate, Shown, Story, Tells};
+use super::parsed_history::{Ask, At, Fate, ParsedHistory, Shown, Tells};
 use super::verdict::Proof;
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub(super) struct Clash<'a> {
 }
 
 impl<'a> Holdings<'a> {
-    pub(super) fn of(story: &Story<'a>) -> Self {
+    pub(super) fn of(story: &ParsedHistory<'a>) -> Self {
         let mut holdings = Self::default();
         holdings.see_operations(story);
         holdings.see_watches(story);
@@ -82,7 +82,7 @@ impl<'a> Holdings<'a> {
         generations.filter_map(|generation| self.get(*generation))
     }
 
-    fn see_operations(&mut self, story: &Story<'a>) {
+    fn see_operations(&mut self, story: &ParsedHistory<'a>) {
         for (operation, part) in story.parts() {
             let Fate::Answered { at, revision } = operation.fate else {
                 continue;
@@ -132,7 +132,7 @@ impl<'a> Holdings<'a> {
         }
     }
 
-    fn see_watches(&mut self, story: &Story<'a>) {
+    fn see_watches(&mut self, story: &ParsedHistory<'a>) {
         for told in story.watches.values().flatten() {
             let Tells::Event {
                 revision,
@@ -152,7 +152,7 @@ impl<'a> Holdings<'a> {
         }
     }
 
-    fn see_lists(&mut self, story: &Story<'a>) {
+    fn see_lists(&mut self, story: &ParsedHistory<'a>) {
         for list in &story.lists {
             for (name, (block, generation)) in &list.held {
                 self.see(*generation, name, *block, shown_at(list.at, list.revision));
@@ -161,7 +161,7 @@ impl<'a> Holdings<'a> {
     }
 
     /// A lookup does not tell which block is held, only one inside of it, and a renewal tells none.
-    fn see_lookups(&mut self, story: &Story<'a>) {
+    fn see_lookups(&mut self, story: &ParsedHistory<'a>) {
         for (operation, part) in story.parts() {
             let Fate::Answered { at, revision } = operation.fate else {
                 continue;
@@ -190,7 +190,7 @@ impl<'a> Holdings<'a> {
         }
     }
 
-    fn see_ends(&mut self, story: &Story<'a>) {
+    fn see_ends(&mut self, story: &ParsedHistory<'a>) {
         for (operation, part) in story.parts() {
             let done = match (operation.fate, part.shown) {
                 (Fate::Failed | Fate::BatchRefused { .. }, _)
@@ -273,7 +273,7 @@ fn end_of(invoked: At, ttl_us: Option<u64>) -> u64 {
 }
 
 /// The pool that each name claims from.
-fn pools_of_names<'a>(story: &Story<'a>) -> BTreeMap<&'a str, &'a str> {
+fn pools_of_names<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, &'a str> {
     let claims = story.parts().filter_map(|(_, part)| match part.ask {
         Ask::Claim { name, pool, .. } => Some((name, pool)),
         _ => None,
@@ -282,7 +282,7 @@ fn pools_of_names<'a>(story: &Story<'a>) -> BTreeMap<&'a str, &'a str> {
 }
 
 /// For each name, the leases that its claims of unknown outcome may have begun.
-fn leases_of_unknown_claims<'a>(story: &Story<'a>) -> BTreeMap<&'a str, Vec<Term>> {
+fn leases_of_unknown_claims<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<Term>> {
     let mut unknown: BTreeMap<&str, Vec<Term>> = BTreeMap::new();
     for (operation, part) in story.parts() {
         if let (Ask::Claim { name, ttl_us, .. }, true) = (part.ask, operation.is_open()) {

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use super::Case;
 use super::orphans::Window;
+use super::parsed_history::Operation;
 use super::search::{End, Model, Searched, Task, search};
-use super::story::Operation;
 use super::verdict::Notes;
 
 /// Operations that a finding shows before the one that fits into no order.

@@ -17,8 +17,8 @@ use allocator::prefix::Prefix;
 use super::Case;
 use super::holding::{Holding, NEVER_US};
 use super::keyed::{Tasks, report};
+use super::parsed_history::{Ask, Implied, Operation, Part, Shown};
 use super::search::Model;
-use super::story::{Ask, Implied, Operation, Part, Shown};
 use super::verdict::Notes;
 
 const NAME: &str = "linearizable_blocks";

@@ -31,9 +31,9 @@ mod observations;
 mod orphans;
 mod overlaps;
 mod parse;
+mod parsed_history;
 mod revisions;
 mod search;
-mod story;
 #[cfg(test)]
 mod testing;
 mod verdict;
@@ -53,7 +53,7 @@ use holdings::Holdings;
 use observations::{Observations, observations};
 use orphans::Orphans;
 use overlaps::Overlaps;
-use story::{Ask, Operation, Part, Story};
+use parsed_history::{Ask, Operation, ParsedHistory, Part};
 use verdict::Notes;
 use watched::Watched;
 
@@ -83,7 +83,7 @@ const CHECKERS: &[Checker] = &[
 pub fn check(lines: &[Line]) -> Verdict {
     let mut verdict = Verdict::default();
     let mut notes = Notes::new("well_formed", "the history is one by its format");
-    let story = Story::read(lines, &mut notes);
+    let story = ParsedHistory::read(lines, &mut notes);
     verdict.add(notes);
     let case = Case::new(&story);
     for checker in CHECKERS {
@@ -95,7 +95,7 @@ pub fn check(lines: &[Line]) -> Verdict {
 /// What all checkers look at.
 #[derive(Debug)]
 struct Case<'a> {
-    story: &'a Story<'a>,
+    story: &'a ParsedHistory<'a>,
     holdings: Holdings<'a>,
     orphans: Orphans<'a>,
     watched: Watched<'a>,
@@ -106,7 +106,7 @@ struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    fn new(story: &'a Story<'a>) -> Self {
+    fn new(story: &'a ParsedHistory<'a>) -> Self {
         let holdings = Holdings::of(story);
         let watched = Watched::of(story);
         let asked = story.parts().filter_map(|(_, part)| match part.ask {
@@ -146,7 +146,7 @@ impl<'a> Case<'a> {
     }
 }
 
-fn parts_of_names<'a>(story: &Story<'a>) -> BTreeMap<&'a str, Vec<(usize, usize)>> {
+fn parts_of_names<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<(usize, usize)>> {
     let mut parts: BTreeMap<&str, Vec<(usize, usize)>> = BTreeMap::new();
     for (operation, one) in story.operations.iter().enumerate() {
         for (part, name) in one.parts.iter().map(|part| part.ask.name()).enumerate() {

@@ -6,7 +6,7 @@
 
 use super::Case;
 use super::holding::{Holding, NEVER_US};
-use super::story::{At, Tells};
+use super::parsed_history::{At, Tells};
 use super::verdict::Notes;
 
 const NAME: &str = "no_early_reuse";

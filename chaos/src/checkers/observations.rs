@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use allocator::prefix::Prefix;
 
 use super::holding::{ends, shows_a_holding};
-use super::story::{Ask, At, Fate, Implied, Operation, Part, Shown, Story, Tells};
+use super::parsed_history::{Ask, At, Fate, Implied, Operation, ParsedHistory, Part, Shown, Tells};
 use super::verdict::Proof;
 
 /// All of them.
@@ -73,7 +73,7 @@ impl Observation {
     }
 }
 
-pub(super) fn observations<'a>(story: &Story<'a>) -> Observations<'a> {
+pub(super) fn observations<'a>(story: &ParsedHistory<'a>) -> Observations<'a> {
     let mut all = Observations::default();
     for operation in &story.operations {
         all.operation(operation);

@@ -20,7 +20,7 @@ use allocator::prefix::Prefix;
 
 use super::holding::Holding;
 use super::holdings::Holdings;
-use super::story::{Ask, At, Story};
+use super::parsed_history::{Ask, At, ParsedHistory};
 use super::watched::Watched;
 
 #[derive(Debug, Default)]
@@ -52,7 +52,11 @@ struct Unknown<'a> {
 }
 
 impl<'a> Orphans<'a> {
-    pub(super) fn of(story: &Story<'a>, holdings: &Holdings<'a>, watched: &Watched<'_>) -> Self {
+    pub(super) fn of(
+        story: &ParsedHistory<'a>,
+        holdings: &Holdings<'a>,
+        watched: &Watched<'_>,
+    ) -> Self {
         let unknown = unknown_claims(story);
         let bounds = Bounds::of(holdings);
         let mut orphans = Self {
@@ -93,7 +97,7 @@ impl<'a> Orphans<'a> {
     /// Something that nobody saw may have stood in the way of a block, when somebody else was refused it.
     pub(super) fn may_be_in_the_way(
         &self,
-        story: &Story<'_>,
+        story: &ParsedHistory<'_>,
         block: Prefix,
         refused: &str,
         (shown, revision): (At, u64),
@@ -177,7 +181,7 @@ impl Bounds {
     }
 }
 
-fn unknown_claims<'a>(story: &Story<'a>) -> BTreeMap<&'a str, Vec<Unknown<'a>>> {
+fn unknown_claims<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<Unknown<'a>>> {
     let mut unknown: BTreeMap<&str, Vec<Unknown<'a>>> = BTreeMap::new();
     for (operation, part) in story.parts() {
         if let (

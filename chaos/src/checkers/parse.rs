@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::holding::{ends, shows_a_holding};
-use super::story::{
-    Ask, At, DigestShown, Fate, List, Operation, Part, Pool, Shown, Story, Tells, Told,
+use super::parsed_history::{
+    Ask, At, DigestShown, Fate, List, Operation, ParsedHistory, Part, Pool, Shown, Tells, Told,
 };
 use super::verdict::Notes;
 use crate::history::{Change, Consistency, Held, Line, Op, PoolFact, Reply, What};
@@ -14,7 +14,7 @@ use crate::history::{Change, Consistency, Held, Line, Op, PoolFact, Reply, What}
 /// The version of the format that is read.
 const FORMAT: u32 = 1;
 
-impl<'a> Story<'a> {
+impl<'a> ParsedHistory<'a> {
     /// Reads a history; what is no history is noted, and left out.
     pub(super) fn read(lines: &'a [Line], notes: &mut Notes) -> Self {
         notes.looked_at("lines", lines.len());
@@ -43,7 +43,7 @@ impl<'a> Story<'a> {
 
 struct Parser<'n, 'a> {
     notes: &'n mut Notes,
-    story: Story<'a>,
+    story: ParsedHistory<'a>,
     /// Place of an operation by its id, and whether something was said to it.
     asked: BTreeMap<u64, (usize, bool)>,
 }
@@ -388,7 +388,7 @@ mod tests {
     fn wrong(text: &str) -> Vec<String> {
         let lines = history(text);
         let mut notes = Notes::new("well_formed", "");
-        Story::read(&lines, &mut notes);
+        ParsedHistory::read(&lines, &mut notes);
         notes.sentences().into_iter().map(str::to_owned).collect()
     }
 
@@ -402,7 +402,7 @@ mod tests {
              7- get a local=3",
         );
         let mut notes = Notes::new("well_formed", "");
-        let story = Story::read(&lines, &mut notes);
+        let story = ParsedHistory::read(&lines, &mut notes);
         assert_eq!(notes.sentences(), [] as [&str; 0]);
         let words: Vec<String> = story.operations.iter().map(Operation::words).collect();
         assert_eq!(
@@ -466,7 +466,7 @@ mod tests {
             },
         });
         let mut notes = Notes::new("well_formed", "");
-        Story::read(&lines, &mut notes);
+        ParsedHistory::read(&lines, &mut notes);
         assert_eq!(
             notes.sentences(),
             [
@@ -475,7 +475,7 @@ mod tests {
             ]
         );
         let mut notes = Notes::new("well_formed", "");
-        Story::read(&lines[1..], &mut notes);
+        ParsedHistory::read(&lines[1..], &mut notes);
         assert_eq!(
             notes.sentences()[0],
             "the first line is not a `run` of format 1"

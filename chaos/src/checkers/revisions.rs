@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Case;
 use super::holding::Holding;
-use super::story::{At, Operation, Tells};
+use super::parsed_history::{At, Operation, Tells};
 use super::verdict::{Notes, Proof};
 
 const NAME: &str = "revisions";

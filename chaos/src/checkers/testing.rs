@@ -16,7 +16,7 @@
 //!
 //! There are two pools of single addresses: `p` (10.0.0.0/24) and `kept` (10.1.0.0/24), whose grace is 100 ms.
 
-use super::story::Story;
+use super::parsed_history::ParsedHistory;
 use super::verdict::Notes;
 use crate::history::{Change, Consistency, Held, Line, Op, PoolFact, Reply, What};
 
@@ -46,10 +46,10 @@ pub(crate) fn history(text: &str) -> Vec<Line> {
 }
 
 /// Reads a table, which must be a history, and hands the story over.
-pub(crate) fn with_story<T>(text: &str, look: impl FnOnce(&Story<'_>) -> T) -> T {
+pub(crate) fn with_story<T>(text: &str, look: impl FnOnce(&ParsedHistory<'_>) -> T) -> T {
     let lines = history(text);
     let mut notes = Notes::new("well_formed", "");
-    let story = Story::read(&lines, &mut notes);
+    let story = ParsedHistory::read(&lines, &mut notes);
     assert_eq!(notes.sentences(), [] as [&str; 0], "{text}");
     look(&story)
 }

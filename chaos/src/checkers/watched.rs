@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::story::{At, Story, Tells, Told};
+use super::parsed_history::{At, ParsedHistory, Tells, Told};
 use crate::history::Change;
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ pub(super) struct Step {
 }
 
 impl<'a> Watched<'a> {
-    pub(super) fn of(story: &Story<'a>) -> Self {
+    pub(super) fn of(story: &ParsedHistory<'a>) -> Self {
         let mut watched = Self::default();
         for (watch, told) in &story.watches {
             watched.read(*watch, told);
@@ -110,7 +110,7 @@ impl<'a> Watched<'a> {
     }
 
     /// A watch that began before the first question goes on to its end, from there another one may.
-    fn complete_up_to(&self, story: &Story<'_>) -> u64 {
+    fn complete_up_to(&self, story: &ParsedHistory<'_>) -> u64 {
         let Some(first) = story.operations.first() else {
             return 0;
         };

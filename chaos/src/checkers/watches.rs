@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::Case;
 use super::holding::gives;
-use super::story::{Fate, Part, Shown};
+use super::parsed_history::{Fate, Part, Shown};
 use super::verdict::{Notes, Proof};
 use super::watched::{Step, Stretch};
 use crate::history::Change;

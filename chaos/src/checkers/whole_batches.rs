@@ -6,7 +6,7 @@
 use super::Case;
 use super::holding::{Holding, NEVER_US};
 use super::observations::{Observation, Sees};
-use super::story::{Ask, Fate, Operation, Shown};
+use super::parsed_history::{Ask, Fate, Operation, Shown};
 use super::verdict::{Notes, Proof};
 
 const NAME: &str = "whole_batches";

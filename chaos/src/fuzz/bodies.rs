@@ -51,7 +51,7 @@ pub(super) fn read(input: &[u8]) -> bool {
         Err(problem) => serde_json::to_string(&problem),
     };
     shown.expect("an answer can be shown");
-    state.audit().expect("the state is sound");
+    state.verify().expect("the state is sound");
     true
 }
 
@@ -69,7 +69,7 @@ fn apply(state: &mut State, command: Command) -> Answer {
     let entry = Entry {
         stamp: Stamp::default(),
         commands: vec![Envelope {
-            pass: None,
+            credential: None,
             actor: "somebody".into(),
             source: "fuzz".into(),
             command,

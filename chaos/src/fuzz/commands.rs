@@ -8,7 +8,7 @@ use allocator::command::{
     Quota, Stamp, Strategy, TenantSpec,
 };
 use allocator::edit::{PoolChange, PoolEdit};
-use allocator::life::{ClaimLife, PoolLife, ReclaimPolicy};
+use allocator::lifecycle::{ClaimLifecycle, PoolLifecycle, ReclaimPolicy};
 use allocator::name::{Labels, Name, Owner};
 use allocator::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
 use allocator::prefix::Prefix;
@@ -38,17 +38,17 @@ pub(super) fn read(input: &[u8]) -> bool {
         let command = command(&mut choices, &replicas[0]);
         mono_ms += u64::from(choices.below(4)) * 700;
         apply(&mut replicas, index, command, mono_ms);
-        replicas[0].audit().expect("the state is sound");
+        replicas[0].verify().expect("the state is sound");
         is_taken |= replicas[0].claims_total() > 0;
     }
-    let cut = replicas[1].cut();
-    State::audit_cut(&cut).expect("what is read again is sound");
+    let cut = replicas[1].snapshot();
+    State::verify_snapshot(&cut).expect("what is read again is sound");
     is_taken
 }
 
 fn apply(replicas: &mut [State; 2], index: usize, command: Command, mono_ms: u64) {
     let envelope = Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "".into(),
         command,
@@ -239,8 +239,8 @@ fn owner(choices: &mut Choices<'_>) -> Owner {
     Owner::new(text).expect("an owner")
 }
 
-fn life(choices: &mut Choices<'_>) -> PoolLife {
-    PoolLife {
+fn lifecycle(choices: &mut Choices<'_>) -> PoolLifecycle {
+    PoolLifecycle {
         grace_seconds: choices.maybe(Choices::seconds),
         reclaim_policy: choices
             .maybe(|choices| choices.one_of(&[ReclaimPolicy::Delete, ReclaimPolicy::Retain])),
@@ -279,7 +279,7 @@ fn pool(choices: &mut Choices<'_>) -> PoolSpec {
     spec.usable_only = choices.below(4) == 0;
     spec.default_prefix_length = choices.maybe(Choices::length);
     spec.max_prefix_length = choices.maybe(Choices::length);
-    spec.life = life(choices);
+    spec.lifecycle = lifecycle(choices);
     if matches!(spec.source, PoolSource::Child { .. }) {
         spec.keep_empty_seconds = choices.maybe(Choices::seconds);
     }
@@ -323,7 +323,7 @@ fn claim(choices: &mut Choices<'_>) -> ClaimSpec {
             keep_empty_seconds: choices.seconds(),
         }));
     }
-    spec.life = ClaimLife {
+    spec.lifecycle = ClaimLifecycle {
         ttl_seconds: choices.maybe(Choices::seconds),
         grace_seconds: choices.maybe(Choices::seconds),
         reclaim_policy: None,

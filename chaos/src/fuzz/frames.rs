@@ -1,7 +1,7 @@
 //! The bytes of a connection between nodes.
 
 use bytes::BytesMut;
-use node::peers::reading::understood;
+use node::peers::decode::understood;
 
 /// What was understood is understood again, as the same, when it is sent on.
 pub(super) fn read(input: &[u8]) -> bool {

@@ -37,7 +37,7 @@ async fn install(machine: &Machine, bytes: &[u8]) -> Option<u128> {
     let mut store = machine.open().expect("it was opened before");
     let installed = receive(&mut store, bytes).await;
     let digest = store.applied.read(|state| {
-        state.audit().expect("the state is sound");
+        state.verify().expect("the state is sound");
         state.digest()
     });
     store.close().await;

@@ -107,7 +107,7 @@ impl AcknowledgedStays {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     fn acknowledged(block: Option<&str>) -> Acknowledged {

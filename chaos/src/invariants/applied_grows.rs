@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::Glimpse;
+use super::NodeObservation;
 
 /// How far each start of each node has come.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub(super) struct AppliedGrows {
 }
 
 impl AppliedGrows {
-    pub(super) fn check(&mut self, glimpse: &Glimpse) -> Result<()> {
+    pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         let now = (glimpse.applied.map(|id| id.index), glimpse.revision);
         let before = self.reached.insert((glimpse.node, glimpse.start), now);
         if let Some(before) = before {
@@ -35,17 +35,17 @@ mod tests {
     #[test]
     fn a_state_that_goes_back_is_found_unless_the_node_was_started_again() -> Result<()> {
         let mut invariant = AppliedGrows::default();
-        let far = Glimpse {
+        let far = NodeObservation {
             applied: Some(entry(5)),
             revision: 4,
             ..glimpse(1)
         };
         invariant.check(&far)?;
-        invariant.check(&Glimpse {
+        invariant.check(&NodeObservation {
             start: 2,
             ..glimpse(1)
         })?;
-        invariant.check(&Glimpse {
+        invariant.check(&NodeObservation {
             applied: Some(entry(6)),
             ..far
         })?;

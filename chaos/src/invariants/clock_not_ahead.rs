@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 
-use super::Glimpse;
+use super::NodeObservation;
 
 /// Remembers nothing: time has one beginning.
 #[derive(Debug)]
@@ -11,7 +11,7 @@ pub(super) struct ClockNotAhead;
 impl ClockNotAhead {
     /// Compares with the time since the world began.
     #[expect(clippy::unused_self, reason = "as its neighbours")]
-    pub(super) fn check(&self, at_ms: u64, glimpse: &Glimpse) -> Result<()> {
+    pub(super) fn check(&self, at_ms: u64, glimpse: &NodeObservation) -> Result<()> {
         ensure!(
             glimpse.clock_ms <= at_ms,
             "the log's clock of node {} has counted {} ms, {at_ms} ms after the world began",
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_counts_twice_is_found() -> Result<()> {
-        let at = |clock_ms| Glimpse {
+        let at = |clock_ms| NodeObservation {
             clock_ms,
             ..glimpse(1)
         };

@@ -34,7 +34,7 @@ impl CommandsOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
     use allocator::view::EventKind;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::{EntryId, Glimpse};
+use super::{EntryId, NodeObservation};
 
 /// The entries that were seen applied.
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub(super) struct CommittedStays {
 
 impl CommittedStays {
     /// Compares with whoever was seen at this index first.
-    pub(super) fn check(&mut self, glimpse: &Glimpse) -> Result<()> {
+    pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         if let Some(applied) = glimpse.applied {
             let first = *self.entries.entry(applied.index).or_insert(applied);
             ensure!(
@@ -37,7 +37,7 @@ mod tests {
         let mut invariant = CommittedStays::default();
         invariant.check(&glimpse(1))?;
         invariant.check(&glimpse(2))?;
-        let other = Glimpse {
+        let other = NodeObservation {
             applied: Some(EntryId {
                 term: 2,
                 ..entry(1)

@@ -77,7 +77,7 @@ impl CountsEqualSets {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     #[test]

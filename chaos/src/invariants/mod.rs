@@ -17,8 +17,8 @@ mod numbers_grow;
 mod one_history;
 mod one_leader_a_vote;
 mod reads_reach;
+mod reported_change;
 mod same_state_at_same_index;
-mod told;
 mod votes_are_kept;
 mod watch_without_gap;
 
@@ -26,7 +26,7 @@ use anyhow::{Context, Result};
 
 pub use acknowledged_stays::Acknowledged;
 pub use counts_equal_sets::PoolCounts;
-pub use told::{Between, Change, Told};
+pub use reported_change::{Between, Change, Told};
 pub use votes_are_kept::Promise;
 
 use acknowledged_stays::AcknowledgedStays;
@@ -48,7 +48,7 @@ use watch_without_gap::WatchWithoutGap;
 
 /// What one node shows of itself at one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Glimpse {
+pub struct NodeObservation {
     /// The node.
     pub node: u64,
     /// Counts its starts: what it showed before a crash binds nobody but its disk.
@@ -139,7 +139,7 @@ impl Invariants {
     ///
     /// # Errors
     /// What does not hold, with its name.
-    pub fn look(&mut self, at_ms: u64, glimpse: &Glimpse) -> Result<()> {
+    pub fn look(&mut self, at_ms: u64, glimpse: &NodeObservation) -> Result<()> {
         self.one_leader_a_vote
             .check(glimpse)
             .context("one leader a vote")?;
@@ -280,8 +280,8 @@ impl Invariants {
 }
 
 #[cfg(test)]
-pub(crate) fn glimpse(node: u64) -> Glimpse {
-    Glimpse {
+pub(crate) fn glimpse(node: u64) -> NodeObservation {
+    NodeObservation {
         node,
         start: 1,
         disk: 0,

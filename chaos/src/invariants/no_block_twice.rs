@@ -44,7 +44,7 @@ impl NoBlockTwice {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     #[test]

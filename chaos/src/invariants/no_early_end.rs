@@ -50,7 +50,7 @@ impl NoEarlyEnd {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     #[test]

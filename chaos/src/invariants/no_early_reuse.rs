@@ -67,7 +67,7 @@ impl NoEarlyReuse {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     #[test]

@@ -51,7 +51,7 @@ impl NumbersGrow {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
 
     #[test]

@@ -62,7 +62,7 @@ fn follows(last: (u64, u32), next: (u64, u32)) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
     use allocator::view::EventKind;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::Glimpse;
+use super::NodeObservation;
 
 /// The disk on which each leadership was seen.
 #[derive(Debug, Default)]
@@ -15,8 +15,8 @@ pub(super) struct OneLeaderAVote {
 
 impl OneLeaderAVote {
     /// A node that takes itself for the leader has voted for itself, with this disk.
-    pub(super) fn check(&mut self, glimpse: &Glimpse) -> Result<()> {
-        let Glimpse {
+    pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
+        let NodeObservation {
             node,
             vote,
             leader,
@@ -46,20 +46,24 @@ mod tests {
 
     #[test]
     fn a_leader_by_the_vote_of_another_or_of_another_disk_is_found() -> Result<()> {
-        let leading = Glimpse {
+        let leading = NodeObservation {
             leader: Some(1),
             ..glimpse(1)
         };
         let mut invariant = OneLeaderAVote::default();
         invariant.check(&leading)?;
-        invariant.check(&Glimpse { node: 2, ..leading })?;
-        let usurper = Glimpse {
+        invariant.check(&NodeObservation { node: 2, ..leading })?;
+        let usurper = NodeObservation {
             vote: (1, 2),
             ..leading
         };
         assert!(invariant.check(&usurper).is_err());
-        assert!(invariant.check(&Glimpse { disk: 1, ..leading }).is_err());
-        invariant.check(&Glimpse {
+        assert!(
+            invariant
+                .check(&NodeObservation { disk: 1, ..leading })
+                .is_err()
+        );
+        invariant.check(&NodeObservation {
             disk: 1,
             vote: (2, 1),
             ..leading

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::{EntryId, Glimpse};
+use super::{EntryId, NodeObservation};
 
 /// The state at each index that a node was seen at.
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub(super) struct SameStateAtSameIndex {
 
 impl SameStateAtSameIndex {
     /// Compares with whoever was seen at this index first.
-    pub(super) fn check(&mut self, glimpse: &Glimpse) -> Result<()> {
+    pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         if let Some(EntryId { index, .. }) = glimpse.applied {
             let state = (glimpse.revision, glimpse.digest);
             let first = *self.states.entry(index).or_insert(state);
@@ -38,14 +38,14 @@ mod tests {
         let mut invariant = SameStateAtSameIndex::default();
         invariant.check(&glimpse(1))?;
         invariant.check(&glimpse(2))?;
-        invariant.check(&Glimpse {
+        invariant.check(&NodeObservation {
             applied: Some(entry(2)),
             digest: 2,
             ..glimpse(2)
         })?;
         assert!(
             invariant
-                .check(&Glimpse {
+                .check(&NodeObservation {
                     digest: 3,
                     ..glimpse(3)
                 })

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 
-use super::Glimpse;
+use super::NodeObservation;
 
 /// A node's answer to a candidate, as it went over the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl VotesAreKept {
     }
 
     /// Nor may a node that was started have given a lower vote than it had promised before.
-    pub(super) fn check(&self, glimpse: &Glimpse) -> Result<()> {
+    pub(super) fn check(&self, glimpse: &NodeObservation) -> Result<()> {
         self.not_below(glimpse.node, glimpse.start, glimpse.vote)
     }
 
@@ -68,14 +68,14 @@ mod tests {
         let promise = |node, start, vote| Promise { node, start, vote };
         invariant.promised(promise(1, 1, (3, 3)))?;
         invariant.promised(promise(1, 1, (3, 2)))?;
-        let at = |start, vote| Glimpse {
+        let at = |start, vote| NodeObservation {
             start,
             vote,
             ..glimpse(1)
         };
         invariant.check(&at(1, (3, 2)))?;
         invariant.check(&at(2, (3, 3)))?;
-        invariant.check(&Glimpse {
+        invariant.check(&NodeObservation {
             node: 2,
             ..at(2, (1, 1))
         })?;

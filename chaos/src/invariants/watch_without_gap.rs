@@ -31,7 +31,7 @@ impl WatchWithoutGap {
 
 #[cfg(test)]
 mod tests {
-    use super::super::told::told;
+    use super::super::reported_change::told;
     use super::*;
     use allocator::view::EventKind;
 

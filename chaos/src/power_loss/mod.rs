@@ -18,7 +18,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use crate::sandbox::home::{self, Home};
+use crate::sandbox::data_volume::{self, DataVolume};
 use crate::sandbox::{inside, outside};
 use clients::Clients;
 
@@ -42,8 +42,8 @@ pub fn run(rounds: u32) -> Result<()> {
 }
 
 async fn run_rounds(rounds: u32, told: &CancellationToken) -> Result<()> {
-    let mut disks: Vec<Home> = (1..=3)
-        .map(|id| Home::on_disk(Path::new(inside::FOLDER), &format!("disk-{id}")))
+    let mut disks: Vec<DataVolume> = (1..=3)
+        .map(|id| DataVolume::on_disk(Path::new(inside::FOLDER), &format!("disk-{id}")))
         .collect::<Result<_>>()?;
     let homes: Vec<PathBuf> = disks
         .iter()
@@ -63,7 +63,7 @@ async fn run_rounds(rounds: u32, told: &CancellationToken) -> Result<()> {
         for id in cluster.ids() {
             cluster.signal(id, Signal::STOP)?;
         }
-        home::power_off(disks.iter().map(Home::mount_point))?;
+        data_volume::power_off(disks.iter().map(DataVolume::mount_point))?;
         cluster.kill_all()?;
         let acknowledged = running.stop().await?;
         for disk in &mut disks {

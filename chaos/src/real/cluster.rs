@@ -10,10 +10,10 @@ use futures::future::join_all;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::diary::Diary;
 use super::node::Node;
+use super::recorder::RunRecorder;
 use super::{firewall, preload, world};
-use crate::sandbox::home::{self, Home};
+use crate::sandbox::data_volume::{self, DataVolume};
 
 /// For a node to come back when nothing is broken any more.
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -23,17 +23,17 @@ const LOOK_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Cluster {
     nodes: Vec<Node>,
-    diary: Diary,
+    recorder: RunRecorder,
 }
 
 impl Cluster {
     /// The nodes, none started.
-    pub(super) fn new(folder: &Path, count: u64, diary: Diary) -> Result<Self> {
+    pub(super) fn new(folder: &Path, count: u64, recorder: RunRecorder) -> Result<Self> {
         let library = preload::compile(folder)?;
         let nodes = (1..=count).map(|id| Node::new(folder, &library, id, count));
         Ok(Self {
             nodes: nodes.collect::<Result<_>>()?,
-            diary,
+            recorder,
         })
     }
 
@@ -85,7 +85,11 @@ impl Cluster {
     pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
         self.signal(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).home);
-        home::power_off(disks.filter(|home| home.has_power()).map(Home::mount_point))?;
+        data_volume::power_off(
+            disks
+                .filter(|home| home.has_power())
+                .map(DataVolume::mount_point),
+        )?;
         self.kill(ids)?;
         for id in ids {
             self.node_mut(*id).home.boot().await?;
@@ -97,7 +101,7 @@ impl Cluster {
     pub(super) async fn raise(&mut self, when: &str) -> Result<()> {
         for node in &mut self.nodes {
             if let Some(status) = node.ended(Duration::ZERO).await {
-                self.diary.found(&format!(
+                self.recorder.found(&format!(
                     "node {} ended by itself ({status}) {when}\n{}",
                     node.id,
                     node.last_words()
@@ -122,7 +126,7 @@ impl Cluster {
                 let ended = node.ended(Duration::ZERO).await;
                 let how = ended.map_or_else(|| "it runs".to_owned(), |status| status.to_string());
                 let what = format!("{error:#} after {after} ({how})\n{}", node.last_words());
-                self.diary.found(&what);
+                self.recorder.found(&what);
                 return Err(error);
             }
         }
@@ -160,7 +164,7 @@ impl Cluster {
     pub(super) fn find_panics(&self) {
         for node in &self.nodes {
             for line in node.panics() {
-                self.diary.found(&format!("node {}: {line}", node.id));
+                self.recorder.found(&format!("node {}: {line}", node.id));
             }
         }
     }

@@ -10,7 +10,7 @@ use cluster_tests::wait;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::diary::Diary;
+use super::recorder::RunRecorder;
 use super::world;
 use crate::history::What;
 
@@ -36,10 +36,10 @@ struct Said {
 
 impl Leaders {
     /// Asks all nodes, for as long as `tasks` are there.
-    pub(super) fn ask(nodes: &[u64], diary: &Diary, tasks: &mut JoinSet<()>) -> Self {
+    pub(super) fn ask(nodes: &[u64], recorder: &RunRecorder, tasks: &mut JoinSet<()>) -> Self {
         let leaders = Self::default();
         for node in nodes {
-            tasks.spawn(leaders.clone().ask_one(*node, diary.clone()));
+            tasks.spawn(leaders.clone().ask_one(*node, recorder.clone()));
         }
         leaders
     }
@@ -56,7 +56,7 @@ impl Leaders {
         led.max().map(|(term, node)| (node, term))
     }
 
-    async fn ask_one(self, node: u64, diary: Diary) {
+    async fn ask_one(self, node: u64, recorder: RunRecorder) {
         let mut connection = Connection::new(world::http(node)).with_deadline(ANSWER_WITHIN);
         let mut ticks = interval(ASK_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -76,7 +76,7 @@ impl Leaders {
             let at = Instant::now();
             self.lock().insert(node, Said { at, leads_in });
             if let Some(term) = leads_in.filter(|_| noted != leads_in) {
-                diary.note(What::Leader { node, term });
+                recorder.note(What::Leader { node, term });
             }
             noted = leads_in.or(noted);
         }

@@ -12,10 +12,8 @@
 //! 4. An operation is written down before it is sent. It is said to have failed only where it surely was not done.
 
 mod cluster;
-mod diary;
-mod ending;
 mod faults;
-mod figures;
+mod final_state;
 mod firewall;
 mod leaders;
 mod load;
@@ -23,6 +21,8 @@ mod node;
 mod options;
 mod preload;
 mod proxy;
+mod recorder;
+mod stats;
 mod world;
 
 use std::fs::File;
@@ -48,14 +48,14 @@ use crate::report;
 pub use crate::sandbox::outside::REQUIREMENTS;
 use crate::sandbox::{inside, outside};
 use cluster::Cluster;
-use diary::Diary;
 pub use faults::Kind;
 use faults::{Plan, Scene};
-use figures::Figures;
 use leaders::Leaders;
 use load::{Load, Watchers};
 pub use options::Options;
 use proxy::Proxy;
+use recorder::RunRecorder;
+use stats::Stats;
 
 /// Undisturbed work before the first fault.
 const CALM: Duration = Duration::from_millis(1_500);
@@ -98,18 +98,18 @@ fn run_inside(options: &Options) -> Result<()> {
         .enable_all()
         .build()?;
     runtime.block_on(async {
-        let diary = Diary::begin();
+        let recorder = RunRecorder::begin();
         let mut cluster = None;
-        let course = course(options, &diary, &mut cluster).await;
+        let course = course(options, &recorder, &mut cluster).await;
         if let Err(error) = &course {
-            diary.found(&format!("the run could not go on: {error:#}"));
+            recorder.found(&format!("the run could not go on: {error:#}"));
         }
-        let lines = diary.lines();
+        let lines = recorder.lines();
         if let Some(history) = history {
             history::write(&lines, BufWriter::new(history))?;
         }
-        judge(&lines, &options.kinds(), &diary, page)?;
-        let findings = diary.findings();
+        judge(&lines, &options.kinds(), &recorder, page)?;
+        let findings = recorder.findings();
         if !findings.is_empty() || std::env::var_os(KEEP).is_some() {
             keep(&lines, cluster.as_ref())?;
         }
@@ -122,10 +122,10 @@ fn run_inside(options: &Options) -> Result<()> {
 }
 
 /// The one place where a finished history is judged: whatever judges one finds fault with it here.
-fn judge(lines: &[Line], asked: &[Kind], diary: &Diary, page: Option<File>) -> Result<()> {
-    let figures = Figures::of(lines);
+fn judge(lines: &[Line], asked: &[Kind], recorder: &RunRecorder, page: Option<File>) -> Result<()> {
+    let figures = Stats::of(lines);
     for shortcoming in figures.shortcomings() {
-        diary.found(&shortcoming);
+        recorder.found(&shortcoming);
     }
     let kinds = asked.iter().map(|kind| kind.name());
     let left_out: Vec<String> = kinds
@@ -141,22 +141,26 @@ fn judge(lines: &[Line], asked: &[Kind], diary: &Diary, page: Option<File>) -> R
         page.write_all(html.as_bytes())?;
     }
     for finding in &verdict.findings {
-        diary.found(&finding.to_string());
+        recorder.found(&finding.to_string());
     }
     if verdict.findings.is_empty() && !verdict.is_ok() {
-        diary.found("the checkers could not decide about everything");
+        recorder.found("the checkers could not decide about everything");
     }
     Ok(())
 }
 
 /// Everything from the start of the nodes to their rest. The nodes stay in `kept` for whoever wants their logs.
-async fn course(options: &Options, diary: &Diary, kept: &mut Option<Cluster>) -> Result<()> {
+async fn course(
+    options: &Options,
+    recorder: &RunRecorder,
+    kept: &mut Option<Cluster>,
+) -> Result<()> {
     let told = inside::told_to_end()?;
     let seed = options.seed.context("a seed")?;
     let mut random = StdRng::seed_from_u64(seed);
-    let mut cluster = Cluster::new(Path::new(inside::FOLDER), options.nodes, diary.clone())?;
+    let mut cluster = Cluster::new(Path::new(inside::FOLDER), options.nodes, recorder.clone())?;
     let ids = cluster.ids();
-    diary.note(What::Run {
+    recorder.note(What::Run {
         format: 1,
         seed,
         nodes: ids.clone(),
@@ -165,19 +169,19 @@ async fn course(options: &Options, diary: &Diary, kept: &mut Option<Cluster>) ->
     cluster.start(&ids)?;
     cluster.settle("the first start").await?;
     let (tenant, revision) = load::prepare(&mut Connection::new(world::http(1))).await?;
-    diary.say(&format!("{} nodes are ready", ids.len()));
+    recorder.say(&format!("{} nodes are ready", ids.len()));
 
     let mut tasks = JoinSet::new();
-    let leaders = Leaders::ask(&ids, diary, &mut tasks);
+    let leaders = Leaders::ask(&ids, recorder, &mut tasks);
     let proxy = Proxy::start(&ids, &mut random).await?;
-    let watchers = Watchers::start(&ids, &tenant, revision, diary, &mut random).await?;
-    let load = Load::start(&ids, &tenant, diary, &mut random);
+    let watchers = Watchers::start(&ids, &tenant, revision, recorder, &mut random).await?;
+    let load = Load::start(&ids, &tenant, recorder, &mut random);
     let faults_random = StdRng::from_rng(&mut random);
-    let mut scene = Scene::new(cluster, leaders, proxy, diary.clone(), faults_random);
+    let mut scene = Scene::new(cluster, leaders, proxy, recorder.clone(), faults_random);
     let plan = Plan::new(&options.kinds(), seed);
     let struck = strike_all(&mut scene, plan, options.duration, &told).await;
     let ended = match struck {
-        Ok(()) => ending::end(&mut scene, load, watchers, &tenant).await,
+        Ok(()) => final_state::end(&mut scene, load, watchers, &tenant).await,
         failed => failed,
     };
     scene.cluster.find_panics();

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 use super::preload::Control;
 use super::world;
-use crate::sandbox::home::Home;
+use crate::sandbox::data_volume::DataVolume;
 
 /// For how long a request waits for the cluster: shorter than clients wait, so that those whose request was surely not
 /// done hear of it.
@@ -25,7 +25,7 @@ const PANIC: &str = "panicked at";
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) id: u64,
-    pub(super) home: Home,
+    pub(super) home: DataVolume,
     pub(super) control: Control,
     log: PathBuf,
     members: String,
@@ -38,9 +38,9 @@ impl Node {
         let name = format!("node-{id}");
         // One of them can have a full disk, the others lose their power.
         let home = if id == nodes {
-            Home::in_memory(folder, &name)?
+            DataVolume::in_memory(folder, &name)?
         } else {
-            Home::on_disk(folder, &name)?
+            DataVolume::on_disk(folder, &name)?
         };
         let members: Vec<String> = (1..=nodes)
             .map(|id| format!("{id}={}", world::peer(id)))

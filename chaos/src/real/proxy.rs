@@ -26,7 +26,7 @@ const FIRST_PORT: u16 = 9400;
 
 /// What becomes of connections that go through the proxy.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Weather {
+pub(super) struct LinkConditions {
     /// How long each piece takes, at least and at most. Order is kept.
     pub(super) delay: (Duration, Duration),
     /// From whom to whom nothing is passed on.
@@ -38,7 +38,7 @@ pub(super) struct Weather {
 /// The weather, and which of the connections are under it.
 #[derive(Debug, Default)]
 struct Sky {
-    weather: Weather,
+    weather: LinkConditions,
     /// Connections of an earlier number are closed.
     epoch: u64,
 }
@@ -68,14 +68,14 @@ impl Proxy {
         Ok(Self { sky, _tasks: tasks })
     }
 
-    pub(super) fn set(&self, weather: Weather) {
+    pub(super) fn set(&self, weather: LinkConditions) {
         self.sky.send_modify(|sky| sky.weather = weather);
     }
 
     /// Clear weather, and no connection goes through the proxy any more.
     pub(super) fn clear(&self) {
         self.sky.send_modify(|sky| {
-            sky.weather = Weather::default();
+            sky.weather = LinkConditions::default();
             sky.epoch += 1;
         });
     }

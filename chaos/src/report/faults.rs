@@ -57,7 +57,7 @@ pub(super) fn faults(lines: &[Line], end_us: u64) -> Vec<Fault> {
 
 #[cfg(test)]
 mod tests {
-    use crate::report::figures::Figures;
+    use crate::report::stats::Stats;
 
     #[test]
     fn faults_last_from_their_beginning_to_their_end() {
@@ -71,7 +71,7 @@ mod tests {
 {"at_us":20,"event":"leader","node":2,"term":2}
 "#;
         let lines = crate::history::read(text.as_bytes()).expect("the constant is a history");
-        let faults = Figures::of(&lines).faults;
+        let faults = Stats::of(&lines).faults;
         let rows: Vec<(&str, u64, u64, bool)> = faults
             .iter()
             .map(|one| (one.kind.as_str(), one.from_us, one.to_us, one.hits_leader))

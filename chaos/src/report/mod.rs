@@ -4,9 +4,9 @@
 //! intervals first, so that its size is bounded whatever the length of the run.
 
 mod faults;
-mod figures;
 mod outages;
 mod page;
+mod stats;
 mod svg;
 mod text;
 mod timeline;
@@ -17,12 +17,12 @@ use crate::history::Line;
 
 /// The figures of a run and what the checkers say of it, as text.
 pub fn text(lines: &[Line], verdict: &Verdict) -> String {
-    text::text(&figures::Figures::of(lines), verdict)
+    text::text(&stats::Stats::of(lines), verdict)
 }
 
 /// The same as a page, with a timeline of operations, faults and leaders.
 pub fn html(title: &str, lines: &[Line], verdict: &Verdict) -> String {
-    page::page(title, &figures::Figures::of(lines), verdict)
+    page::page(title, &stats::Stats::of(lines), verdict)
 }
 
 /// A line of a result, for whoever called the program. What tells how far it has come goes to standard error instead.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::figures::{Figures, Outcome};
+use super::stats::{Outcome, Stats};
 use super::svg::{escape, svg};
 use super::text::{summary, text};
 use crate::checkers::Verdict;
 
 const STYLE: &str = include_str!("page.css");
 
-pub(super) fn page(title: &str, figures: &Figures, verdict: &Verdict) -> String {
+pub(super) fn page(title: &str, figures: &Stats, verdict: &Verdict) -> String {
     let title = escape(title);
     let class = if verdict.is_ok() { "ok" } else { "wrong" };
     let outcomes =
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn a_page_is_whole_and_takes_nothing_from_elsewhere() {
-        let page = page("run <7>", &Figures::default(), &Verdict::default());
+        let page = page("run <7>", &Stats::default(), &Verdict::default());
         assert!(page.starts_with("<!doctype html>") && page.ends_with("</html>\n"));
         assert!(page.contains("<title>run &lt;7&gt;</title>"));
         for outside in ["http://", "https://", "<script", "@import", "url("] {

@@ -8,7 +8,7 @@ use std::fmt::Write;
 use api::plural::counted;
 
 use super::faults::Fault;
-use super::figures::{Figures, Outcome};
+use super::stats::{Outcome, Stats};
 use super::timeline::Timeline;
 use super::units::{count, moment, time};
 use crate::checkers::{Finding, Verdict};
@@ -29,7 +29,7 @@ const MARKS_MAX: usize = 60;
 
 /// A drawing under way.
 struct Drawing<'a> {
-    figures: &'a Figures,
+    figures: &'a Stats,
     timeline: Timeline,
     text: String,
     /// How far down it has come.
@@ -37,7 +37,7 @@ struct Drawing<'a> {
 }
 
 /// The whole drawing, an element of its own.
-pub(super) fn svg(figures: &Figures, verdict: &Verdict) -> String {
+pub(super) fn svg(figures: &Stats, verdict: &Verdict) -> String {
     let mut drawing = Drawing {
         figures,
         timeline: Timeline::of(figures),
@@ -391,7 +391,7 @@ pub(super) fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::figures::{Done, Reign};
+    use crate::report::stats::{Done, Leadership};
 
     #[test]
     fn a_drawing_does_not_grow_with_the_run() {
@@ -410,19 +410,19 @@ mod tests {
                 to_us: number * 10_000 + 5_000,
                 hits_leader: true,
             };
-            let reign = |number: u64| Reign {
+            let reign = |number: u64| Leadership {
                 node: number % 3,
                 term: number,
                 from_us: number * 20_000,
                 to_us: (number + 1) * 20_000,
             };
             svg(
-                &Figures {
+                &Stats {
                     end_us,
                     done: done.collect(),
                     faults: (0..operations / 10).map(fault).collect(),
                     reigns: (0..operations / 20).map(reign).collect(),
-                    ..Figures::default()
+                    ..Stats::default()
                 },
                 &Verdict::default(),
             )

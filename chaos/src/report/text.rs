@@ -5,18 +5,18 @@ use std::fmt::Write;
 
 use api::plural::counted;
 
-use super::figures::{Figures, Outcome};
 use super::outages::median_and_worst;
+use super::stats::{Outcome, Stats};
 use super::units::{count, moment, share, time};
 use crate::checkers::{Kind, Verdict};
 
-pub(super) fn text(figures: &Figures, verdict: &Verdict) -> String {
+pub(super) fn text(figures: &Stats, verdict: &Verdict) -> String {
     let mut text = String::new();
     write_all(&mut text, figures, verdict).expect("writing to a string does not fail");
     text
 }
 
-fn write_all(text: &mut String, figures: &Figures, verdict: &Verdict) -> std::fmt::Result {
+fn write_all(text: &mut String, figures: &Stats, verdict: &Verdict) -> std::fmt::Result {
     operations(text, figures)?;
     faults(text, figures)?;
     checkers(text, verdict)?;
@@ -51,7 +51,7 @@ pub(super) fn summary(verdict: &Verdict) -> String {
     }
 }
 
-fn operations(text: &mut String, figures: &Figures) -> std::fmt::Result {
+fn operations(text: &mut String, figures: &Stats) -> std::fmt::Result {
     let all = figures.operation_count();
     writeln!(
         text,
@@ -89,7 +89,7 @@ fn operations(text: &mut String, figures: &Figures) -> std::fmt::Result {
     Ok(())
 }
 
-fn faults(text: &mut String, figures: &Figures) -> std::fmt::Result {
+fn faults(text: &mut String, figures: &Stats) -> std::fmt::Result {
     let counts = figures.fault_counts();
     if counts.is_empty() {
         writeln!(text, "\nno faults")?;

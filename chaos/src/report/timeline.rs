@@ -1,6 +1,6 @@
 //! A run added up in intervals, so many that they can be drawn and no more.
 
-use super::figures::{Figures, Outcome};
+use super::stats::{Outcome, Stats};
 use super::units::percentile;
 
 /// Intervals that a timeline has at most.
@@ -28,7 +28,7 @@ pub(super) struct Bucket {
 }
 
 impl Timeline {
-    pub(super) fn of(figures: &Figures) -> Self {
+    pub(super) fn of(figures: &Stats) -> Self {
         let fits = |width_ms: &u64| figures.end_us / (width_ms * 1_000) < BUCKETS_MAX;
         let found = WIDTHS_MS.into_iter().find(fits);
         // Of a run of half a day or more.
@@ -76,7 +76,7 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::figures::Done;
+    use crate::report::stats::Done;
 
     fn timeline(end_us: u64, times_us: &[u64]) -> Timeline {
         let done = times_us.iter().map(|at_us| Done {
@@ -85,10 +85,10 @@ mod tests {
             latency_us: Some(7),
             is_write: true,
         });
-        Timeline::of(&Figures {
+        Timeline::of(&Stats {
             end_us,
             done: done.collect(),
-            ..Figures::default()
+            ..Stats::default()
         })
     }
 

@@ -5,7 +5,7 @@
 //! 2. No other process sees the disks. A mount namespace copies the mounts that its maker sees, as each container's does.
 //!    Such a copy would keep a file system that lost its power alive, and the next mount would get it back, still dead.
 
-pub(crate) mod home;
+pub(crate) mod data_volume;
 pub(crate) mod inside;
 pub(crate) mod outside;
 pub(crate) mod tools;

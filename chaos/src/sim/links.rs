@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::basics::host_name;
+use super::common::host_name;
 
 /// The cuts of each direction between two nodes, counted.
 #[derive(Debug, Default)]

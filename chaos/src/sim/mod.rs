@@ -5,20 +5,20 @@
 //! serve, and the history that the clients wrote down is judged as a whole. What happened is a trace, and the same seed
 //! gives the same trace.
 
-mod basics;
-mod book;
 mod clients;
+mod common;
 mod faults;
-mod figures;
-mod last;
+mod final_state;
 mod ledger;
 mod links;
-mod look;
 mod net;
+mod observe;
 mod operator;
-mod order;
+mod oracle;
 mod plan;
+mod replacement;
 mod restore;
+mod stats;
 mod trace;
 mod world;
 
@@ -31,15 +31,15 @@ use raft_store::env::sim::Latency;
 
 use crate::checkers;
 use crate::history::{Line, What};
-use book::Book;
 use faults::Faults;
 pub use faults::kinds::Kind;
-pub use figures::Figures;
-use figures::Leaderships;
 use ledger::Recovery;
 use links::{Cut, Links};
-use look::Looks;
+use observe::Observer;
+use oracle::Oracle;
 pub use plan::Plan;
+use stats::Leaderships;
+pub use stats::Stats;
 pub use trace::Trace;
 use world::World;
 
@@ -62,7 +62,7 @@ pub struct Outcome {
     /// All that happened, in order.
     pub trace: Trace,
     /// How much happened.
-    pub figures: Figures,
+    pub figures: Stats,
     /// What clients asked for and were told.
     pub history: Vec<Line>,
 }
@@ -150,9 +150,9 @@ struct Run<'a> {
     sim: turmoil::Sim<'a>,
     world: World,
     links: Links,
-    looks: Looks,
+    looks: Observer,
     leaderships: Leaderships,
-    figures: Figures,
+    figures: Stats,
     /// The machines that are down, each with the links that are cut for it.
     down: BTreeMap<u64, Cut>,
     /// The nodes whose disk has failed them since they were last started, and until when they may stop for it.
@@ -182,11 +182,11 @@ impl Run<'_> {
         }
         Self {
             sim,
-            looks: Looks::new(world.plan.seed),
+            looks: Observer::new(world.plan.seed),
             world,
             links: Links::default(),
             leaderships: Leaderships::default(),
-            figures: Figures::default(),
+            figures: Stats::default(),
             down: BTreeMap::new(),
             blamed: BTreeMap::new(),
             broken: BTreeSet::new(),
@@ -203,9 +203,9 @@ impl Run<'_> {
             nodes: self.world.plan.nodes.clone(),
             pools: clients::pools::facts(),
         };
-        self.world.book.lock().history.note(0, what);
+        self.world.oracle.lock().history.note(0, what);
         self.until("the clients have their pools", FORM_WITHIN, |world| {
-            world.book.lock().have_pools
+            world.oracle.lock().have_pools
         })
     }
 
@@ -272,7 +272,7 @@ impl Run<'_> {
             faults.end_over(self)?;
             self.step()?;
         }
-        self.world.book.lock().closed = true;
+        self.world.oracle.lock().closed = true;
         let end = self.sim.elapsed() + CONVERGE_WITHIN;
         let quiet = self.sim.elapsed() + QUIET;
         while self.sim.elapsed() < quiet || !self.world.has_converged() {
@@ -284,14 +284,14 @@ impl Run<'_> {
             faults.end_over(self)?;
             self.step()?;
         }
-        self.world.audit()?;
+        self.world.verify()?;
         for (_, replica) in self.world.replicas() {
-            last::pods_check(&replica, &self.world.book.lock().ledger)?;
+            final_state::pods_check(&replica, &self.world.oracle.lock().ledger)?;
         }
-        if self.world.book.lock().is_restored() {
+        if self.world.oracle.lock().is_restored() {
             return Ok(());
         }
-        self.world.book.lock().invariants.settle_all()?;
+        self.world.oracle.lock().invariants.settle_all()?;
         self.note_last()
     }
 
@@ -299,18 +299,18 @@ impl Run<'_> {
     fn note_last(&self) -> Result<()> {
         let at = u64::try_from(self.sim.elapsed().as_micros())?;
         for (node, replica) in self.world.replicas() {
-            let (revision, claims) = last::claims(&replica)?;
-            let digest = last::digest(node, revision, &replica)?;
+            let (revision, claims) = final_state::claims(&replica)?;
+            let digest = final_state::digest(node, revision, &replica)?;
             let claims = What::Claims {
                 node,
                 revision,
                 claims,
             };
-            let book = self.world.book.lock();
-            book.history.note(at, claims);
-            book.history.note(at, digest);
+            let oracle = self.world.oracle.lock();
+            oracle.history.note(at, claims);
+            oracle.history.note(at, digest);
         }
-        let verdict = checkers::check(&self.world.book.lock().history.lines());
+        let verdict = checkers::check(&self.world.oracle.lock().history.lines());
         let findings: Vec<String> = verdict.findings.iter().map(ToString::to_string).collect();
         ensure!(
             verdict.is_ok(),
@@ -325,25 +325,29 @@ impl Run<'_> {
     }
 
     fn outcome(&self) -> Outcome {
-        let book = self.world.book.lock();
+        let oracle = self.world.oracle.lock();
         let frames = self.world.air.frames();
-        let figures = Figures {
+        let figures = Stats {
             elections: self.leaderships.count(),
             frames: (frames.lost, frames.twice, frames.late),
-            acknowledged: book.acknowledged,
-            claims: book.claims,
-            unanswered: (book.unknown, book.not_proposed),
+            acknowledged: oracle.acknowledged,
+            claims: oracle.claims,
+            unanswered: (oracle.unknown, oracle.not_proposed),
             ..self.figures.clone()
         };
         Outcome {
-            trace: book.trace.clone(),
+            trace: oracle.trace.clone(),
             figures,
-            history: book.history.lines(),
+            history: oracle.history.lines(),
         }
     }
 
     fn note(&self, what: &str) {
-        self.world.book.lock().trace.event(self.sim.elapsed(), what);
+        self.world
+            .oracle
+            .lock()
+            .trace
+            .event(self.sim.elapsed(), what);
     }
 
     /// The nodes whose machines are up.
@@ -354,11 +358,11 @@ impl Run<'_> {
 
     /// The clients have asked enough, and the backup was taken if one is planned.
     fn has_worked(&self) -> bool {
-        let book = self.world.book.lock();
-        match book.ledger.recovery {
+        let oracle = self.world.oracle.lock();
+        match oracle.ledger.recovery {
             Recovery::None => {
-                book.claims >= CLAIMS_MIN
-                    && book.backup.is_some() == self.world.plan.backup_at.is_some()
+                oracle.claims >= CLAIMS_MIN
+                    && oracle.backup.is_some() == self.world.plan.backup_at.is_some()
             }
             Recovery::Running | Recovery::Ending => false,
             Recovery::Ended { started } => started >= PODS_MIN,
@@ -367,7 +371,7 @@ impl Run<'_> {
 
     /// A member's directory is gone and it has not been replaced yet.
     fn is_replacing(&self) -> bool {
-        self.wiped > 0 && (self.world.book.lock().order.is_some() || self.looks.misses_a_member())
+        self.wiped > 0 && (self.world.oracle.lock().order.is_some() || self.looks.misses_a_member())
     }
 
     /// Whatever becomes of the node, its disk may be the reason.
@@ -403,7 +407,7 @@ impl Run<'_> {
             }
         }
         for id in nodes {
-            self.sim.crash(basics::host_name(id));
+            self.sim.crash(common::host_name(id));
         }
     }
 
@@ -415,7 +419,7 @@ impl Run<'_> {
                     self.blamed.remove(id);
                 }
                 self.links.mend(&self.sim, &cut);
-                self.sim.bounce(basics::host_name(*id));
+                self.sim.bounce(common::host_name(*id));
             }
         }
     }

@@ -29,7 +29,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// What the network does to what a node sends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Weather {
+pub(super) struct LinkConditions {
     /// So many of a thousand frames are lost,
     pub(super) lost: u32,
     /// so many of Raft's questions come twice,
@@ -51,7 +51,7 @@ pub(super) struct Air(Arc<Mutex<AirInner>>);
 #[derive(Debug)]
 struct AirInner {
     random: StdRng,
-    weather: BTreeMap<u64, Weather>,
+    weather: BTreeMap<u64, LinkConditions>,
     promises: Vec<Granted>,
     frames: Frames,
 }
@@ -87,7 +87,7 @@ impl Air {
         })))
     }
 
-    pub(super) fn set(&self, node: u64, weather: Weather) {
+    pub(super) fn set(&self, node: u64, weather: LinkConditions) {
         self.lock().weather.insert(node, weather);
     }
 
@@ -100,7 +100,7 @@ impl Air {
         self.lock().frames
     }
 
-    fn weather(&self, node: u64) -> Weather {
+    fn weather(&self, node: u64) -> LinkConditions {
         self.lock().weather.get(&node).copied().unwrap_or_default()
     }
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Result;
 use node::replica::{MemberError, Replica};
 
-use super::basics::now;
-use super::book::Book;
-use super::order::{Order, Stage};
+use super::common::now;
+use super::oracle::Oracle;
+use super::replacement::{Order, Stage};
 
 /// How often an order is looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -17,10 +17,10 @@ const DEADLINE: Duration = Duration::from_secs(3);
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(5);
 
 /// Sits at one node and does what is ordered.
-pub(super) async fn run(node: u64, replica: Replica, book: Book) -> Result<()> {
+pub(super) async fn run(node: u64, replica: Replica, oracle: Oracle) -> Result<()> {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(order) = take(node, &book) else {
+        let Some(order) = take(node, &oracle) else {
             continue;
         };
         let changed = match replica.member_change(order.change(), DEADLINE).await {
@@ -28,20 +28,20 @@ pub(super) async fn run(node: u64, replica: Replica, book: Book) -> Result<()> {
             Err(MemberError::Unknown { .. }) if order.stage == Stage::Remove => Ok(()),
             other => other,
         };
-        let mut book = book.lock();
-        if book.order.is_some_and(|now| now.stage == order.stage) {
+        let mut oracle = oracle.lock();
+        if oracle.order.is_some_and(|now| now.stage == order.stage) {
             let outcome = match &changed {
                 Ok(()) => "done".to_owned(),
                 Err(error) => error.to_string(),
             };
-            book.trace.event(
+            oracle.trace.event(
                 now(),
                 &format!("operator at node {node}: {order:?}: {outcome}"),
             );
             if changed.is_ok() && order.stage == Stage::Remove {
-                book.invariants.left(order.node);
+                oracle.invariants.left(order.node);
             }
-            book.order = match changed {
+            oracle.order = match changed {
                 Ok(()) => order.next(),
                 Err(_) => Some(Order {
                     taken_at: None,
@@ -52,9 +52,9 @@ pub(super) async fn run(node: u64, replica: Replica, book: Book) -> Result<()> {
     }
 }
 
-fn take(node: u64, book: &Book) -> Option<Order> {
-    let mut book = book.lock();
-    let order = book.order.as_mut()?;
+fn take(node: u64, oracle: &Oracle) -> Option<Order> {
+    let mut oracle = oracle.lock();
+    let order = oracle.order.as_mut()?;
     let is_free = order
         .taken_at
         .is_none_or(|at| now().saturating_sub(at) > GIVEN_UP_AFTER);

@@ -11,11 +11,11 @@ use raft_store::backup::{Backup, BackupStream};
 use raft_store::env::Env;
 use raft_store::env::sim::{SimEnv, SimFs};
 
-use super::basics::{host_name, mix, now};
-use super::book::Book;
 use super::clients::hosts;
 use super::clients::pools::name;
+use super::common::{host_name, mix, now};
 use super::faults::Faults;
+use super::oracle::Oracle;
 use super::plan::Plan;
 use super::{FORM_WITHIN, Run};
 
@@ -23,9 +23,9 @@ use super::{FORM_WITHIN, Run};
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Takes the backup once it is due, unless another node has.
-pub(super) async fn back_up(at: Duration, replica: Replica, book: Book) -> Result<()> {
+pub(super) async fn back_up(at: Duration, replica: Replica, oracle: Oracle) -> Result<()> {
     let (tenant, pool) = (name(hosts::TENANT)?, name("shared")?);
-    while book.lock().backup.is_none() {
+    while oracle.lock().backup.is_none() {
         tokio::time::sleep(LOOK_EVERY).await;
         let has_pools = replica
             .applied()
@@ -35,10 +35,11 @@ pub(super) async fn back_up(at: Duration, replica: Replica, book: Book) -> Resul
         }
         let chunks = BackupStream::of(replica.applied()).await?;
         let bytes = chunks.collect::<Result<Vec<_>, _>>()?.concat();
-        let mut book = book.lock();
-        book.trace
+        let mut oracle = oracle.lock();
+        oracle
+            .trace
             .event(now(), &format!("a backup of {} bytes", bytes.len()));
-        book.backup.get_or_insert(bytes);
+        oracle.backup.get_or_insert(bytes);
     }
     Ok(())
 }
@@ -46,7 +47,7 @@ pub(super) async fn back_up(at: Duration, replica: Replica, book: Book) -> Resul
 impl Run<'_> {
     /// Runs the restored cluster under faults. Its trace continues that of the lost one.
     pub(super) fn restore(&mut self) -> Result<()> {
-        let bytes = self.world.book.lock().backup.take();
+        let bytes = self.world.oracle.lock().backup.take();
         let bytes = bytes.context("a backup was taken")?;
         self.note("all disks are lost, and the backup is restored");
         let plan = Plan {
@@ -60,13 +61,13 @@ impl Run<'_> {
             machine.wall_jump(i64::try_from(run.clock_before.as_millis())?);
         }
         {
-            let (mut lost, mut book) = (self.world.book.lock(), run.world.book.lock());
-            book.trace = std::mem::take(&mut lost.trace);
-            book.ledger = lost.ledger.clone();
-            book.ledger.cluster_lost();
+            let (mut lost, mut oracle) = (self.world.oracle.lock(), run.world.oracle.lock());
+            oracle.trace = std::mem::take(&mut lost.trace);
+            oracle.ledger = lost.ledger.clone();
+            oracle.ledger.cluster_lost();
         }
         let lived = run.restore_from(&bytes).and_then(|()| run.recover());
-        self.world.book.lock().trace = std::mem::take(&mut run.world.book.lock().trace);
+        self.world.oracle.lock().trace = std::mem::take(&mut run.world.oracle.lock().trace);
         self.figures.restores += 1;
         lived.context("after the restore")
     }
@@ -88,7 +89,7 @@ impl Run<'_> {
 
     fn recover(&mut self) -> Result<()> {
         self.until("the restored cluster serves", FORM_WITHIN, |world| {
-            world.book.lock().have_pools
+            world.oracle.lock().have_pools
         })?;
         let mut faults = Faults::new(self.world.plan.seed);
         self.suffer(&mut faults, self.world.plan.duration / 2)?;

@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::invariants::Glimpse;
+use crate::invariants::NodeObservation;
 
 /// A trace; clones write to the same one.
 #[derive(Clone, Default)]
@@ -15,7 +15,7 @@ pub struct Trace(Arc<Mutex<Inner>>);
 #[derive(Default)]
 struct Inner {
     lines: Vec<String>,
-    last: BTreeMap<u64, Glimpse>,
+    last: BTreeMap<u64, NodeObservation>,
 }
 
 impl Trace {
@@ -26,10 +26,10 @@ impl Trace {
     }
 
     /// Notes what a node shows, where it is not what it showed before.
-    pub(super) fn glimpse(&self, at: Duration, glimpse: &Glimpse) {
+    pub(super) fn glimpse(&self, at: Duration, glimpse: &NodeObservation) {
         let mut inner = self.lock();
         if inner.last.insert(glimpse.node, *glimpse) != Some(*glimpse) {
-            let Glimpse {
+            let NodeObservation {
                 node,
                 start,
                 disk,

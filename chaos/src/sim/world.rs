@@ -15,14 +15,14 @@ use raft_store::env::sim::{SimEnv, SimFs};
 use raft_store::{DigestAnswer, StoreOptions};
 use tokio::task::JoinSet;
 
-use super::basics::{host_name, mix, now, peer_address};
-use super::book::Book;
 use super::clients::{self, Seat};
+use super::common::{host_name, mix, now, peer_address};
 use super::net::{Air, SimNet};
 use super::operator;
+use super::oracle::Oracle;
 use super::plan::Plan;
 use super::restore;
-use crate::invariants::{EntryId, Glimpse};
+use crate::invariants::{EntryId, NodeObservation};
 
 const QUEUE_COMMANDS_MAX: usize = 256;
 /// How often a node says how it is.
@@ -34,7 +34,7 @@ const CACHE_BYTES: usize = 32 << 10;
 pub(super) struct World {
     pub(super) plan: Plan,
     machines: BTreeMap<u64, Machine>,
-    pub(super) book: Book,
+    pub(super) oracle: Oracle,
     pub(super) air: Air,
 }
 
@@ -134,7 +134,7 @@ impl Machine {
         self.lock().replica.clone()
     }
 
-    fn glimpse(&self) -> Option<Glimpse> {
+    fn glimpse(&self) -> Option<NodeObservation> {
         let inside = self.lock();
         let replica = inside.replica.as_ref()?;
         let stand = replica.stand();
@@ -144,7 +144,7 @@ impl Machine {
         };
         let (revision, clock_ms) = applied.read(|state| (state.revision(), state.clock().now_ms()));
         let last = applied.last().filter(|last| last.index == mark.index)?;
-        Some(Glimpse {
+        Some(NodeObservation {
             node: inside.id,
             start: inside.starts,
             disk: inside.disks,
@@ -182,7 +182,7 @@ impl World {
         let air = Air::new(mix(plan.seed, u64::MAX, 0));
         Self {
             machines,
-            book: Book::new(),
+            oracle: Oracle::new(),
             air,
             plan,
         }
@@ -191,12 +191,12 @@ impl World {
     /// Puts node `id` on a machine of the simulation.
     pub(super) fn host(&self, sim: &mut turmoil::Sim<'_>, id: u64) {
         let machine = self.machines[&id].clone();
-        let (plan, book, air) = (self.plan.clone(), self.book.clone(), self.air.clone());
+        let (plan, oracle, air) = (self.plan.clone(), self.oracle.clone(), self.air.clone());
         sim.host(host_name(id), move || {
             let (machine, plan) = (machine.clone(), plan.clone());
-            let (book, air) = (book.clone(), air.clone());
+            let (oracle, air) = (oracle.clone(), air.clone());
             async move {
-                run_node(machine, plan, book, air)
+                run_node(machine, plan, oracle, air)
                     .await
                     .map_err(|error| format!("{error:#}").into())
             }
@@ -212,7 +212,7 @@ impl World {
     }
 
     /// What each running node shows of itself.
-    pub(super) fn glimpses(&self) -> Vec<Glimpse> {
+    pub(super) fn glimpses(&self) -> Vec<NodeObservation> {
         self.machines
             .values()
             .filter_map(Machine::glimpse)
@@ -255,11 +255,11 @@ impl World {
     }
 
     /// Every node's state, recomputed the slow way.
-    pub(super) fn audit(&self) -> Result<()> {
+    pub(super) fn verify(&self) -> Result<()> {
         for (id, replica) in self.replicas() {
             replica
                 .applied()
-                .read(allocator::State::audit)
+                .read(allocator::State::verify)
                 .map_err(|failure| anyhow!("node {id}: {failure}"))?;
         }
         Ok(())
@@ -286,7 +286,7 @@ impl World {
 
 /// One start of a node. It returns only when a client was told something that cannot be; a node that stops by itself
 /// says so, and stays as it is until the world takes it away.
-async fn run_node(machine: Machine, plan: Plan, book: Book, air: Air) -> Result<()> {
+async fn run_node(machine: Machine, plan: Plan, oracle: Oracle, air: Air) -> Result<()> {
     let (id, start, env) = {
         let mut inside = machine.lock();
         inside.starts += 1;
@@ -316,12 +316,12 @@ async fn run_node(machine: Machine, plan: Plan, book: Book, air: Air) -> Result<
             think_ms: plan.think_ms,
             secured: plan.secured,
         };
-        tasks.spawn(clients::run(seat, replica.clone(), book.clone()));
+        tasks.spawn(clients::run(seat, replica.clone(), oracle.clone()));
     }
     if let Some(at) = plan.backup_at {
-        tasks.spawn(restore::back_up(at, replica.clone(), book.clone()));
+        tasks.spawn(restore::back_up(at, replica.clone(), oracle.clone()));
     }
-    tasks.spawn(operator::run(id, replica.clone(), book));
+    tasks.spawn(operator::run(id, replica.clone(), oracle));
     tasks.spawn(say(machine.clone(), replica.clone()));
     tokio::select! {
         biased;

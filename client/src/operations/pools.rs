@@ -14,7 +14,7 @@ use super::{Filter, FreeBlocks};
 use crate::call::Failed;
 use crate::error::unknown;
 use crate::request::{Request, Safety};
-use crate::verdict::Cause;
+use crate::retry::Cause;
 use crate::{Answer, Client, Error};
 
 impl Client {

@@ -116,14 +116,14 @@ async fn each_route_lets_in_whom_the_table_names() -> Result<()> {
             let is_of_tenant = operation.path.contains("{tenant}");
             for tenant in ["own", "shared", "foreign"] {
                 let needed = match operation.needs {
-                    Needs::Nothing | Needs::Pass => None,
-                    Needs::Deed(deed) => rank(deed.role().as_str()),
+                    Needs::Nothing | Needs::Credential => None,
+                    Needs::Permission(permission) => rank(permission.role().as_str()),
                 };
                 let may = rank(role) >= needed
                     || (*role == "node" && OF_A_MACHINE.contains(&operation.id));
                 let is_there = place.is_none() || (is_of_tenant && *place == Some(tenant));
                 let expected = match (operation.needs, token) {
-                    (Needs::Nothing, _) | (Needs::Pass, Some(_)) => "",
+                    (Needs::Nothing, _) | (Needs::Credential, Some(_)) => "",
                     (_, None) => "unauthenticated",
                     (_, Some(_)) if may && is_there => "",
                     (_, Some(_)) if is_of_tenant && !is_there => "tenant_not_found",
@@ -443,7 +443,7 @@ async fn an_open_cluster_is_closed_and_a_lost_admin_comes_back() -> Result<()> {
     let file = folder.path().join("token");
     fs::write(&file, FIRST_TOKEN)?;
     cluster.stop(1).await?;
-    cluster.add_switches(&["--bootstrap-token-file", file.to_str().context("a path")?]);
+    cluster.add_flags(&["--bootstrap-token-file", file.to_str().context("a path")?]);
     cluster.start(1)?;
     cluster.ready(1).await?;
     for id in cluster.ids() {

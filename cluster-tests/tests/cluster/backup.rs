@@ -245,8 +245,8 @@ async fn a_restored_cluster_stays_closed_and_takes_a_new_first_token() -> Result
         let another = "fedcba9876543210fedcba9876543210";
         let token = folder.path().join("another");
         fs::write(&token, another)?;
-        let switches = ["--bootstrap-token-file", text(&token)?];
-        let mut other = TestCluster::prepared(1, &switches, None)?;
+        let flags = ["--bootstrap-token-file", text(&token)?];
+        let mut other = TestCluster::prepared(1, &flags, None)?;
         let target = other.data_dir(1).to_owned();
         let mut arguments = vec![
             "restore",

@@ -256,8 +256,8 @@ async fn a_client_is_known_by_the_name_in_its_certificate() -> Result<()> {
     let ours = ours.to_str().context("a path")?;
     let authority = certificates.authority("ours");
     let clients = authority.to_str().context("a path")?;
-    let switches = ["--tls-cert", ours, "--client-ca", clients, "--allow-plain"];
-    let (cluster, _folder) = closed(1, &switches).await?;
+    let flags = ["--tls-cert", ours, "--client-ca", clients, "--allow-plain"];
+    let (cluster, _folder) = closed(1, &flags).await?;
     let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
     admin
         .post("/v1/tenants", &json!({ "name": "acme" }))
@@ -294,7 +294,7 @@ async fn a_failed_handshake_is_explained_by_ipamctl_and_logged_once() -> Result<
         node.to_str().context("a path")?,
         "--allow-plain",
     ];
-    for (switches, trusted, hint, reason) in [
+    for (flags, trusted, hint, reason) in [
         (&secure[..], "theirs", "hint: --ca-file", "alert"),
         (
             &secure[..],
@@ -309,7 +309,7 @@ async fn a_failed_handshake_is_explained_by_ipamctl_and_logged_once() -> Result<
             "--tls-cert",
         ),
     ] {
-        let cluster = TestCluster::prepared(1, switches, None)?.started().await?;
+        let cluster = TestCluster::prepared(1, flags, None)?.started().await?;
         let authority = certificates.authority(trusted);
         for _ in 0..2 {
             let output = ipamctl(&cluster, 1, &authority, &["--timeout", "1", "whoami"])?;

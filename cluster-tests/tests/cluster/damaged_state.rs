@@ -176,7 +176,7 @@ async fn claim_release_on_disk(dir: &Path, node: u64) -> Result<()> {
         generation: None,
     };
     let envelope = Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "".into(),
         command: Command::ClaimRelease(release),

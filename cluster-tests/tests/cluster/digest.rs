@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::crowd::{Crowd, Done, Job};
+use cluster_tests::load::{ClientLoad, Done, Job};
 use cluster_tests::tenant::Tenant;
 use serde_json::json;
 
@@ -15,7 +15,7 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.64.0.0/16"] });
     let tenant = Tenant::with_pool(&mut connection, "digests", &pool).await?;
-    let crowd = Crowd {
+    let crowd = ClientLoad {
         addresses: cluster.addresses(),
         clients: 16,
         tenant: tenant.clone(),
@@ -45,7 +45,7 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     Ok(())
 }
 
-async fn churn(crowd: &Crowd, rounds: usize) -> Result<()> {
+async fn churn(crowd: &ClientLoad, rounds: usize) -> Result<()> {
     for round in 0..rounds {
         let claims: Vec<Job> = (0..1_000)
             .map(|number| Job::Claim(format!("r{round}-{number}")))

@@ -53,7 +53,7 @@ async fn slice(connection: &mut Connection) -> Result<Tenant> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subnet_is_kept_for_the_cluster_that_left_and_is_another_s_when_its_grace_is_over()
 -> Result<()> {
-    let mut cluster = TestCluster::with_switches(&["--insecure", "--test-clock"]).await?;
+    let mut cluster = TestCluster::with_flags(&["--insecure", "--test-clock"]).await?;
     let (mut one, mut two) = (cluster.connection(1), cluster.connection(2));
     let mut three = cluster.connection(3);
     let tenant = slice(&mut one).await?;
@@ -158,7 +158,7 @@ async fn a_subnet_is_kept_for_the_cluster_that_left_and_is_another_s_when_its_gr
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_ends_what_is_due_though_nobody_asks() -> Result<()> {
-    let mut cluster = TestCluster::with_switches(&["--insecure", "--test-clock"]).await?;
+    let mut cluster = TestCluster::with_flags(&["--insecure", "--test-clock"]).await?;
     let mut one = cluster.connection(1);
     let tenant = slice(&mut one).await?;
     let leased =

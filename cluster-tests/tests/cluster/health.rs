@@ -24,9 +24,9 @@ async fn a_node_is_asked_where_its_own_variables_or_its_file_say() -> Result<()>
     let folder = certificates.node("ca", "node", "somewhere.example")?;
     let folder = folder.to_str().context("a path")?;
     for secure in [false, true] {
-        let switches = ["--tls-cert", folder];
-        let switches = if secure { &switches[..] } else { &[] };
-        let mut cluster = TestCluster::prepared(3, switches, None)?;
+        let flags = ["--tls-cert", folder];
+        let flags = if secure { &flags[..] } else { &[] };
+        let mut cluster = TestCluster::prepared(3, flags, None)?;
         cluster.start(1)?;
         let listen = format!("0.0.0.0:{}", cluster.address(1).port());
         let mut variables = vec![("IPAMD_LISTEN", listen.as_str())];

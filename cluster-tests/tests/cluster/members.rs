@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cluster_tests::crowd::{Crowd, Done, Job};
 use cluster_tests::http::Connection;
 use cluster_tests::ledger::Ledger;
-use cluster_tests::steady::Steady;
+use cluster_tests::load::{ClientLoad, Done, Job};
+use cluster_tests::steady_load::SteadyLoad;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
 use cluster_tests::{TestCluster, binary};
@@ -29,7 +29,7 @@ async fn a_wiped_member_is_refused_and_replaced_while_claims_go_on() -> Result<(
     let stop = Arc::new(AtomicBool::new(false));
     let load = tokio::spawn({
         let stop = stop.clone();
-        let crowd = Crowd {
+        let crowd = ClientLoad {
             addresses: others.iter().map(|id| cluster.address(*id)).collect(),
             clients: 4,
             tenant: tenant.clone(),
@@ -161,7 +161,7 @@ async fn one_node_grows_to_five_by_one_command_for_each() -> Result<()> {
     cluster.ready(1).await?;
     let pool = json!({ "name": "p", "cidrs": ["10.96.0.0/16"] });
     Tenant::with_pool(&mut cluster.connection(1), "members", &pool).await?;
-    let steady = Steady::begin(&[cluster.address(1)], "members", "p", 50)?;
+    let steady = SteadyLoad::begin(&[cluster.address(1)], "members", "p", 50)?;
     for id in 2..=5 {
         let address = cluster.peer_address(id);
         cluster.start(id)?;

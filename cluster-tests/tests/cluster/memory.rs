@@ -243,8 +243,8 @@ struct Filling {
 impl Filling {
     async fn start(limits: [Vec<String>; 3], claims: Claims) -> Result<Self> {
         // The log has a line for each claim.
-        let switches = ["--log-filter", "info,openraft=off,node::logging=off"];
-        let mut cluster = TestCluster::prepared(3, &switches, None)?;
+        let flags = ["--log-filter", "info,openraft=off,node::logging=off"];
+        let mut cluster = TestCluster::prepared(3, &flags, None)?;
         for (id, limit) in (1..).zip(limits) {
             cluster.run_under(id, limit);
         }

@@ -110,7 +110,7 @@ async fn a_backup_of_0_2_0_is_restored_whole() -> Result<()> {
     let (file, recorded): (_, Responses) = (data.file("ipamd.backup"), data.json("one.json")?);
     let env = raft_store::env::RealEnv::new();
     let backup = raft_store::backup::Backup::read(raft_store::env::Env::fs(&env).as_ref(), &file)?;
-    ensure!(backup.state().revision() == 71 && backup.state().audit().is_ok());
+    ensure!(backup.state().revision() == 71 && backup.state().verify().is_ok());
 
     let home = TempDir::with_prefix("ipam-released-")?;
     let mut restore = Command::new(binary::ipamd()?);

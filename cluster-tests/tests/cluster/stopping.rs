@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use cluster_tests::process::Process;
-use cluster_tests::steady::Steady;
+use cluster_tests::steady_load::SteadyLoad;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, wait};
 use rustix::process::Signal;
@@ -24,7 +24,7 @@ async fn waits(cluster: &TestCluster, id: u64) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_are_restarted_at_once_while_one_hangs_and_the_quorum_stays() -> Result<()> {
-    let mut cluster = TestCluster::with_switches(&["--stop-wait-ms", "30000"]).await?;
+    let mut cluster = TestCluster::with_flags(&["--stop-wait-ms", "30000"]).await?;
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/12"] });
     Tenant::with_pool(&mut cluster.connection(1), "t", &pool).await?;
     let hung = cluster.follower().await?;
@@ -32,7 +32,7 @@ async fn all_are_restarted_at_once_while_one_hangs_and_the_quorum_stays() -> Res
     cluster.signal(hung, Signal::STOP)?;
     // Until then the leader takes it to be well.
     sleep(Duration::from_secs(4)).await;
-    let steady = Steady::begin(&cluster.addresses(), "t", "p", 100)?;
+    let steady = SteadyLoad::begin(&cluster.addresses(), "t", "p", 100)?;
     let mut leaving = Vec::new();
     for id in &others {
         let process = cluster.process_take(*id)?;
@@ -75,7 +75,7 @@ async fn first_ended(leaving: &mut Vec<(u64, Process)>) -> Result<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_has_waited_for_as_long_as_it_may_stops_all_the_same() -> Result<()> {
-    let mut cluster = TestCluster::with_switches(&["--stop-wait-ms", "500"]).await?;
+    let mut cluster = TestCluster::with_flags(&["--stop-wait-ms", "500"]).await?;
     let (leader, _) = cluster.leader().await?;
     let lost = cluster.follower().await?;
     cluster.kill(lost)?;

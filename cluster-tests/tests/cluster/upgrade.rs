@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use cluster_tests::access::FIRST_TOKEN;
 use cluster_tests::released::{PREVIOUS, Released};
 use cluster_tests::requirements::say;
-use cluster_tests::steady::{Steady, Told};
+use cluster_tests::steady_load::{SteadyLoad, Told};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
@@ -64,7 +64,7 @@ async fn upgrade_under_load(
     let tenant = Tenant::with_pool(&mut cluster.connection(1), "upgrade", &pool).await?;
 
     let nodes = cluster.addresses();
-    let load = Steady::begin_with_token(&nodes, "upgrade", "p", CLAIMS_A_SECOND, token)?;
+    let load = SteadyLoad::begin_with_token(&nodes, "upgrade", "p", CLAIMS_A_SECOND, token)?;
     for order in orders {
         replace(&mut cluster, order, None).await?;
         replace(&mut cluster, order, old.clone()).await?;

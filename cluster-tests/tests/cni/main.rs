@@ -3,9 +3,9 @@
 mod agent;
 mod bridge;
 mod calls;
-mod crowd;
 mod harness;
 mod host_local;
 mod keys;
+mod load;
 mod machine;
 mod recovery;

@@ -23,9 +23,9 @@ use tokio::time::{Instant, timeout};
 use crate::arguments::Agent;
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
-use crate::site::{Site, attachment_of, held};
+use crate::host::{Host, attachment_of, held};
 use crate::state::{Held, NetworkState, Record, boot_id};
-use crate::{ended, install, note, runtime};
+use crate::{install, note, pending_deletes, runtime};
 
 use self::cache::Cached;
 use self::namespaces::{Look, Namespaces};
@@ -87,9 +87,9 @@ async fn round(arguments: &Agent, sightings: &mut Sightings, reports: &mut recov
     for (network, state) in networks {
         let Some(reach) = state.reach() else { continue };
         let swept = async {
-            let site = Site::new(state_dir, &network, reach, DEADLINE)?;
-            ended::deliver(&site, None).await?;
-            sweep(&site, &machine, arguments.grace, sightings).await
+            let host = Host::new(state_dir, &network, reach, DEADLINE)?;
+            pending_deletes::deliver(&host, None).await?;
+            sweep(&host, &machine, arguments.grace, sightings).await
         };
         if let Err(failure) = swept.await {
             note(&format!("network {network}: {failure}"));
@@ -143,7 +143,7 @@ impl Machine {
 
 /// Frees what is left behind in one network.
 async fn sweep(
-    site: &Site,
+    host: &Host,
     machine: &Machine,
     grace: Duration,
     sightings: &mut Sightings,
@@ -151,21 +151,21 @@ async fn sweep(
     let now = Instant::now();
     let mut left: Vec<(Attachment, Held)> = Vec::new();
     let mut seen = Sightings::new();
-    let mut known: Vec<Record> = site.state.all_held();
-    let listed = site.under_its_name().await?;
+    let mut known: Vec<Record> = host.state.all_held();
+    let listed = host.under_its_name().await?;
     for claim in &listed {
-        let Some(attachment) = site.is_own(claim) else {
-            adopt(site, machine, claim);
+        let Some(attachment) = host.is_own(claim) else {
+            adopt(host, machine, claim);
             continue;
         };
         known.retain(|record| record.attachment() != attachment);
-        let record = site.state.held(&attachment);
-        let fate = machine.fate(&site.network, &attachment, record.as_ref());
+        let record = host.state.held(&attachment);
+        let fate = machine.fate(&host.network, &attachment, record.as_ref());
         if fate == Fate::Lives {
             continue;
         }
         let held = held(claim);
-        let key = (site.network.clone(), held.name.clone(), held.generation);
+        let key = (host.network.clone(), held.name.clone(), held.generation);
         let before = sightings.get(&key).copied();
         seen.insert(key, before.unwrap_or(now));
         if fate == Fate::FromBefore || before.is_some_and(|before| now - before >= grace) {
@@ -175,22 +175,22 @@ async fn sweep(
     // Somebody else has freed what these held.
     for record in known {
         let attachment = record.attachment();
-        if machine.fate(&site.network, &attachment, Some(&record)) != Fate::Lives {
-            site.state.forget(&attachment);
+        if machine.fate(&host.network, &attachment, Some(&record)) != Fate::Lives {
+            host.state.forget(&attachment);
         }
     }
-    sightings.retain(|(network, ..), _| *network != site.network);
+    sightings.retain(|(network, ..), _| *network != host.network);
     sightings.extend(seen);
     let claims: Vec<&Held> = left.iter().map(|(_, held)| held).collect();
-    let told = site.release(&claims).await?;
+    let told = host.release(&claims).await?;
     for ((attachment, held), refusal) in left.iter().zip(told) {
         let (address, container) = (&held.address, &attachment.container);
         match refusal {
             None => {
-                site.state.forget(attachment);
+                host.state.forget(attachment);
                 note(&format!(
                     "freed {address}, left behind by container {container} in network {}",
-                    site.network
+                    host.network
                 ));
             }
             Some(failure) => note(&format!(
@@ -198,11 +198,11 @@ async fn sweep(
             )),
         }
     }
-    origin::complete_records(site, &listed).await
+    origin::complete_records(host, &listed).await
 }
 
 /// A claim that was imported says of no machine. If its container lives here, it is this machine's from now on.
-fn adopt(site: &Site, machine: &Machine, claim: &api::views::Claim) {
+fn adopt(host: &Host, machine: &Machine, claim: &api::views::Claim) {
     if claim.labels.0.contains_key(crate::identity::MACHINE) {
         return;
     }
@@ -210,7 +210,7 @@ fn adopt(site: &Site, machine: &Machine, claim: &api::views::Claim) {
         return;
     };
     let lives = |cached: &&Cached| {
-        cached.network == site.network
+        cached.network == host.network
             && cached.attachment == attachment
             && machine.namespaces.look(Path::new(&cached.namespace)) == Look::There
     };
@@ -224,7 +224,7 @@ fn adopt(site: &Site, machine: &Machine, claim: &api::views::Claim) {
         boot: machine.boot.clone(),
         ..Record::new(&attachment, owner.unwrap_or_default())
     };
-    if let Err(error) = site.state.hold(&record) {
+    if let Err(error) = host.state.hold(&record) {
         note(&format!("an imported address was not noted: {error}"));
     }
 }

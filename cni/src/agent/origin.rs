@@ -14,10 +14,10 @@ use super::cache::Cached;
 use crate::config::addresses::{NodeBlock, Origin};
 use crate::config::subnet::{Subnet, is_range_space};
 use crate::failure::{Code, Failure};
+use crate::host::{Host, all_pages, attachment_of, held};
 use crate::note;
 use crate::plan::Target;
 use crate::range_pools::{RangePools, has_address, own_space, pool_name};
-use crate::site::{Site, all_pages, attachment_of, held};
 use crate::state::Held;
 
 /// Annotation of a pool that was created from a guess.
@@ -28,7 +28,7 @@ const BLOCKS_MAX: u16 = 64;
 /// A claim for the address, without a name or an owner, and whether its pool is a guess. Creates the pool of a range if the
 /// backup lacks it.
 pub(super) async fn claim_for(
-    site: &Site,
+    host: &Host,
     listed: &[Claim],
     cached: Option<&Cached>,
     index: usize,
@@ -53,18 +53,18 @@ pub(super) async fn claim_for(
     if known.is_none()
         && let Some(status) = similar.find(|status| status.subnet.0 == subnet)
     {
-        known = of_pool(site, &status.pool, address).await?;
+        known = of_pool(host, &status.pool, address).await?;
     }
     let is_guess = known.is_none();
     let origin = match known {
         Some(origin) => origin,
-        None => guess(site, address, subnet).await?,
+        None => guess(host, address, subnet).await?,
     };
     let target = match origin {
         Origin::Pool(pool) => Target::Pool(pool),
         Origin::Block(pool, block) => block_target(pool, block),
         Origin::Range(subnet) => {
-            let mut pools = RangePools::of(site);
+            let mut pools = RangePools::of(host);
             if is_guess {
                 pools.template.annotations = Labels::from([(GUESSED, "true")]);
             }
@@ -83,7 +83,7 @@ pub(super) async fn claim_for(
     };
     let claim = ClaimCreate {
         cidr: Some(Prefix::single(address).to_string()),
-        ..target.claim(&site.node)
+        ..target.claim(&host.node)
     };
     Ok((claim, is_guess))
 }
@@ -100,13 +100,13 @@ fn block_target(parent: PoolRef, block: NodeBlock) -> Target {
 }
 
 /// Completes the records that lack addresses, origins or labels, from the claims that the cluster has.
-pub(super) async fn complete_records(site: &Site, listed: &[Claim]) -> Result<(), Failure> {
-    for stored in site.state.all_held() {
+pub(super) async fn complete_records(host: &Host, listed: &[Claim]) -> Result<(), Failure> {
+    for stored in host.state.all_held() {
         let attachment = stored.attachment();
         let own = listed
             .iter()
             .filter(|claim| attachment_of(claim).as_ref() == Some(&attachment));
-        let own: Vec<&Claim> = own.filter(|claim| site.is_own(claim).is_some()).collect();
+        let own: Vec<&Claim> = own.filter(|claim| host.is_own(claim).is_some()).collect();
         let mut record = stored.clone();
         if record.claims.is_empty() {
             record.claims = own.iter().map(|claim| held(claim)).collect();
@@ -119,15 +119,15 @@ pub(super) async fn complete_records(site: &Site, listed: &[Claim]) -> Result<()
                 continue;
             };
             let status = &claim.status;
-            one.origin = of_pool(site, &status.pool, status.allocated_cidr.0.first()).await?;
+            one.origin = of_pool(host, &status.pool, status.allocated_cidr.0.first()).await?;
             if record.labels.is_empty() && claim.labels.0.contains_key(crate::identity::MACHINE) {
                 record.labels.clone_from(&claim.labels.0);
             }
         }
         if record != stored
-            && let Some(_lock) = site.state.lock_for_agent(DEADLINE).await
-            && site.state.held(&attachment) == Some(stored)
-            && let Err(error) = site.state.hold(&record)
+            && let Some(_lock) = host.state.lock_for_agent(DEADLINE).await
+            && host.state.held(&attachment) == Some(stored)
+            && let Err(error) = host.state.hold(&record)
         {
             note(&format!("a record could not be completed: {error}"));
         }
@@ -137,11 +137,11 @@ pub(super) async fn complete_records(site: &Site, listed: &[Claim]) -> Result<()
 
 /// The origin of an address in this pool. None if the pool itself is a guess.
 pub(super) async fn of_pool(
-    site: &Site,
+    host: &Host,
     name: &PoolRef,
     address: Address,
 ) -> Result<Option<Origin>, Failure> {
-    let pools = RangePools::of(site);
+    let pools = RangePools::of(host);
     let show = async |name: &PoolRef| match name.tenant {
         Some(_) => Ok(None),
         None => pools.show(&name.name).await,
@@ -152,14 +152,14 @@ pub(super) async fn of_pool(
     if pool.annotations.0.contains_key(GUESSED) {
         return Ok(None);
     }
-    let block = host_block(&pool).filter(|_| is_own(site, &pool));
+    let block = host_block(&pool).filter(|_| is_own(host, &pool));
     let (Some(block), Some(parent)) = (block, &pool.parent) else {
-        let range = range_of(site, &pool, address).map(Origin::Range);
+        let range = range_of(host, &pool, address).map(Origin::Range);
         return Ok(Some(range.unwrap_or_else(|| Origin::Pool(name.clone()))));
     };
     let range = show(parent).await?.filter(crate::range_pools::has_slices);
     Ok(Some(
-        match range.and_then(|pool| range_of(site, &pool, address)) {
+        match range.and_then(|pool| range_of(host, &pool, address)) {
             Some(subnet) => Origin::Range(Subnet {
                 slice: Some(block.prefix_length),
                 ..subnet
@@ -170,14 +170,14 @@ pub(super) async fn of_pool(
 }
 
 /// The range for which the plugin would create this pool.
-fn range_of(site: &Site, pool: &Pool, address: Address) -> Option<Subnet> {
+fn range_of(host: &Host, pool: &Pool, address: Address) -> Option<Subnet> {
     let cidr = pool
         .status
         .cidrs
         .iter()
         .find(|one| one.cidr.0.contains_address(address))?;
     let space = pool.status.space.as_str();
-    let is_own = space == own_space(&site.network);
+    let is_own = space == own_space(&host.network);
     // The own space of another network is used only through ipam.pools.
     let is_shared = is_range_space(space) && !space.starts_with(&own_space(""));
     ((is_own || is_shared) && pool.name.as_str() == pool_name(space, cidr.subnet.0)).then(|| {
@@ -197,17 +197,17 @@ fn host_block(pool: &Pool) -> Option<NodeBlock> {
     })
 }
 
-fn is_own(site: &Site, pool: &Pool) -> bool {
+fn is_own(host: &Host, pool: &Pool) -> bool {
     pool.owner
         .as_ref()
-        .is_some_and(|owner| owner.as_str() == site.node)
+        .is_some_and(|owner| owner.as_str() == host.node)
 }
 
 /// Infers the origin from the pools that contain the address. Without one, it assumes a range of the network.
-async fn guess(site: &Site, address: Address, subnet: Prefix) -> Result<Origin, Failure> {
-    let own = own_space(&site.network);
+async fn guess(host: &Host, address: Address, subnet: Prefix) -> Result<Origin, Failure> {
+    let own = own_space(&host.network);
     let range = Origin::Range(Subnet::plain(subnet, None));
-    let mut pools = containing(site, address).await?;
+    let mut pools = containing(host, address).await?;
     pools.retain(|pool| !pool.annotations.0.contains_key(GUESSED));
     if pools.iter().any(|pool| pool.status.space.as_str() == own) {
         return Ok(range);
@@ -240,7 +240,7 @@ async fn guess(site: &Site, address: Address, subnet: Prefix) -> Result<Origin, 
         [] => {
             note(&format!(
                 "no record names the pool of {address}; assuming the range {subnet} of network {}",
-                site.network
+                host.network
             ));
             return Ok(range);
         }
@@ -271,18 +271,18 @@ async fn guess(site: &Site, address: Address, subnet: Prefix) -> Result<Origin, 
 }
 
 /// The pools that contain the address, as far as this token may see them.
-async fn containing(site: &Site, address: Address) -> Result<Vec<Pool>, Failure> {
+async fn containing(host: &Host, address: Address) -> Result<Vec<Pool>, Failure> {
     let filter = Filter::new().by("contains", address.to_string());
-    let list = async |filter: &Filter| site.client.pool_list(&site.tenant, filter).await;
+    let list = async |filter: &Filter| host.client.pool_list(&host.tenant, filter).await;
     match all_pages(filter, list).await {
         Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => {}
         listed => return Ok(listed?),
     }
     // A token that is limited to some pools may not list, but it names them.
-    let roles = site.client.whoami_show().await?.body.roles;
+    let roles = host.client.whoami_show().await?.body.roles;
     let mut pools = Vec::new();
     for name in roles.iter().flat_map(|role| &role.pools) {
-        let pool = RangePools::of(site).show(name).await?;
+        let pool = RangePools::of(host).show(name).await?;
         pools.extend(pool.filter(|pool| has_address(pool, address)));
     }
     Ok(pools)

@@ -18,10 +18,10 @@ use super::{DEADLINE, Fate, Machine, origin};
 use crate::allocate::taken_by;
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
+use crate::host::{Host, attachment_of, held, is_tenant_missing};
 use crate::identity::Holder;
-use crate::site::{Site, attachment_of, held, is_tenant_missing};
 use crate::state::{Held, LOCK_POLL, NetworkState, Record};
-use crate::{ended, note};
+use crate::{note, pending_deletes};
 
 /// For each request under the lock, which pods wait for.
 const LOCKED_DEADLINE: Duration = Duration::from_secs(5);
@@ -46,23 +46,23 @@ pub(super) async fn recover(
     machine: &Machine,
     reports: &mut Reports,
 ) {
-    let mut groups: BTreeMap<_, (TenantRecovery, Vec<Site>)> = BTreeMap::new();
+    let mut groups: BTreeMap<_, (TenantRecovery, Vec<Host>)> = BTreeMap::new();
     let mut unreachable: Vec<(String, String)> = Vec::new();
     for (network, state) in networks {
         let Some(reach) = state.reach() else { continue };
         let tenant = reach.tenant.clone();
         let asked = async {
-            let site = Site::new(state_dir, network, reach, DEADLINE)?;
-            Ok::<_, Failure>((site.recovery().await?, site))
+            let host = Host::new(state_dir, network, reach, DEADLINE)?;
+            Ok::<_, Failure>((host.recovery().await?, host))
         };
         match asked.await {
-            Ok((Some(status), site)) => {
-                let key = (tenant, site.node.clone(), status.restore_revision);
+            Ok((Some(status), host)) => {
+                let key = (tenant, host.node.clone(), status.restore_revision);
                 groups
                     .entry(key)
                     .or_insert((status, Vec::new()))
                     .1
-                    .push(site);
+                    .push(host);
             }
             Ok((None, _)) => {}
             // The sweep logs the failure.
@@ -92,7 +92,7 @@ pub(super) async fn recover(
 }
 
 async fn recover_tenant(
-    sites: &[Site],
+    sites: &[Host],
     status: &TenantRecovery,
     machine: &Machine,
     mut outcome: Outcome,
@@ -103,12 +103,12 @@ async fn recover_tenant(
     };
     if sites
         .iter()
-        .all(|site| site.state.recovered() == Some(restore_revision))
+        .all(|host| host.state.recovered() == Some(restore_revision))
     {
         return Ok(());
     }
-    for site in sites {
-        recover_network(site, machine, &mut outcome).await?;
+    for host in sites {
+        recover_network(host, machine, &mut outcome).await?;
     }
     let report = RecoveryReport {
         node: first.node.clone(),
@@ -138,8 +138,8 @@ async fn recover_tenant(
     }
     // A guess is corrected if the operator creates the right pool during the recovery.
     if report.conflicts.is_empty() && !(outcome.has_guessed && status.active) {
-        for site in sites {
-            site.state.recovered_remember(restore_revision)?;
+        for host in sites {
+            host.state.recovered_remember(restore_revision)?;
         }
     }
     reports.0.insert(key, report);
@@ -148,27 +148,27 @@ async fn recover_tenant(
 
 /// Fails if it should be tried again soon. What needs an operator becomes a conflict.
 async fn recover_network(
-    site: &Site,
+    host: &Host,
     machine: &Machine,
     outcome: &mut Outcome,
 ) -> Result<(), Failure> {
-    ended::deliver(site, None).await?;
-    let listed = match site.under_its_name().await {
+    pending_deletes::deliver(host, None).await?;
+    let listed = match host.under_its_name().await {
         Err(error) if is_tenant_missing(&error) => Vec::new(),
         listed => listed?,
     };
-    let records = site.state.all_held();
+    let records = host.state.all_held();
     let cached = machine
         .cached
         .iter()
-        .filter(|one| one.network == site.network);
+        .filter(|one| one.network == host.network);
     let attachments: BTreeSet<Attachment> = records
         .iter()
         .map(Record::attachment)
         .chain(cached.map(|one| one.attachment.clone()))
         .collect();
     for attachment in &attachments {
-        recover_attachment(site, machine, &listed, attachment, outcome).await?;
+        recover_attachment(host, machine, &listed, attachment, outcome).await?;
         // Lets waiting calls take the lock.
         tokio::time::sleep(LOCK_POLL * 2).await;
     }
@@ -176,20 +176,20 @@ async fn recover_network(
 }
 
 async fn recover_attachment(
-    site: &Site,
+    host: &Host,
     machine: &Machine,
     listed: &[Claim],
     attachment: &Attachment,
     outcome: &mut Outcome,
 ) -> Result<(), Failure> {
-    let stored = site.state.held(attachment);
-    let Some(mut record) = running(site, machine, listed, attachment) else {
+    let stored = host.state.held(attachment);
+    let Some(mut record) = running(host, machine, listed, attachment) else {
         return Ok(());
     };
-    let cached = machine.cached_of(&site.network, attachment);
+    let cached = machine.cached_of(&host.network, attachment);
     let mut requests = Vec::new();
     for (index, held) in record.claims.iter().enumerate() {
-        let found = origin::claim_for(site, listed, cached, index, held).await;
+        let found = origin::claim_for(host, listed, cached, index, held).await;
         requests.push(found.map(|(claim, is_guess)| {
             outcome.has_guessed |= is_guess;
             ClaimCreate {
@@ -201,17 +201,17 @@ async fn recover_attachment(
             }
         }));
     }
-    let lock = site.state.lock_for_agent(DEADLINE).await;
+    let lock = host.state.lock_for_agent(DEADLINE).await;
     let _lock =
         lock.ok_or_else(|| Failure::new(Code::TryAgain, "the records could not be locked"))?;
-    match running(site, machine, listed, attachment) {
+    match running(host, machine, listed, attachment) {
         None => return Ok(()),
         Some(now) if now == record => {}
         Some(_) => return Err(Failure::new(Code::TryAgain, "a record has changed")),
     }
     let pod = pod_of(&record);
     let mut conflict = |what: &str, reason: &str| {
-        let network = &site.network;
+        let network = &host.network;
         outcome
             .conflicts
             .push(format!("{what} of {pod} in network {network}: {reason}"));
@@ -225,7 +225,7 @@ async fn recover_attachment(
     let mut recovered = 0;
     for (one, request) in record.claims.iter_mut().zip(requests) {
         let claimed = match request {
-            Ok(request) => claim(site, machine, listed, &request).await,
+            Ok(request) => claim(host, machine, listed, &request).await,
             Err(failure) => Err(failure),
         };
         match claimed {
@@ -239,8 +239,8 @@ async fn recover_attachment(
     }
     outcome.recovered += recovered;
     // A 0.2.0 plugin takes no lock. If it has deleted the attachment meanwhile, the sweep releases the claims.
-    if site.state.held(attachment) == stored && Some(&record) != stored.as_ref() {
-        let written = site.state.hold(&record);
+    if host.state.held(attachment) == stored && Some(&record) != stored.as_ref() {
+        let written = host.state.hold(&record);
         written.map_err(|error| Failure::new(Code::File, format!("a record: {error}")))?;
     }
     Ok(())
@@ -248,15 +248,15 @@ async fn recover_attachment(
 
 /// Sends a recovery claim. An open pool displaces nothing, so this releases outdated claims of this host that are in the way.
 async fn claim(
-    site: &Site,
+    host: &Host,
     machine: &Machine,
     listed: &[Claim],
     request: &ClaimCreate,
 ) -> Result<Claim, Failure> {
-    let client = site.client.with_deadline(LOCKED_DEADLINE);
+    let client = host.client.with_deadline(LOCKED_DEADLINE);
     let mut released: Vec<&Claim> = Vec::new();
     loop {
-        let problem = match client.claim_create(&site.tenant, request).await {
+        let problem = match client.claim_create(&host.tenant, request).await {
             Ok(claim) => return Ok(claim.body),
             Err(client::Error::Refused(problem)) => problem,
             Err(error) => return Err(error.into()),
@@ -267,11 +267,11 @@ async fn claim(
                 Some(claim.name.as_str()) == request.name.as_deref()
             }
             Some(ProblemCode::AddressTaken) => {
-                Some(&claim.name) == taken.as_ref() && is_outdated(site, machine, claim)
+                Some(&claim.name) == taken.as_ref() && is_outdated(host, machine, claim)
             }
             _ => false,
         };
-        let own = listed.iter().filter(|claim| site.is_own(claim).is_some());
+        let own = listed.iter().filter(|claim| host.is_own(claim).is_some());
         let Some(outdated) = own
             .filter(|claim| !released.contains(claim))
             .find(is_in_the_way)
@@ -290,20 +290,20 @@ async fn claim(
         // An operator has given the attachment this address in another way. Only a guessed pool is left for the right one.
         if problem.known_code() == Some(ProblemCode::ClaimMismatch)
             && request.cidr == Some(block.to_string())
-            && origin::of_pool(site, &status.pool, block.first())
+            && origin::of_pool(host, &status.pool, block.first())
                 .await?
                 .is_some()
         {
             return Ok(outdated.clone());
         }
-        site.release(&[&held(outdated)]).await?;
+        host.release(&[&held(outdated)]).await?;
         released.push(outdated);
     }
 }
 
 /// Whether the claim's attachment has ended, or has another address now.
-fn is_outdated(site: &Site, machine: &Machine, claim: &Claim) -> bool {
-    let record = attachment_of(claim).and_then(|one| running(site, machine, &[], &one));
+fn is_outdated(host: &Host, machine: &Machine, claim: &Claim) -> bool {
+    let record = attachment_of(claim).and_then(|one| running(host, machine, &[], &one));
     record.is_none_or(|record| {
         let address = held(claim).ip();
         !record.claims.is_empty() && record.claims.iter().all(|one| one.ip() != address)
@@ -319,34 +319,34 @@ fn is_in_use(machine: &Machine, network: &str, record: &Record) -> bool {
 
 /// The record of an attachment that is in use, completed from the runtime's cache and from the backup's claims.
 fn running(
-    site: &Site,
+    host: &Host,
     machine: &Machine,
     listed: &[Claim],
     attachment: &Attachment,
 ) -> Option<Record> {
-    if site.state.is_released(attachment) {
+    if host.state.is_released(attachment) {
         return None;
     }
-    let cached = machine.running_of(&site.network, attachment);
+    let cached = machine.running_of(&host.network, attachment);
     let args = cached.map(Cached::args).unwrap_or_default();
     let holder = Holder {
-        network: &site.network,
-        node: &site.node,
-        machine: &site.machine,
+        network: &host.network,
+        node: &host.node,
+        machine: &host.machine,
         attachment,
     };
     let known = listed
         .iter()
         .filter(|claim| attachment_of(claim).as_ref() == Some(attachment));
     let known: Vec<&Claim> = known.collect();
-    let mut record = match site.state.held(attachment) {
-        Some(record) if is_in_use(machine, &site.network, &record) => record,
+    let mut record = match host.state.held(attachment) {
+        Some(record) if is_in_use(machine, &host.network, &record) => record,
         Some(_) => return None,
         // Its record was lost, or its address is from another plugin.
         None => {
             let owner = known.first().and_then(|claim| claim.owner.as_ref());
             let owner = owner.map(ToString::to_string);
-            let owner = owner.or_else(|| holder.owner(&args, site.reach.sticky).ok());
+            let owner = owner.or_else(|| holder.owner(&args, host.reach.sticky).ok());
             let owner = owner.or_else(|| holder.owner(&args, false).ok())?;
             Record {
                 namespace: cached?.namespace.clone(),

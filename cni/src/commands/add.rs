@@ -7,19 +7,19 @@
 
 use std::time::Duration;
 
-use api::handout::Route;
+use api::network_config::Route;
 use api::requests::ClaimCreate;
 
 use crate::allocate::{Allocated, allocate, undo};
-use crate::answer::{Answer, Ip};
 use crate::call::Call;
 use crate::config::addresses::Addresses;
 use crate::config::{Config, resolver};
-use crate::ended;
 use crate::failure::Failure;
+use crate::host::{Host, held};
 use crate::identity::Holder;
+use crate::pending_deletes;
 use crate::range_pools::{own_space, pool_name};
-use crate::site::{Site, held};
+use crate::result::{Answer, Ip};
 use crate::state::{Held, Record, boot_id, folder_id};
 
 /// Well before a runtime gives up.
@@ -30,28 +30,28 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
     let (state_dir, reach) = (config.state_dir()?, config.reach()?);
     let (network, version) = (config.network.clone(), config.version);
     let addresses = config.addresses(&args)?;
-    let site = Site::new(&state_dir, &network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &network, reach, DEADLINE)?;
     let holder = Holder {
         network: &network,
-        node: &site.node,
-        machine: &site.machine,
+        node: &host.node,
+        machine: &host.machine,
         attachment: &call.attachment,
     };
     let (owner, labels) = (
-        holder.owner(&args, site.reach.sticky)?,
+        holder.owner(&args, host.reach.sticky)?,
         holder.labels(&args),
     );
-    let _lock = site.state.lock_for_call(DEADLINE).await;
-    ended::deliver(&site, Some(&call.attachment)).await?;
+    let _lock = host.state.lock_for_call(DEADLINE).await;
+    pending_deletes::deliver(&host, Some(&call.attachment)).await?;
     let boot = boot_id();
-    let mut before = site.state.held(&call.attachment);
+    let mut before = host.state.held(&call.attachment);
     if let Some(ended) =
         before.take_if(|before| (&before.namespace, &before.boot) != (&call.namespace, &boot))
     {
-        if let Some(failure) = site.release_record(&ended).await? {
+        if let Some(failure) = host.release_record(&ended).await? {
             return Err(failure);
         }
-        site.state.forget(&call.attachment);
+        host.state.forget(&call.attachment);
     }
     let names = (0..addresses.count()).map(|index| ClaimCreate {
         name: Some(holder.claim_name(index)),
@@ -60,11 +60,11 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
         ..ClaimCreate::default()
     });
     let names: Vec<ClaimCreate> = names.collect();
-    let claims = allocate(&site, &addresses, &names, before.is_some()).await?;
+    let claims = allocate(&host, &addresses, &names, before.is_some()).await?;
     let answer = match answer(&network, &claims, &addresses) {
         Ok(answer) => answer,
         Err(failure) => {
-            undo(&site, &claims).await;
+            undo(&host, &claims).await;
             return Err(failure);
         }
     };
@@ -81,12 +81,12 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
         ..Record::new(&call.attachment, owner)
     };
     // The agent frees what is not known here.
-    let kept = site.state.reach_remember(&site.reach);
-    if let Err(error) = kept.and_then(|()| site.state.hold(&record)) {
-        undo(&site, &claims).await;
+    let kept = host.state.reach_remember(&host.reach);
+    if let Err(error) = kept.and_then(|()| host.state.hold(&record)) {
+        undo(&host, &claims).await;
         return Err(Failure::file(&state_dir, &error));
     }
-    site.endpoint_remember();
+    host.endpoint_remember();
     Ok(answer.write(version))
 }
 

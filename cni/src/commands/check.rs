@@ -7,8 +7,8 @@ use api::views::Claim;
 use crate::call::Call;
 use crate::config::Config;
 use crate::failure::{Code, Failure};
+use crate::host::{Host, held};
 use crate::identity::Holder;
-use crate::site::{Site, held};
 use crate::state::Record;
 
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -17,25 +17,25 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
     let args = call.args()?;
     let (state_dir, reach) = (config.state_dir()?, config.reach()?);
     let previous = config.previous_addresses()?;
-    let site = Site::new(&state_dir, &config.network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &config.network, reach, DEADLINE)?;
     let holder = Holder {
-        network: &site.network,
-        node: &site.node,
-        machine: &site.machine,
+        network: &host.network,
+        node: &host.node,
+        machine: &host.machine,
         attachment: &call.attachment,
     };
-    let known = site.state.held(&call.attachment);
+    let known = host.state.held(&call.attachment);
     let record = Record {
         claims: known.map(|record| record.claims).unwrap_or_default(),
-        ..Record::new(&call.attachment, holder.owner(&args, site.reach.sticky)?)
+        ..Record::new(&call.attachment, holder.owner(&args, host.reach.sticky)?)
     };
-    let Err(failure) = compare(&site, &record, &previous).await else {
+    let Err(failure) = compare(&host, &record, &previous).await else {
         return Ok(());
     };
     if failure.code != Code::TryAgain
-        && let Ok(Some(status)) = site.recovery().await
+        && let Ok(Some(status)) = host.recovery().await
         && status.active
-        && site.state.recovered() != status.restore_revision
+        && host.state.recovered() != status.restore_revision
     {
         let message =
             "ipamd was restored, and the agent has not recovered this host's addresses yet";
@@ -44,8 +44,8 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
     Err(failure)
 }
 
-async fn compare(site: &Site, record: &Record, previous: &[String]) -> Result<(), Failure> {
-    let there = site.claims_of(record).await?;
+async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<(), Failure> {
+    let there = host.claims_of(record).await?;
     let differs = |message: String| Err(Failure::new(Code::Differs, message));
     let container = &record.container;
     if there.is_empty() {

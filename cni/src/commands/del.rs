@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::call::Call;
 use crate::config::Config;
-use crate::ended;
 use crate::failure::{Code, Failure};
+use crate::host::Host;
 use crate::identity::Holder;
-use crate::site::Site;
+use crate::pending_deletes;
 use crate::state::{NetworkState, Record};
 
 /// A pod that ends does not wait longer for ipamd: its address is given back later.
@@ -18,11 +18,11 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
     let state = NetworkState::new(&state_dir, &config.network);
     let _lock = state.lock_for_call(DEADLINE).await;
     let known = state.held(&call.attachment);
-    let site = config
+    let host = config
         .reach()
-        .and_then(|reach| Site::new(&state_dir, &config.network, reach, DEADLINE));
-    let site = match (site, &known) {
-        (Ok(site), _) => site,
+        .and_then(|reach| Host::new(&state_dir, &config.network, reach, DEADLINE));
+    let host = match (host, &known) {
+        (Ok(host), _) => host,
         // A configuration or a token that is broken by now keeps no pod from ending.
         (Err(_), Some(record)) => return state.release_later(record),
         // An ADD that succeeded would be known: a container that never got so far must not hang for it.
@@ -35,14 +35,14 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
     };
     let record = match known {
         Some(record) => record,
-        None => unknown(call, &site)?,
+        None => unknown(call, &host)?,
     };
-    let failure = match site.release_record(&record).await {
+    let failure = match host.release_record(&record).await {
         Ok(None) => {
-            site.state.forget(&call.attachment);
-            site.endpoint_remember();
+            host.state.forget(&call.attachment);
+            host.endpoint_remember();
             // They go on waiting if it fails.
-            drop(ended::deliver(&site, None).await);
+            drop(pending_deletes::deliver(&host, None).await);
             return Ok(());
         }
         Ok(Some(failure)) => failure,
@@ -52,19 +52,19 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
         return state.release_later(&record);
     }
     // It would be refused again. What is left, if anything, is an operator's to free.
-    site.state.forget(&call.attachment);
+    host.state.forget(&call.attachment);
     crate::note(&format!("the address was not given back: {failure}"));
     Ok(())
 }
 
 /// What nothing is known of here: its claims are found by their owner.
-fn unknown(call: &Call, site: &Site) -> Result<Record, Failure> {
+fn unknown(call: &Call, host: &Host) -> Result<Record, Failure> {
     let holder = Holder {
-        network: &site.network,
-        node: &site.node,
-        machine: &site.machine,
+        network: &host.network,
+        node: &host.node,
+        machine: &host.machine,
         attachment: &call.attachment,
     };
-    let owner = holder.owner(&call.args().unwrap_or_default(), site.reach.sticky)?;
+    let owner = holder.owner(&call.args().unwrap_or_default(), host.reach.sticky)?;
     Ok(Record::new(&call.attachment, owner))
 }

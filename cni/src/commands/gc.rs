@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::call::Attachment;
 use crate::config::Config;
-use crate::ended;
 use crate::failure::{Code, Failure};
-use crate::site::{Site, held};
+use crate::host::{Host, held};
+use crate::pending_deletes;
 use crate::state::Held;
 
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -20,16 +20,16 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
             interface: valid.interface,
         })
         .collect();
-    let site = Site::new(&state_dir, &config.network, reach, DEADLINE)?;
-    let _lock = site.state.lock_for_call(DEADLINE).await;
-    ended::deliver(&site, None).await?;
-    let own = site.own().await?;
-    site.endpoint_remember();
+    let host = Host::new(&state_dir, &config.network, reach, DEADLINE)?;
+    let _lock = host.state.lock_for_call(DEADLINE).await;
+    pending_deletes::deliver(&host, None).await?;
+    let own = host.own().await?;
+    host.endpoint_remember();
     // After a restore ipamd may not know them, and the agent must not recover them.
-    for record in site.state.all_held() {
+    for record in host.state.all_held() {
         let attachment = record.attachment();
         if !valid.contains(&attachment) && own.iter().all(|(known, _)| *known != attachment) {
-            site.state.forget(&attachment);
+            host.state.forget(&attachment);
         }
     }
     let left = own
@@ -39,11 +39,11 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
         .map(|(attachment, claim)| (attachment, held(claim)))
         .collect();
     let claims: Vec<&Held> = left.iter().map(|(_, held)| held).collect();
-    let told = site.release(&claims).await?;
+    let told = host.release(&claims).await?;
     let mut failures = Vec::new();
     for ((attachment, held), refusal) in left.iter().zip(told) {
         match refusal {
-            None => site.state.forget(attachment),
+            None => host.state.forget(attachment),
             Some(failure) => failures.push(format!("{}: {failure}", held.address)),
         }
     }

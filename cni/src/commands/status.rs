@@ -11,8 +11,8 @@ use crate::config::addresses::{Addresses, Sources};
 use crate::config::subnet::Subnet;
 use crate::config::{Config, StatusFails};
 use crate::failure::{Code, Failure, POOL_FULL};
+use crate::host::Host;
 use crate::range_pools::{has_slices, moved_to, own_space, part_names, pool_name};
-use crate::site::Site;
 
 /// The runtime asks again and again, and waits for the answer.
 const DEADLINE: Duration = Duration::from_millis(300);
@@ -24,19 +24,19 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     let fails = config.status_fails()?;
     let network = config.network.clone();
     let addresses = config.static_addresses()?;
-    let site = Site::new(&state_dir, &network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &network, reach, DEADLINE)?;
     if fails.is_empty() {
         return Ok(());
     }
     // A node without a quorum answers reads, and serves no ADD.
-    let client = site.client.with_consistency(Consistency::Linearizable);
-    let mut pools = pools(&site, &addresses);
+    let client = host.client.with_consistency(Consistency::Linearizable);
+    let mut pools = pools(&host, &addresses);
     if !fails.contains(&StatusFails::Exhausted) {
         pools.truncate(1);
     }
     if pools.is_empty() {
-        let asked = site.client.whoami_show().await;
-        site.endpoint_remember();
+        let asked = host.client.whoami_show().await;
+        host.endpoint_remember();
         return unreachable(&fails, asked.err());
     }
     let end = Instant::now() + DEADLINE;
@@ -57,7 +57,7 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
                     break;
                 }
             };
-            site.endpoint_remember();
+            host.endpoint_remember();
             if let (Some(moved), Some(subnet)) = (moved_to(&pool), &subnet) {
                 names.push(pool_name(moved, subnet.cidr.0));
                 continue;
@@ -82,14 +82,14 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
 }
 
 /// The pools from which an ADD must get something, with their tenants. A set of several subnets is served by any of its pools.
-fn pools(site: &Site, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet>)> {
+fn pools(host: &Host, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet>)> {
     match &addresses.sources {
         Sources::Pools(pools) => {
             let pools = pools.iter().filter_map(|pool| {
                 let tenant = pool
                     .tenant
                     .as_deref()
-                    .map_or(Ok(site.tenant.clone()), Name::new);
+                    .map_or(Ok(host.tenant.clone()), Name::new);
                 Some((tenant.ok()?, pool.name.clone(), None))
             });
             pools.collect()
@@ -97,11 +97,11 @@ fn pools(site: &Site, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet
         Sources::Ranges(sets) => {
             let subnets = sets.iter().map(|set| addresses.layout.subnets(set));
             let alone = subnets.filter(|subnets| subnets.len() == 1).flatten();
-            let space = own_space(&site.network);
+            let space = own_space(&host.network);
             alone
                 .map(|subnet| {
                     (
-                        site.tenant.clone(),
+                        host.tenant.clone(),
                         pool_name(&space, subnet.cidr.0),
                         Some(subnet),
                     )

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use allocator::prefix::{Address, Family};
 use api::fields::PoolRef;
-use api::handout::{Dns, Route};
+use api::network_config::{Dns, Route};
 use api::pool_selector::PoolSelector;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The network configuration that the runtime hands over.
 //!
 //! It is read in steps, so that DEL gives an address back even if the part that says where new ones come from is wrong:
-//! the network's name and version first, then where ipamd is ([`Reach`]), then what an attachment gets ([`addresses`]).
+//! the network's name and version first, then where ipamd is ([`ServerConfig`]), then what an attachment gets ([`addresses`]).
 
 pub(crate) mod addresses;
 pub(crate) mod defaults;
@@ -43,7 +43,7 @@ pub(crate) struct Config {
 /// Where ipamd is, and who asks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Reach {
+pub(crate) struct ServerConfig {
     pub(crate) endpoints: Vec<String>,
     pub(crate) tenant: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -145,7 +145,7 @@ impl Config {
     }
 
     /// Where ipamd is.
-    pub(crate) fn reach(&mut self) -> Result<Reach, Failure> {
+    pub(crate) fn reach(&mut self) -> Result<ServerConfig, Failure> {
         let ipam = &mut self.ipam;
         let endpoints: Vec<String> = ipam.take("endpoints")?.unwrap_or_default();
         if endpoints.is_empty() {
@@ -158,7 +158,7 @@ impl Config {
             let message = format!("ipam.sticky is {other:?}; \"pod\" is all that it may be");
             return Err(Failure::config(message));
         }
-        Ok(Reach {
+        Ok(ServerConfig {
             endpoints,
             tenant: ipam.take("tenant")?.unwrap_or_else(|| TENANT.to_owned()),
             token_file: ipam.take("tokenFile")?,

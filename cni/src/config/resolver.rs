@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use api::handout::Dns;
+use api::network_config::Dns;
 
 use crate::failure::Failure;
 

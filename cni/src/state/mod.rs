@@ -25,7 +25,7 @@ use rustix::fs::{FlockOperation, flock};
 use tokio::time::{Instant, sleep};
 
 use crate::call::Attachment;
-use crate::config::Reach;
+use crate::config::ServerConfig;
 use crate::failure::Failure;
 
 pub(crate) use machine::{boot_id, machine_id, node_file};
@@ -156,13 +156,13 @@ impl NetworkState {
     }
 
     /// Where ipamd was at the last ADD.
-    pub(crate) fn reach(&self) -> Option<Reach> {
+    pub(crate) fn reach(&self) -> Option<ServerConfig> {
         let text = fs::read(self.folder.join("reach.json")).ok()?;
         serde_json::from_slice(&text).ok()
     }
 
     /// Remembers where ipamd is, if that has changed.
-    pub(crate) fn reach_remember(&self, reach: &Reach) -> io::Result<()> {
+    pub(crate) fn reach_remember(&self, reach: &ServerConfig) -> io::Result<()> {
         let path = self.folder.join("reach.json");
         let text = serde_json::to_vec(reach)?;
         if fs::read(&path).is_ok_and(|there| there == text) {

@@ -113,7 +113,7 @@ pub(crate) struct MemberAdd {
     #[arg(long)]
     pub(crate) voter: bool,
     #[command(flatten)]
-    pub(crate) patience: Patience,
+    pub(crate) patience: WaitFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -130,14 +130,14 @@ pub(crate) struct MemberReplace {
     #[arg(long, value_name = "URL")]
     pub(crate) http_url: Option<String>,
     #[command(flatten)]
-    pub(crate) patience: Patience,
+    pub(crate) patience: WaitFlags,
     #[command(flatten)]
     pub(crate) destroy: Destroy,
 }
 
 /// How long a command waits for a node.
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Patience {
+pub(crate) struct WaitFlags {
     /// How long to wait for the node
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub(crate) wait: u64,

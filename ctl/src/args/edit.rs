@@ -3,7 +3,7 @@
 use allocator::name::Name;
 use clap::Args;
 
-use super::handout::HandoutEdit;
+use super::network_config::NetworkConfigEdit;
 use super::shared::{DryRun, ReclaimPolicy, Strategy, name, pair};
 
 /// What an object says of itself.
@@ -99,7 +99,7 @@ pub(crate) struct PoolEdit {
     #[arg(long, value_name = "GATEWAY|none")]
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
-    pub(crate) handout: HandoutEdit,
+    pub(crate) network_config: NetworkConfigEdit,
     /// Seconds for which a released block is kept for its holder, from now on
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) grace: Option<Bound>,

@@ -7,7 +7,7 @@ use api::fields::PoolRef;
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 
-use super::shared::{DryRun, Narrow, name, pair, pool_ref, some_selector};
+use super::shared::{DryRun, ListFilter, name, pair, pool_ref, some_selector};
 
 /// `apply`
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ pub(crate) struct Export {
     #[arg(long, value_parser = name, value_name = "POOL")]
     pub(crate) pool: Option<Name>,
     #[command(flatten)]
-    pub(crate) narrow: Narrow,
+    pub(crate) narrow: ListFilter,
 }
 
 /// A list that can be exported.

@@ -4,7 +4,7 @@ use allocator::name::Name;
 use clap::{Args, ValueEnum};
 use client::Filter;
 
-use super::shared::{Narrow, Paging, Phase, Purpose, name, word};
+use super::shared::{ListFilter, Paging, Phase, Purpose, name, word};
 
 /// `tenant list`
 #[derive(Debug, Args)]
@@ -29,7 +29,7 @@ pub(crate) struct PoolList {
     #[arg(long, value_enum)]
     phase: Option<PoolPhase>,
     #[command(flatten)]
-    narrow: Narrow,
+    narrow: ListFilter,
     #[command(flatten)]
     pub(crate) paging: Paging,
 }
@@ -53,7 +53,7 @@ pub(crate) struct HeldList<P: ValueEnum + Clone + Send + Sync + 'static> {
     #[arg(long, value_name = "TIME")]
     allocated_before: Option<String>,
     #[command(flatten)]
-    narrow: Narrow,
+    narrow: ListFilter,
     #[command(flatten)]
     pub(crate) paging: Paging,
 }

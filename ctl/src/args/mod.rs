@@ -5,8 +5,8 @@ mod cluster;
 mod edit;
 mod events;
 mod files;
-mod handout;
 mod lists;
+mod network_config;
 mod owner;
 mod reconcile;
 mod shared;
@@ -24,12 +24,12 @@ use clap_complete::Shell;
 use shared::{block, name, pool_ref, pool_selector, some_selector};
 
 pub(crate) use access::{Audit, BindingCommand, ConfigCommand, TokenCommand};
-pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, Patience};
+pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
 pub(crate) use edit::{AboutEdit, ClaimEdit, PoolEdit, PoolResize, TenantEdit};
 pub(crate) use events::{Archive, ClusterSettings, History, Watch};
 pub(crate) use files::{Apply, Export, ExportFormat, Exported, Import, Manifests, Source};
-pub(crate) use handout::{Handout, HandoutEdit};
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
+pub(crate) use network_config::{NetworkConfig, NetworkConfigEdit};
 pub(crate) use owner::{Cascade, OwnerCommand, OwnerRelease};
 pub(crate) use reconcile::Reconcile;
 pub(crate) use shared::{
@@ -415,7 +415,7 @@ pub(crate) struct PoolCreate {
     #[arg(long, value_name = "GATEWAY")]
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
-    pub(crate) handout: Handout,
+    pub(crate) network_config: NetworkConfig,
     /// Seconds for which a released block is kept for its holder
     #[arg(long, value_name = "SECONDS")]
     pub(crate) grace: Option<u32>,

@@ -30,7 +30,7 @@ pub(crate) struct About {
 
 /// What a list is narrowed to.
 #[derive(Debug, Args)]
-pub(crate) struct Narrow {
+pub(crate) struct ListFilter {
     /// Only with these labels: app=web,tier!=db,zone in (a,b),!old
     #[arg(long, short = 'l', value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
@@ -64,7 +64,7 @@ impl About {
     }
 }
 
-impl Narrow {
+impl ListFilter {
     /// The filter of a list, with parameters of its own.
     pub(crate) fn filter<const N: usize>(
         &self,

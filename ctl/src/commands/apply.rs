@@ -74,7 +74,7 @@ impl<'a> Run<'a> {
 
     async fn all(mut self, manifests: &Manifests, yes: bool) -> Result<(), Failure> {
         let doomed = match &manifests.selector {
-            None => prune::Doomed::default(),
+            None => prune::PruneCandidate::default(),
             Some(selector) => {
                 let kept = self.documents.iter().map(|document| document.key.clone());
                 let doomed = prune::find(self.context, selector, kept.collect()).await?;

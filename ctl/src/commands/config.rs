@@ -165,7 +165,7 @@ fn read(path: &Path) -> Result<DocumentMut, Failure> {
     }
     let text = text::whole(path)?;
     text.parse().map_err(|error: TomlError| {
-        let error = api::lookalikes::explain(&error.to_string(), &text, error.span());
+        let error = api::confusables::explain(&error.to_string(), &text, error.span());
         Failure::File(format!(
             "{} is not a configuration: {error}",
             path.display()

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::editor::Draft;
 use crate::args::{
-    AboutEdit, ClaimEdit, DryRun, HandoutEdit, PoolEdit, PoolResize, TenantEdit, word,
+    AboutEdit, ClaimEdit, DryRun, NetworkConfigEdit, PoolEdit, PoolResize, TenantEdit, word,
 };
 use crate::context::Context;
 use crate::failure::Failure;
@@ -71,7 +71,7 @@ pub(super) async fn pool(context: &Context, edit: &PoolEdit) -> Result<(), Failu
     }
     insert(&mut patch, "subnet", edit.subnet.as_deref().map(or_none));
     insert(&mut patch, "gateway", edit.gateway.as_deref().map(or_none));
-    handout(&mut patch, &edit.handout)?;
+    network_config(&mut patch, &edit.network_config)?;
     let times = [
         ("graceSeconds", edit.grace),
         ("maxGraceSeconds", edit.max_grace),
@@ -230,7 +230,7 @@ fn about(edit: &AboutEdit) -> Map<String, Value> {
 }
 
 /// What a pool hands out: of each part its own, or the parent's.
-fn handout(patch: &mut Map<String, Value>, edit: &HandoutEdit) -> Result<(), Failure> {
+fn network_config(patch: &mut Map<String, Value>, edit: &NetworkConfigEdit) -> Result<(), Failure> {
     insert(patch, "routes", edit.own.routes());
     insert(patch, "dns", edit.own.dns());
     insert(patch, "mtu", edit.own.mtu);

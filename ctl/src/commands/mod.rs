@@ -27,9 +27,9 @@ use clap::CommandFactory;
 use crate::args::{Cli, Command, History};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::import;
 use crate::output::{self, Output};
 use crate::settings::Settings;
-use crate::transfer;
 
 /// Does what the command line says.
 pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
@@ -91,8 +91,8 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Watch(command) => watch::run(&context, command).await,
         Command::Apply(apply) => apply::run(&context, &apply).await,
         Command::Plan(manifests) => apply::plan(&context, &manifests).await,
-        Command::Export(export) => transfer::export(&context, &export).await,
-        Command::Import(import) => transfer::import(&context, &import).await,
+        Command::Export(export) => import::export(&context, &export).await,
+        Command::Import(import) => import::import(&context, &import).await,
         Command::Cluster(command) => cluster::run(&context, command).await,
         Command::Token(command) => access::token(&context, command).await,
         Command::Binding(command) => access::binding(&context, command).await,

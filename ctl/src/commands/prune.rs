@@ -16,7 +16,7 @@ use crate::progress::Progress;
 
 /// What will be deleted, in this order: claims, then pools, children before their parents.
 #[derive(Debug, Default)]
-pub(super) struct Doomed(Vec<(Key, u64)>);
+pub(super) struct PruneCandidate(Vec<(Key, u64)>);
 
 /// What the selector finds in the tenants of the files, and in that of `--tenant`, and that is not among
 /// `kept`. Each with the generation or revision that it was found with: what becomes of it later is not meant.
@@ -24,7 +24,7 @@ pub(super) async fn find(
     context: &Context,
     selector: &str,
     kept: BTreeSet<Key>,
-) -> Result<Doomed, Failure> {
+) -> Result<PruneCandidate, Failure> {
     let stated = context.settings.stated_tenant();
     let tenants: BTreeSet<Name> = kept
         .iter()
@@ -76,10 +76,12 @@ pub(super) async fn find(
     pools.sort_by_cached_key(|(key, _, _)| std::cmp::Reverse(depth(key)));
     let pools = pools.into_iter().map(|(key, revision, _)| (key, revision));
     let all = claims.into_iter().chain(pools);
-    Ok(Doomed(all.filter(|(key, _)| !kept.contains(key)).collect()))
+    Ok(PruneCandidate(
+        all.filter(|(key, _)| !kept.contains(key)).collect(),
+    ))
 }
 
-impl Doomed {
+impl PruneCandidate {
     /// How many will be.
     pub(super) fn count(&self) -> usize {
         self.0.len()

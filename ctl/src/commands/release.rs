@@ -15,7 +15,7 @@ use crate::output;
 use crate::progress::Progress;
 
 /// A holding that is to end.
-struct Doomed {
+struct PruneCandidate {
     name: Name,
     generation: u64,
 }
@@ -75,7 +75,7 @@ async fn named(context: &Context, tenant: &Name, release: &ClaimRelease) -> Resu
         };
         let name = name.clone();
         match generation {
-            Ok(generation) => doomed.push(Doomed { name, generation }),
+            Ok(generation) => doomed.push(PruneCandidate { name, generation }),
             Err(error) => {
                 if !outcomes.failed(error, String::new) {
                     outcomes.untried = release.names.len() - outcomes.failures.len();
@@ -106,7 +106,7 @@ async fn selected(
     // Of the pages no more is kept than it takes to release what is on them.
     let page = |filter: Filter| async move {
         let answer = context.client.claim_list(tenant, &filter).await?;
-        let items = answer.body.items.into_iter().map(|claim| Doomed {
+        let items = answer.body.items.into_iter().map(|claim| PruneCandidate {
             name: claim.name,
             generation: claim.status.generation,
         });
@@ -137,12 +137,12 @@ async fn all(
     context: &Context,
     tenant: &Name,
     release: &ClaimRelease,
-    doomed: Vec<Doomed>,
+    doomed: Vec<PruneCandidate>,
     outcomes: &mut Outcomes,
 ) {
     let client: Client = context.writer(release.destroy.dry_run);
     let progress = Progress::of_things(doomed.len());
-    for (index, Doomed { name, generation }) in doomed.iter().enumerate() {
+    for (index, PruneCandidate { name, generation }) in doomed.iter().enumerate() {
         progress.done(index);
         match client.claim_release(tenant, name, *generation).await {
             Ok(answer) => outcomes.released.push(answer),

@@ -5,8 +5,8 @@ use api::Problem;
 use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
 use serde_json::{Map, Value};
 
-use super::opened::Opened;
-use super::{Document, Fault, Key, Kind, Paths, Place, without_nulls};
+use super::unwrapped::Opened;
+use super::{Document, DocumentLocation, Fault, Key, Kind, Paths, without_nulls};
 
 /// Checks every field; `tenant` is whose it is where it says nothing of it.
 /// The second is what was made of it, where it is of another system.
@@ -85,7 +85,7 @@ fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<Stri
 }
 
 /// What a problem says of the fields, each as the file writes it.
-pub(crate) fn faults(place: &Place, paths: &Paths, problem: &Problem) -> Vec<Fault> {
+pub(crate) fn faults(place: &DocumentLocation, paths: &Paths, problem: &Problem) -> Vec<Fault> {
     let fields = problem.fields();
     if fields.is_empty() {
         return vec![Fault {
@@ -108,7 +108,7 @@ pub(crate) fn faults(place: &Place, paths: &Paths, problem: &Problem) -> Vec<Fau
 
 /// Claims without a name are for single requests: a file is applied again.
 fn required_name(
-    place: &Place,
+    place: &DocumentLocation,
     paths: &Paths,
     fields: &Map<String, Value>,
 ) -> Result<Name, Vec<Fault>> {
@@ -122,7 +122,7 @@ fn required_name(
     }
 }
 
-fn wrong(place: &Place, path: &str, text: &str, error: &dyn std::fmt::Display) -> Fault {
+fn wrong(place: &DocumentLocation, path: &str, text: &str, error: &dyn std::fmt::Display) -> Fault {
     Fault {
         place: place.clone(),
         text: format!("{path} is {text:?}, which is {error}"),

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value};
 
-use super::opened::{Envelope, Metadata, Opened};
-use super::{Fault, Kind, Paths, Place, milo};
+use super::unwrapped::{Envelope, Metadata, Opened};
+use super::{DocumentLocation, Fault, Kind, Paths, milo};
 
 /// The `apiVersion`s that a document of ours may have.
 const API_VERSIONS: &[&str] = &["v1", "ipamd/v1"];
@@ -26,7 +26,7 @@ const METADATA_IGNORED: &[&str] = &[
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Takes a document out of its envelope.
-pub(super) fn open(place: Place, value: Value) -> Result<Opened, Vec<Fault>> {
+pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<Fault>> {
     let Value::Object(mut fields) = value else {
         return Err(vec![Fault {
             place,
@@ -120,7 +120,11 @@ pub(crate) fn of_another(api_version: Option<&str>, kind: &str) -> Option<String
 }
 
 /// A document of ours in the envelope: the namespace is the tenant.
-fn ours(place: Place, kind: Kind, fields: Map<String, Value>) -> Result<Opened, Vec<Fault>> {
+fn ours(
+    place: DocumentLocation,
+    kind: Kind,
+    fields: Map<String, Value>,
+) -> Result<Opened, Vec<Fault>> {
     let Envelope { metadata, spec, .. } = unpacked(&place, fields)?;
     if let (Kind::Tenant, Some(_)) = (kind, &metadata.namespace) {
         let field = "metadata.namespace";
@@ -176,7 +180,10 @@ fn ours(place: Place, kind: Kind, fields: Map<String, Value>) -> Result<Opened, 
 }
 
 /// Takes metadata and spec apart; `status` is ignored, anything else is a mistake.
-fn unpacked(place: &Place, mut fields: Map<String, Value>) -> Result<Envelope, Vec<Fault>> {
+fn unpacked(
+    place: &DocumentLocation,
+    mut fields: Map<String, Value>,
+) -> Result<Envelope, Vec<Fault>> {
     let mut metadata = taken_object(place, &mut fields, "metadata")?;
     let spec = taken_object(place, &mut fields, "spec")?;
     let status = fields.remove("status").unwrap_or_default();
@@ -224,7 +231,7 @@ fn unpacked(place: &Place, mut fields: Map<String, Value>) -> Result<Envelope, V
 }
 
 fn taken_text(
-    place: &Place,
+    place: &DocumentLocation,
     fields: &mut Map<String, Value>,
     field: &str,
 ) -> Result<Option<String>, Vec<Fault>> {
@@ -236,7 +243,7 @@ fn taken_text(
 }
 
 fn taken_object(
-    place: &Place,
+    place: &DocumentLocation,
     fields: &mut Map<String, Value>,
     field: &str,
 ) -> Result<Map<String, Value>, Vec<Fault>> {

@@ -16,8 +16,8 @@
 use allocator::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
-use super::opened::{Envelope, Opened};
-use super::{Fault, Kind, Paths, Place};
+use super::unwrapped::{Envelope, Opened};
+use super::{DocumentLocation, Fault, Kind, Paths};
 
 /// The group of its kinds.
 pub(crate) const GROUP: &str = "ipam.miloapis.com/";
@@ -49,7 +49,11 @@ pub(crate) fn space_of(scope: &Value) -> Option<String> {
 }
 
 /// A document of Milo's out of its envelope.
-pub(super) fn open(place: Place, kind: &str, envelope: Envelope) -> Result<Opened, Vec<Fault>> {
+pub(super) fn open(
+    place: DocumentLocation,
+    kind: &str,
+    envelope: Envelope,
+) -> Result<Opened, Vec<Fault>> {
     match kind {
         "IPPool" => Conversion::new(place, envelope).pool(),
         "IPClaim" => Conversion::new(place, envelope).claim(),
@@ -62,7 +66,7 @@ pub(super) fn open(place: Place, kind: &str, envelope: Envelope) -> Result<Opene
 }
 
 struct Conversion {
-    place: Place,
+    place: DocumentLocation,
     namespace: Option<String>,
     name: Option<Value>,
     spec: Map<String, Value>,
@@ -74,7 +78,7 @@ struct Conversion {
 }
 
 impl Conversion {
-    fn new(place: Place, envelope: Envelope) -> Self {
+    fn new(place: DocumentLocation, envelope: Envelope) -> Self {
         let Envelope {
             metadata,
             spec,

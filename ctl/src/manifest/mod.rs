@@ -7,9 +7,9 @@
 mod check;
 mod envelope;
 pub(crate) mod milo;
-mod opened;
 mod order;
 mod read;
+mod unwrapped;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ impl Kind {
 
 /// Where a document stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct DocumentLocation {
     /// The file as it was named; `stdin` for `-`.
     pub(crate) file: String,
     /// Its number in the file, from 1.
@@ -58,7 +58,7 @@ pub(crate) struct Place {
     pub(crate) item: Option<usize>,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for DocumentLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, document {}", self.file, self.document)?;
         match self.item {
@@ -103,7 +103,7 @@ impl fmt::Display for Key {
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
     /// Where it stands.
-    pub(crate) place: Place,
+    pub(crate) place: DocumentLocation,
     /// What it describes.
     pub(crate) key: Key,
     /// The fields of the API, and `null` for those that are to be reset.
@@ -199,14 +199,19 @@ impl Paths {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
     /// Where it stands.
-    pub(crate) place: Place,
+    pub(crate) place: DocumentLocation,
     /// The field as the file writes it, what is wrong and what is allowed; or a sentence.
     pub(crate) text: String,
 }
 
 impl Fault {
     /// A field that is not as it should be.
-    pub(crate) fn field(place: &Place, field: &str, problem: &str, allowed: &str) -> Self {
+    pub(crate) fn field(
+        place: &DocumentLocation,
+        field: &str,
+        problem: &str,
+        allowed: &str,
+    ) -> Self {
         Self {
             place: place.clone(),
             text: format!("{}; allowed: {allowed}", field_told(field, problem)),
@@ -233,7 +238,8 @@ pub(crate) fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, F
         let text = format!("error: {}: {}", fault.place, fault.text);
         output::note(&text);
     }
-    let mut places: Vec<&Place> = judged.faults.iter().map(|fault| &fault.place).collect();
+    let mut places: Vec<&DocumentLocation> =
+        judged.faults.iter().map(|fault| &fault.place).collect();
     places.dedup();
     if !places.is_empty() {
         return Err(Failure::Documents {
@@ -266,7 +272,7 @@ pub(crate) fn of_text(text: &str, tenant: Option<&Name>) -> Result<Vec<Document>
 
 /// The fields of the API that an item of a listing comes to, not checked yet; or all that is wrong with it.
 pub(crate) fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
-    let place = Place {
+    let place = DocumentLocation {
         file: String::new(),
         document: 1,
         item: None,
@@ -294,7 +300,7 @@ struct Judged {
     notes: Vec<String>,
 }
 
-fn judge(raw: Vec<(Place, Value)>, tenant: Option<&Name>) -> Judged {
+fn judge(raw: Vec<(DocumentLocation, Value)>, tenant: Option<&Name>) -> Judged {
     let mut judged = Judged::default();
     for (place, value) in raw {
         if value["status"]["phase"] == "Released" {

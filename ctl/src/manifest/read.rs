@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::Place;
+use super::DocumentLocation;
 use crate::failure::Failure;
 use crate::input::documents::of_text;
 use crate::input::text::{named, unreadable, whole};
@@ -17,7 +17,7 @@ const ENDINGS: &[&str] = &["yaml", "yml", "json", "jsonl"];
 /// What files contain.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
-    pub(super) documents: Vec<(Place, Value)>,
+    pub(super) documents: Vec<(DocumentLocation, Value)>,
     /// The files without any document.
     pub(super) empty: Vec<String>,
 }
@@ -94,11 +94,11 @@ fn inside(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
 pub(super) fn documents(
     file: &str,
     text: &str,
-    into: &mut Vec<(Place, Value)>,
+    into: &mut Vec<(DocumentLocation, Value)>,
 ) -> Result<(), Failure> {
     let found = of_text(text).map_err(|reason| Failure::File(format!("{file} {reason}")))?;
     into.extend(found.into_iter().map(|found| {
-        let place = Place {
+        let place = DocumentLocation {
             file: file.to_owned(),
             document: found.document,
             item: found.item,

@@ -1,8 +1,8 @@
 //! Prints data: as a table, as the API's JSON or YAML, or as names.
 
 pub(crate) mod age;
-mod printable;
 mod rows;
+mod sanitize;
 pub(crate) mod table;
 mod tree;
 
@@ -17,7 +17,7 @@ use crate::args::Format;
 use crate::clock;
 use crate::failure::Failure;
 
-pub(crate) use printable::printable;
+pub(crate) use sanitize::printable;
 pub(crate) use table::{Column, column, columns, filled_column, wide_column};
 pub(crate) use tree::TreeRows;
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::printable::printable;
+use super::sanitize::printable;
 
 /// Between two columns.
 const GAP: &str = "   ";

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use serde_json::{Value, json};
 
-use crate::node::Node;
+use crate::mock_node::Node;
 use crate::{LINEARIZABLE, claim, run, tenant};
 
 fn page(items: &[Value]) -> Value {

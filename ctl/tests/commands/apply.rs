@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::edits::pool;
-use super::node::Node;
+use super::mock_node::Node;
 use super::{acme, claim, problem, run, tenant};
 
 const LINEARIZABLE: &str = "consistency=linearizable";

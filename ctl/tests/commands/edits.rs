@@ -3,7 +3,7 @@
 use api::Problem;
 use serde_json::{Value, json};
 
-use super::node::Node;
+use super::mock_node::Node;
 use super::{Outcome, acme, claim, problem, run, tenant};
 
 pub(crate) fn pool() -> Value {

@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
-use super::node::Node;
+use super::mock_node::Node;
 use super::{acme, problem, run, tenant};
 
 #[tokio::test]

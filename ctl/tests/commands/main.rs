@@ -3,21 +3,21 @@
 
 mod all_tenants;
 mod apply;
-mod destroying;
+mod confirmation;
 mod edits;
 mod exit_codes;
-mod node;
+mod import_export;
+mod mock_node;
 mod outages;
 mod owners;
-mod repeats;
-mod transfer;
+mod retries;
 
 use std::process::Stdio;
 
 use api::Problem;
 use api::problem::{CATALOGUE, Code};
 use expect_test::expect;
-use node::Node;
+use mock_node::Node;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::process::Command;

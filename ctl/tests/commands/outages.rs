@@ -8,7 +8,7 @@ use api::problem::Code;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::node::Node;
+use super::mock_node::Node;
 use super::{LINEARIZABLE, acme, claim, problem};
 
 fn no_leader() -> Value {

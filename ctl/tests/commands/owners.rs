@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::node::Node;
+use super::mock_node::Node;
 use super::{LINEARIZABLE, acme, tenant};
 
 const RELEASE: &str = "POST /v1/tenants/acme/owners/release";

@@ -20,7 +20,7 @@ use raft_store::types::{Applied, Payload};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::done::Done;
+use super::completion::Done;
 use super::forward::{Away, Group};
 use super::intake::{Intake, refuse};
 use super::queue::{COMMANDS_MAX, Item, Queue};
@@ -29,7 +29,7 @@ use crate::clock::LogClock;
 use crate::consensus::route::{Route, Router};
 use crate::consensus::{Consensus, Leadership};
 use crate::logging::events;
-use crate::metrics::{life, stages};
+use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
 
 /// The log's clock moves on at least this often.
@@ -297,7 +297,7 @@ impl Driver {
         if answer.swept == Swept::default() {
             return;
         }
-        life::swept(&answer.swept);
+        lifecycle::swept(&answer.swept);
         if answer.swept.more {
             self.due_at = Instant::now();
         }

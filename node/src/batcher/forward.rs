@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_store::AppliedState;
 use tokio::time::{Instant, timeout_at};
 
-use super::done::{Done, Ended};
+use super::completion::{Done, Ended};
 use super::queue::{Item, PATIENCE};
 use super::{Answered, LAST_WORD, Unanswered, Waiting};
 use crate::metrics::stages;

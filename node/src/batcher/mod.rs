@@ -10,13 +10,13 @@
 //! 4. The first command of a cluster is the one that forms it; nothing is handed over before.
 //! 5. What another node sent goes into an entry here or nowhere: there is one hop.
 
-mod done;
+mod capacity;
+mod completion;
 mod driver;
 mod forward;
 mod intake;
 mod queue;
-mod returns;
-mod room;
+mod returning_clients;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,10 +27,10 @@ use raft_store::codec::EncodedCommand;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
-use self::done::{Done, Ended};
+use self::capacity::{Capacity, Permit};
+use self::completion::{Done, Ended};
 use self::intake::Intake;
 use self::queue::Item;
-use self::room::{Place, Room};
 use crate::metrics::stages;
 use crate::peers::wire::NotProposed;
 
@@ -76,7 +76,7 @@ struct Waiting {
     /// `None` for a command of the node's own.
     done: Option<Done>,
     /// A place in the queue, free again when the command leaves it; a command of the node's own takes none.
-    _place: Option<Place>,
+    _place: Option<Permit>,
     /// Another node sent it here, as to the leader.
     is_forwarded: bool,
 }
@@ -86,7 +86,7 @@ struct Waiting {
 pub(crate) struct Batcher {
     intake: Arc<Intake>,
     driver: mpsc::Sender<()>,
-    room: Room,
+    room: Capacity,
     held: Arc<AtomicBool>,
 }
 
@@ -99,7 +99,7 @@ impl Batcher {
         let batcher = Batcher {
             intake: Arc::clone(&intake),
             driver,
-            room: Room::new(waiting_max, WAITING_BYTES_MAX),
+            room: Capacity::new(waiting_max, WAITING_BYTES_MAX),
             held: Arc::clone(&held),
         };
         (batcher, Driver::new(parts, intake, woken, held))
@@ -154,7 +154,7 @@ impl Batcher {
     }
 
     /// A place in the queue for a command that may stand in an entry.
-    fn place(&self, command: &EncodedCommand) -> Result<Place, Unanswered> {
+    fn place(&self, command: &EncodedCommand) -> Result<Permit, Unanswered> {
         let not_proposed = |why| Err(Unanswered::NotProposed(why));
         if command.size() > COMMAND_BYTES_MAX {
             return not_proposed(NotProposed::TooLarge {
@@ -175,7 +175,7 @@ fn item(
     command: EncodedCommand,
     deadline: Instant,
     done: Done,
-    place: Place,
+    place: Permit,
     is_forwarded: bool,
 ) -> Item<Waiting> {
     Item {

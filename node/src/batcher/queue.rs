@@ -8,14 +8,14 @@
 //!    one goes out beside it when it is large itself, or when the first takes longer than [`PATIENCE`]: then a
 //!    disk or a network is slow, and waiting costs more than an entry. A third and further ones, up to
 //!    [`ENTRIES_MAX`], follow only that slowly, so that a distant quorum is kept busy and a near one is not flooded.
-//! 4. What waits when answers go out waits for those who get them and come back: see [`Returns`].
+//! 4. What waits when answers go out waits for those who get them and come back: see [`ReturningClients`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::returns::Returns;
+use super::returning_clients::ReturningClients;
 
 /// Most commands in an entry.
 pub(crate) const COMMANDS_MAX: usize = allocator::command::ENTRY_COMMANDS_MAX;
@@ -48,7 +48,7 @@ pub(crate) struct Queue<T> {
     /// Entries that are out, and when the latest went.
     entries: usize,
     latest_at: Option<Instant>,
-    returns: Returns,
+    returns: ReturningClients,
     /// No item's deadline is before this; `None` when nothing waits.
     first_deadline: Option<Instant>,
 }
@@ -60,7 +60,7 @@ impl<T> Queue<T> {
             items: VecDeque::new(),
             entries: 0,
             latest_at: None,
-            returns: Returns::default(),
+            returns: ReturningClients::default(),
             first_deadline: None,
         }
     }
@@ -189,7 +189,7 @@ impl<T> Queue<T> {
 mod tests {
     use std::time::Duration;
 
-    use super::super::returns::WAIT_FOR_TEN;
+    use super::super::returning_clients::WAIT_FOR_TEN;
     use super::*;
 
     const WAITS: Duration = Duration::from_secs(5);

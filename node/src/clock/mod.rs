@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allocator::command::Stamp;
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use parking_lot::Mutex;
 use raft_store::env::Env;
 

@@ -3,20 +3,20 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use super::{ConfigError, ServeSwitches, required};
+use super::{ConfigError, ServeFlags, required};
 
 /// The part of the switches that tells it.
 #[derive(Debug)]
-pub(crate) struct ListenSwitches {
+pub(crate) struct ListenFlags {
     pub(crate) listen: Option<SocketAddr>,
     pub(crate) tls_cert: Option<PathBuf>,
 }
 
-impl ListenSwitches {
+impl ListenFlags {
     /// The same, and what the file says where these say nothing.
     pub(crate) fn or_of_file(self, file: Option<&Path>) -> Result<Self, ConfigError> {
         let Some(file) = file else { return Ok(self) };
-        let file = ServeSwitches::of_file(file)?;
+        let file = ServeFlags::of_file(file)?;
         Ok(Self {
             listen: self.listen.or(file.listen),
             tls_cert: self.tls_cert.or(file.tls_cert),

@@ -8,22 +8,22 @@
 //!    HTTP by certificates and tokens, the peers' port by certificates of both sides.
 //! 4. What leaves this module is complete: nothing else reads a variable or falls back to a default.
 
+mod flags;
 mod listen;
 mod members;
-mod place;
+mod node_identity;
 mod service;
-mod switches;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(crate) use listen::ListenSwitches;
+pub use flags::ServeFlags;
+pub(crate) use listen::ListenFlags;
 pub use members::{InvalidMembers, Members};
 pub use service::{HeadlessService, InvalidService};
-pub use switches::ServeSwitches;
 
-use self::place::{Place, host_name};
+use self::node_identity::{NodeIdentity, host_name};
 use crate::http::{Issuer, Limits};
 use crate::logging::LogFormat;
 use crate::memory::{self, ByteSize};
@@ -166,23 +166,23 @@ impl Settings {
     ///
     /// # Errors
     /// [`ConfigError`]: the file, a missing or wrong value, or a listener that others can reach.
-    pub fn resolve(switches: ServeSwitches) -> Result<Self, ConfigError> {
-        let told = match &switches.config {
-            None => switches,
+    pub fn resolve(flags: ServeFlags) -> Result<Self, ConfigError> {
+        let told = match &flags.config {
+            None => flags,
             Some(path) => {
-                let file = ServeSwitches::of_file(path)?;
-                switches.or(file)
+                let file = ServeFlags::of_file(path)?;
+                flags.or(file)
             }
         };
         Self::complete(told, &host_name())
     }
 
-    fn complete(told: ServeSwitches, host_name: &str) -> Result<Self, ConfigError> {
-        let Place {
+    fn complete(told: ServeFlags, host_name: &str) -> Result<Self, ConfigError> {
+        let NodeIdentity {
             node_id,
             cluster,
             host,
-        } = Place::find(&told, host_name)?;
+        } = NodeIdentity::find(&told, host_name)?;
         let listen = required(told.listen, "listen")?;
         let peer_listen = required(told.peer_listen, "peer-listen")?;
         let test_clock = told.test_clock.unwrap_or(false);
@@ -269,7 +269,7 @@ impl Settings {
 }
 
 /// The files of both ports.
-fn certificates(told: &ServeSwitches) -> Result<(Option<Files>, Option<Files>), ConfigError> {
+fn certificates(told: &ServeFlags) -> Result<(Option<Files>, Option<Files>), ConfigError> {
     let missing = |switch| ConfigError::Missing {
         switch,
         variable: variable(switch),

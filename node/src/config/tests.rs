@@ -7,7 +7,7 @@ use super::*;
 #[derive(Debug, Parser)]
 struct Command {
     #[command(flatten)]
-    switches: ServeSwitches,
+    flags: ServeFlags,
 }
 
 const COMPLETE: &str = r#"
@@ -18,18 +18,18 @@ const COMPLETE: &str = r#"
     cluster = "1=a:7401,2=b:7401,3=c:7401"
 "#;
 
-fn from_switches(arguments: &[&str]) -> ServeSwitches {
+fn from_flags(arguments: &[&str]) -> ServeFlags {
     Command::try_parse_from([&["ipamd"], arguments].concat())
         .unwrap()
-        .switches
+        .flags
 }
 
 fn with_file(arguments: &[&str], file: &str) -> Result<Settings, ConfigError> {
-    let file = ServeSwitches::from_toml(file).map_err(|reason| ConfigError::FileInvalid {
+    let file = ServeFlags::from_toml(file).map_err(|reason| ConfigError::FileInvalid {
         path: "ipamd.toml".into(),
         reason,
     })?;
-    Settings::complete(from_switches(arguments).or(file), "ipamd-1")
+    Settings::complete(from_flags(arguments).or(file), "ipamd-1")
 }
 
 #[test]
@@ -187,8 +187,8 @@ fn certificates_are_named_as_files_or_by_their_folder() {
 
 #[test]
 fn every_switch_has_its_variable_and_its_key() {
-    let command = ServeSwitches::augment_args(clap::Command::new("ipamd"));
-    let unknown = ServeSwitches::from_toml("no-such-key = 1").unwrap_err();
+    let command = ServeFlags::augment_args(clap::Command::new("ipamd"));
+    let unknown = ServeFlags::from_toml("no-such-key = 1").unwrap_err();
     assert!(unknown.contains("no-such-key"), "{unknown}");
     for argument in command
         .get_arguments()
@@ -315,9 +315,9 @@ fn a_list_of_members_is_parsed_or_refused_with_the_item() {
 
 #[test]
 fn a_missing_file_is_not_an_empty_one() {
-    let switches = from_switches(&["--config", "/nonexistent/ipamd.toml"]);
+    let flags = from_flags(&["--config", "/nonexistent/ipamd.toml"]);
     assert!(matches!(
-        Settings::resolve(switches),
+        Settings::resolve(flags),
         Err(ConfigError::FileUnreadable { .. })
     ));
 }
@@ -333,8 +333,8 @@ const POD: &str = r#"
 "#;
 
 fn pod(arguments: &[&str], host_name: &str) -> Result<Settings, ConfigError> {
-    let file = ServeSwitches::from_toml(POD).unwrap();
-    Settings::complete(from_switches(arguments).or(file), host_name)
+    let file = ServeFlags::from_toml(POD).unwrap();
+    Settings::complete(from_flags(arguments).or(file), host_name)
 }
 
 #[test]
@@ -411,7 +411,7 @@ fn a_pod_that_cannot_know_its_place_is_refused() {
         let error = with_file(&[], &format!("{COMPLETE}\n{extra}")).unwrap_err();
         assert!(error.to_string().contains(expected), "{extra}: {error}");
     }
-    let alone = from_switches(&["--cluster-dns", "a:1", "--node-id", "1"]);
+    let alone = from_flags(&["--cluster-dns", "a:1", "--node-id", "1"]);
     let error = Settings::complete(alone, "ipamd-0")
         .unwrap_err()
         .to_string();

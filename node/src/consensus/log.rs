@@ -18,7 +18,7 @@ use std::ops::RangeBounds;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader, RaftMetrics, ServerState};
 use raft_store::types::{LogEntry, LogId, Member, StorageError, TypeConfig, Vote};

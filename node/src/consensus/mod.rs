@@ -7,15 +7,15 @@
 //!    as a follower, and leads again only by an election with a higher term.
 //! 3. Elections, snapshots and purges happen only when the node asks for them.
 
-mod elector;
-mod heard;
+mod election;
+mod last_contact;
 mod log;
 mod members;
 mod network;
 mod read_index;
 pub(crate) mod route;
-mod silence;
-mod standing;
+mod status;
+mod step_down;
 mod timers;
 
 use std::collections::BTreeMap;
@@ -33,18 +33,18 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::elector::{Elector, MayStand};
-use self::heard::Heard;
+use self::election::{ElectionTimer, MayStand};
+use self::last_contact::LastContact;
 use self::log::{Metrics, RaftLog};
 use self::network::{PeerNetworks, SnapshotsOnTheWay};
-use self::silence::Silence;
+use self::step_down::StepDown;
 use crate::metrics::stages;
 use crate::peers::Directory;
 use crate::peers::wire::{Append, AppendReply, Vote, VoteReply};
 
 pub(crate) use self::members::ChangeError;
 pub(crate) use self::read_index::ReadIndexError;
-pub(crate) use self::standing::{Leadership, Members, Standing};
+pub(crate) use self::status::{Leadership, Members, RaftStatus};
 pub use self::timers::Timers;
 
 /// Longest time that openraft gives the installation of a snapshot; the peers bound each chunk.
@@ -74,11 +74,11 @@ pub(crate) type Outcome = Option<Applied>;
 pub(crate) struct Consensus {
     raft: Raft<TypeConfig>,
     leadership: watch::Receiver<Leadership>,
-    standing: watch::Receiver<Arc<Standing>>,
+    standing: watch::Receiver<Arc<RaftStatus>>,
     timers: Timers,
     leader_heard: Arc<Mutex<Option<Instant>>>,
     may_stand: MayStand,
-    silence: Silence,
+    silence: StepDown,
     snapshots_on_the_way: Arc<SnapshotsOnTheWay>,
 }
 
@@ -108,7 +108,7 @@ impl Consensus {
         let config = config(timers)?;
         let snapshots_on_the_way = Arc::default();
         let synced = log.synced();
-        let heard = Heard::default();
+        let heard = LastContact::default();
         let networks = PeerNetworks::new(
             Arc::clone(&peers),
             timers,
@@ -123,9 +123,9 @@ impl Consensus {
             .await
             .map_err(|error| Stopped::new(&error))?;
         metrics.get_or_init(|| raft.metrics());
-        let silence = Silence::new(raft.clone());
+        let silence = StepDown::new(raft.clone());
         let (publisher, leadership, standing) =
-            standing::publisher(node_id, raft.metrics(), raft.data_metrics(), heard);
+            status::publisher(node_id, raft.metrics(), raft.data_metrics(), heard);
         let consensus = Consensus {
             raft,
             leadership,
@@ -136,7 +136,7 @@ impl Consensus {
             silence: silence.clone(),
             snapshots_on_the_way,
         };
-        let elector = Elector {
+        let elector = ElectionTimer {
             env,
             node_id,
             timers,
@@ -156,12 +156,12 @@ impl Consensus {
     }
 
     /// How this node stands; changes all the time.
-    pub(crate) fn standing(&self) -> Arc<Standing> {
+    pub(crate) fn standing(&self) -> Arc<RaftStatus> {
         Arc::clone(&self.standing.borrow())
     }
 
     /// How this node stands, to wait for a change.
-    pub(crate) fn standing_watch(&self) -> watch::Receiver<Arc<Standing>> {
+    pub(crate) fn standing_watch(&self) -> watch::Receiver<Arc<RaftStatus>> {
         self.standing.clone()
     }
 

@@ -37,9 +37,9 @@ use raft_store::{SnapshotFile, StoreControl, Synced};
 use tokio::time::{Instant, timeout_at};
 
 use super::Timers;
-use super::heard::Heard;
+use super::last_contact::LastContact;
 use crate::metrics::stages;
-use crate::peers::hello::LinkKind;
+use crate::peers::handshake::LinkKind;
 use crate::peers::snapshot::{self, SendError};
 use crate::peers::wire::{self, Append, AppendReply, Reply, Request};
 use crate::peers::{CallError, Directory, Link, Target};
@@ -57,7 +57,7 @@ pub(super) struct PeerNetworks {
     store: StoreControl,
     synced: Synced,
     snapshots_on_the_way: Arc<SnapshotsOnTheWay>,
-    heard: Heard,
+    heard: LastContact,
     outstanding: BTreeMap<u64, (Target, Arc<Outstanding>)>,
 }
 
@@ -68,7 +68,7 @@ impl PeerNetworks {
         store: StoreControl,
         synced: Synced,
         snapshots_on_the_way: Arc<SnapshotsOnTheWay>,
-        heard: Heard,
+        heard: LastContact,
     ) -> PeerNetworks {
         PeerNetworks {
             peers,
@@ -121,7 +121,7 @@ pub(super) struct PeerNetwork {
     store: StoreControl,
     synced: Synced,
     snapshots_on_the_way: Arc<SnapshotsOnTheWay>,
-    heard: Heard,
+    heard: LastContact,
     outstanding: Arc<Outstanding>,
     /// `None` unless the last append that was waited for was answered. A client that only asks whether this node still leads is
     /// used once.
@@ -297,7 +297,7 @@ impl Drop for OnTheWay {
 struct Way {
     node: u64,
     link: Link,
-    heard: Heard,
+    heard: LastContact,
     synced: Synced,
     sync_max: Duration,
 }
@@ -346,7 +346,7 @@ impl Way {
     }
 
     /// An append without entries at the place where `append` begins. openraft does not wait for it.
-    fn send_sign_of_life(&self, append: &Append, limit: Duration) {
+    fn send_heartbeat(&self, append: &Append, limit: Duration) {
         let empty = Append {
             vote: append.vote,
             previous: append.previous,
@@ -395,13 +395,13 @@ impl Outstanding {
         way: &Way,
         append: Append,
         last: LogIdRecord,
-        sign_of_life_max: Duration,
+        heartbeat_timeout: Duration,
     ) -> Result<AppendReply, CallError> {
         let sent = {
             let mut slot = self.0.lock();
             match slot.as_ref().filter(|sent| sent.answers_for(&append)) {
                 Some(sent) => {
-                    way.send_sign_of_life(&append, sign_of_life_max);
+                    way.send_heartbeat(&append, heartbeat_timeout);
                     sent.clone()
                 }
                 None => slot.insert(Sent::start(way, append, last)).clone(),

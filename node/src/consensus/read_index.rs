@@ -12,7 +12,7 @@ use raft_store::codec::{LogIdRecord, VoteRecord};
 use raft_store::types::Member;
 use thiserror::Error;
 
-use super::standing::is_quorum;
+use super::status::is_quorum;
 use super::{Consensus, Stopped};
 use crate::peers::wire::Follower;
 

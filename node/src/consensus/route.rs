@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::Consensus;
-use crate::peers::hello::LinkKind;
+use crate::peers::handshake::LinkKind;
 use crate::peers::{Directory, Link, Target};
 
 /// Where a request for the leader goes.

@@ -25,7 +25,7 @@ const LOG_TAIL_LINES: usize = 12;
 
 /// Where a node is.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct NodeAddresses {
     /// Its id.
     pub(super) id: u64,
     /// Its HTTP address.
@@ -41,7 +41,7 @@ pub(super) struct Place {
 /// A node that runs.
 #[derive(Debug)]
 pub(super) struct Node {
-    pub(super) place: Place,
+    pub(super) place: NodeAddresses,
     child: Child,
 }
 
@@ -49,7 +49,7 @@ impl Node {
     /// Starts a node.
     pub(super) fn start(
         program: &Path,
-        place: Place,
+        place: NodeAddresses,
         cluster: &str,
         secrets: Option<&Secrets>,
     ) -> io::Result<Self> {
@@ -74,7 +74,7 @@ impl Node {
             // Ctrl-C at the terminal is for this process; it then stops the nodes.
             .process_group(0)
             .kill_on_drop(true);
-        for (switch, path) in secrets.iter().flat_map(|secrets| secrets.switches()) {
+        for (switch, path) in secrets.iter().flat_map(|secrets| secrets.flags()) {
             command.arg(switch).arg(path);
         }
         // A variable that is meant for another node must not reach into these.

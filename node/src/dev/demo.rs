@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::asking::{Asking, DemoError, post, text};
-use super::children::Place;
+use super::children::NodeAddresses;
+use super::client::{DemoError, DevClient, post, text};
 use super::secrets::Secrets;
 use super::secure;
 
@@ -16,7 +16,10 @@ const TENANT: &str = "demo";
 
 /// Makes the tenant, its pools and a few claims; what is there already is left as it is. Answers
 /// one line for each.
-pub(super) async fn fill(asking: &Asking, address: SocketAddr) -> Result<Vec<String>, DemoError> {
+pub(super) async fn fill(
+    asking: &DevClient,
+    address: SocketAddr,
+) -> Result<Vec<String>, DemoError> {
     let tenant = json!({"name": TENANT, "description": "made by ipamd dev"});
     post(asking, address, "/v1/tenants".to_owned(), tenant).await?;
     let mut lines = Vec::new();
@@ -79,7 +82,7 @@ fn claims() -> Vec<Value> {
 /// What is printed once the cluster is up: where it is, what is in it, and commands that work as
 /// they stand.
 pub(super) fn guide(
-    places: &[(Place, Option<u32>)],
+    places: &[(NodeAddresses, Option<u32>)],
     shown: &[String],
     secrets: Option<&Secrets>,
     directory: &Path,

@@ -3,8 +3,8 @@
 //! It starts node processes on loopback, waits until they have formed a cluster, fills a tenant
 //! `demo`, prints what to try, and stops them when it is told to stop.
 
-mod asking;
 mod children;
+mod client;
 mod demo;
 mod secrets;
 mod secure;
@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 
-use asking::Asking;
-use children::{Node, Place};
+use children::{Node, NodeAddresses};
+use client::DevClient;
 use secrets::Secrets;
 
 use crate::process::Signals;
 
 pub use crate::fetch::FetchError;
-pub use asking::DemoError;
+pub use client::DemoError;
 pub use secrets::SecretsError;
 
 /// Most nodes of one command.
@@ -35,7 +35,7 @@ const READY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The switches of `ipamd dev`.
 #[derive(Debug, Clone, clap::Args)]
-pub struct DevSwitches {
+pub struct DevFlags {
     /// How many nodes
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     pub nodes: u16,
@@ -125,22 +125,22 @@ pub enum DevError {
 ///
 /// # Errors
 /// [`DevError`]: something is in the way of the start, or every node has ended.
-pub async fn dev(switches: DevSwitches) -> Result<(), DevError> {
+pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     let mut interrupted = Signals::listen()?;
     // Kept until the end, and removed with what the nodes wrote when it is dropped.
-    let (directory, _temporary) = directory(switches.data_dir.as_deref())?;
-    let places = places(&switches, &directory)?;
+    let (directory, _temporary) = directory(flags.data_dir.as_deref())?;
+    let places = places(&flags, &directory)?;
     let cluster = places
         .iter()
         .map(|place| format!("{}={}", place.id, place.peer))
         .collect::<Vec<_>>()
         .join(",");
-    let secrets = if switches.secure {
-        Some(Secrets::make(&directory, switches.listen)?)
+    let secrets = if flags.secure {
+        Some(Secrets::make(&directory, flags.listen)?)
     } else {
         None
     };
-    let asking = Asking::of(secrets)?;
+    let asking = DevClient::of(secrets)?;
     let program = std::env::current_exe()?;
     let mut nodes = Vec::new();
     for place in places {
@@ -152,7 +152,7 @@ pub async fn dev(switches: DevSwitches) -> Result<(), DevError> {
     }
     let outcome = tokio::select! {
         () = interrupted.next() => Ok(()),
-        outcome = run(&mut nodes, &asking, &directory, switches.data_dir.is_some()) => outcome,
+        outcome = run(&mut nodes, &asking, &directory, flags.data_dir.is_some()) => outcome,
     };
     // Whoever read this may be gone already, such as the other end of a pipe on Ctrl-C.
     say("Stopping.\n").ok();
@@ -168,7 +168,7 @@ pub async fn dev(switches: DevSwitches) -> Result<(), DevError> {
 /// Until every node has ended; the caller stops polling it when asked to stop.
 async fn run(
     nodes: &mut Vec<Node>,
-    asking: &Asking,
+    asking: &DevClient,
     directory: &Path,
     kept: bool,
 ) -> Result<(), DevError> {
@@ -204,7 +204,7 @@ async fn run(
     Err(DevError::AllEnded)
 }
 
-async fn ready(node: &mut Node, asking: &Asking) -> Result<(), DevError> {
+async fn ready(node: &mut Node, asking: &DevClient) -> Result<(), DevError> {
     let address = asking.url(node.place.http, "/readyz");
     let waiting = async {
         loop {
@@ -245,8 +245,8 @@ fn directory(given: Option<&Path>) -> Result<(PathBuf, Option<tempfile::TempDir>
 
 /// Where each node will be. Each address is bound once here, so that a port in use is told before
 /// any process is started.
-fn places(switches: &DevSwitches, directory: &Path) -> Result<Vec<Place>, DevError> {
-    let listen = switches.listen;
+fn places(flags: &DevFlags, directory: &Path) -> Result<Vec<NodeAddresses>, DevError> {
+    let listen = flags.listen;
     if !listen.ip().is_loopback() {
         return Err(DevError::NotLoopback(listen));
     }
@@ -267,10 +267,10 @@ fn places(switches: &DevSwitches, directory: &Path) -> Result<Vec<Place>, DevErr
         bound.push(listener);
         Ok(address)
     };
-    (0..switches.nodes)
+    (0..flags.nodes)
         .map(|index| {
             let id = u64::from(index) + 1;
-            Ok(Place {
+            Ok(NodeAddresses {
                 id,
                 http: bind(index * 10)?,
                 peer: bind(index * 10 + 1)?,

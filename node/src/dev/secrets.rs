@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use raft_store::env::{Env, RealEnv};
 
-use crate::tls::authority::{AuthorityError, Make, make};
+use crate::tls::ca::{CaError, Make, make};
 
 /// Where they are.
 #[derive(Debug, Clone)]
@@ -20,7 +20,7 @@ pub(super) struct Secrets {
 pub enum SecretsError {
     /// No certificate could be made.
     #[error("no certificate")]
-    Certificate(#[from] AuthorityError),
+    Certificate(#[from] CaError),
     /// A token could not be written.
     #[error("no token")]
     Token(#[from] io::Error),
@@ -77,7 +77,7 @@ impl Secrets {
     }
 
     /// The switches of a node.
-    pub(super) fn switches(&self) -> [(&'static str, PathBuf); 3] {
+    pub(super) fn flags(&self) -> [(&'static str, PathBuf); 3] {
         let node = self.folder.join("node");
         [
             ("--tls-cert", node.clone()),

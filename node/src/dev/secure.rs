@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use super::asking::{Asking, DemoError, post, text};
+use super::client::{DemoError, DevClient, post, text};
 use super::secrets::Secrets;
 
 /// Whose tokens there are, beside the administrator's: name, role, tenant.
@@ -16,7 +16,7 @@ const TOKENS: [(&str, &str, &str); 3] = [
 
 /// Makes the second tenant, and the tokens that are not there yet.
 pub(super) async fn fill(
-    asking: &Asking,
+    asking: &DevClient,
     secrets: &Secrets,
     address: SocketAddr,
 ) -> Result<(), DemoError> {

@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use raft_store::{AppliedState, Directory};
 use tokio::sync::watch;
 
-use crate::consensus::{Members, Standing};
+use crate::consensus::{Members, RaftStatus};
 use crate::peers::Local;
-use crate::peers::hello::{Card, PROTOCOL};
+use crate::peers::handshake::{Card, PROTOCOL};
 use crate::peers::wire::Introduction;
 
 /// This node, as its connections know it.
@@ -24,7 +24,7 @@ pub(crate) struct LocalNode {
     directory: Arc<Directory>,
     cluster: watch::Sender<Option<u128>>,
     applied: Arc<AppliedState>,
-    standing: OnceLock<watch::Receiver<Arc<Standing>>>,
+    standing: OnceLock<watch::Receiver<Arc<RaftStatus>>>,
 }
 
 impl LocalNode {
@@ -50,7 +50,7 @@ impl LocalNode {
     }
 
     /// Raft has started and says how this node stands.
-    pub(crate) fn attach(&self, standing: watch::Receiver<Arc<Standing>>) {
+    pub(crate) fn attach(&self, standing: watch::Receiver<Arc<RaftStatus>>) {
         assert!(self.standing.set(standing).is_ok(), "Raft starts once");
     }
 

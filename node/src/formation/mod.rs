@@ -17,16 +17,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raft_store::StoreControl;
-use raft_store::backup::Waiting;
+use raft_store::backup::PendingRestore;
 use raft_store::codec::VoteRecord;
 use raft_store::env::Env;
 use raft_store::types::Member;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::causes::with_causes;
 use crate::consensus::{Consensus, Stopped};
-use crate::peers::hello::{Card, MAJORITY_LOST, Refusal, Welcome, way_in};
+use crate::error_chain::with_causes;
+use crate::peers::handshake::{Card, MAJORITY_LOST, Refusal, Welcome, way_in};
 use crate::peers::{DialError, Net, probe};
 
 pub(crate) use local::LocalNode;
@@ -56,7 +56,7 @@ pub(crate) struct Formation {
     /// The members that are named for the first formation, by id, this node among them or not.
     pub(crate) named: BTreeMap<u64, String>,
     /// A restored state with which the cluster forms, in place of an empty one,
-    pub(crate) restored: Option<Waiting>,
+    pub(crate) restored: Option<PendingRestore>,
     /// and where it goes.
     pub(crate) store: StoreControl,
     /// Where the situation is published.
@@ -229,7 +229,7 @@ impl Formation {
     /// Begins with a restored state, which comes as a snapshot from a leadership before the first.
     async fn form_with(
         &self,
-        restored: &Waiting,
+        restored: &PendingRestore,
         members: BTreeMap<u64, Member>,
     ) -> Result<(), String> {
         let snapshot = restored.snapshot(&self.store, members).await;

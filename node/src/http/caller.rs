@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::access::LastToken;
+use super::access::TokenCache;
 use crate::tls::Certificate;
 
 /// A client's connection, with each of its requests. Clones are the same.
@@ -23,7 +23,7 @@ struct Known {
     /// Milliseconds of the process's monotonic time.
     return_at: AtomicU64,
     /// Who it was by its last token, which most send with each request.
-    last_token: LastToken,
+    last_token: TokenCache,
 }
 
 impl Caller {
@@ -33,7 +33,7 @@ impl Caller {
             certificate_name: certificate.and_then(Certificate::common_name),
             certificate_ends_at_ms: certificate.and_then(Certificate::ends_at_ms),
             return_at: AtomicU64::default(),
-            last_token: LastToken::default(),
+            last_token: TokenCache::default(),
         }))
     }
 
@@ -53,7 +53,7 @@ impl Caller {
     }
 
     /// Who it was by its last token.
-    pub(super) fn last_token(&self) -> &LastToken {
+    pub(super) fn last_token(&self) -> &TokenCache {
         &self.0.last_token
     }
 

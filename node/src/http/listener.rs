@@ -38,8 +38,8 @@ use tokio_util::either::Either;
 use tower::ServiceExt;
 
 use super::caller::Caller;
-use super::{Limits, unread};
-use crate::tls::{Connection, Door, Refused, Seldom, certificate_of};
+use super::{Limits, drain_body};
+use crate::tls::{Acceptor, Connection, LogThrottle, Refused, certificate_of};
 
 /// Rest after an accept that failed for want of descriptors or memory: trying again at once would
 /// only burn the processor.
@@ -50,11 +50,11 @@ const EXPIRED_LINGER: Duration = Duration::from_secs(1);
 /// When each kind of refused connection was last logged. A frequent kind hides no other.
 #[derive(Default)]
 struct Refusals {
-    handshake: Seldom,
-    protocol: Seldom,
+    handshake: LogThrottle,
+    protocol: LogThrottle,
 }
 
-fn refused(kind: &Seldom, from: SocketAddr, reason: impl Display) {
+fn refused(kind: &LogThrottle, from: SocketAddr, reason: impl Display) {
     if kind.now() {
         tracing::warn!(%from, reason = reason.to_string(), "a client's connection was refused");
     }
@@ -74,7 +74,7 @@ fn speaks_https() -> String {
 /// Serves until `shutdown` ends, then lets open requests finish, at most `limits.stop_timeout`.
 pub(super) async fn run(
     listener: TcpListener,
-    door: Option<Door>,
+    acceptor: Option<Acceptor>,
     router: Router,
     limits: &Limits,
     shutdown: impl Future<Output = ()>,
@@ -99,13 +99,13 @@ pub(super) async fn run(
             Ok((stream, from)) => {
                 set_options(&stream, from, limits);
                 let (builder, router) = (builder.clone(), router.clone());
-                let (door, watcher) = (door.clone(), graceful.watcher());
+                let (acceptor, watcher) = (acceptor.clone(), graceful.watcher());
                 let (limits, refusals) = (limits.clone(), Arc::clone(&refusals));
                 tasks.spawn(async move {
-                    let opened = match door {
+                    let opened = match acceptor {
                         None => Some(Either::Right(stream)),
-                        Some(door) => {
-                            let opening = opened(&door, stream, from, &refusals);
+                        Some(acceptor) => {
+                            let opening = opened(&acceptor, stream, from, &refusals);
                             timeout(limits.header_timeout, opening).await.ok().flatten()
                         }
                     };
@@ -185,12 +185,12 @@ fn unread_timeout(_stream: &TcpStream, _timeout: Duration) -> std::io::Result<()
 
 /// The connection, if it speaks as the port does. Who speaks HTTP to a port of HTTPS is told.
 async fn opened(
-    door: &Door,
+    acceptor: &Acceptor,
     stream: TcpStream,
     from: SocketAddr,
     refusals: &Refusals,
 ) -> Option<Connection> {
-    match door.open(stream).await {
+    match acceptor.open(stream).await {
         Ok(connection) => Some(connection),
         Err(Refused::Failed(error)) => {
             // Only rustls says `InvalidData`. A load balancer that connects and leaves is no news.
@@ -231,7 +231,7 @@ async fn serve(
     let expired = Arc::new(Notify::new());
     let answering = service_fn(|request: Request<Incoming>| {
         has_asked.store(true, Ordering::Relaxed);
-        let (request, unread) = unread::lend(request, limits);
+        let (request, unread) = drain_body::lend(request, limits);
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller.clone());
         let answering = router.clone().oneshot(request);

@@ -14,17 +14,17 @@ mod access;
 mod answer;
 mod call;
 mod caller;
-mod edge;
+mod drain_body;
+mod fairness;
 mod limits;
 mod listener;
-mod neighbours;
+mod middleware;
+mod observe;
 mod operations;
 mod read;
 mod request_id;
 mod router;
 mod server;
-mod tell;
-mod unread;
 mod watch;
 mod write;
 
@@ -38,15 +38,15 @@ pub use self::access::{
 pub use self::limits::Limits;
 pub use self::server::Server;
 pub use crate::metrics::MetricsError;
-use crate::tls::Door;
+use crate::tls::Acceptor;
 
 /// Serves on a listener until `shutdown` ends, then ends the watches and lets open requests finish.
 ///
 /// The caller owns the socket and the signal, so a test binds port 0 and stops the server in the
-/// way production does. With a `door` the port speaks HTTPS.
+/// way production does. With a `acceptor` the port speaks HTTPS.
 pub async fn run(
     listener: TcpListener,
-    door: Option<Door>,
+    acceptor: Option<Acceptor>,
     server: Server,
     shutdown: impl Future<Output = ()>,
 ) {
@@ -56,7 +56,7 @@ pub async fn run(
         server.feed().end();
     };
     tokio::select! {
-        () = listener::run(listener, door, router, server.limits(), shutdown) => {}
+        () = listener::run(listener, acceptor, router, server.limits(), shutdown) => {}
         () = server.housekeeping() => {}
     }
 }

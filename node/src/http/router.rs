@@ -15,7 +15,7 @@ use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
 
-use super::edge::{self, Kind, Route};
+use super::middleware::{self, Kind, Route};
 use super::operations::handler;
 use super::server::Server;
 use crate::metrics::http::RouteMetrics;
@@ -45,14 +45,18 @@ pub(super) fn router(server: &Server) -> Router {
         let (server, metrics) = (server.clone(), Arc::clone(&unrouted));
         let methods = methods.fallback(move |request: Request| {
             let problem = Problem::method_not_allowed(request.method().as_str(), &allowed);
-            ready(edge::serve_unrouted(&server, &metrics, &request, problem))
+            ready(middleware::serve_unrouted(
+                &server, &metrics, &request, problem,
+            ))
         });
         router = router.route(&path, methods);
     }
     let server = server.clone();
     router.fallback(move |request: Request| {
         let problem = Problem::not_found(request.uri().path());
-        ready(edge::serve_unrouted(&server, &unrouted, &request, problem))
+        ready(middleware::serve_unrouted(
+            &server, &unrouted, &request, problem,
+        ))
     })
 }
 
@@ -79,7 +83,7 @@ fn served(server: &Server, operation: &'static Operation) -> MethodRouter {
     };
     // A service is called as it is; a handler of axum would be boxed once more for each request.
     let service = tower::service_fn(move |request: Request| {
-        edge::serve(server.clone(), Arc::clone(&route), request).map(Ok::<_, Infallible>)
+        middleware::serve(server.clone(), Arc::clone(&route), request).map(Ok::<_, Infallible>)
     });
     let methods = on_service(method, service);
     if operation

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::Limits;
 use super::access::{Access, AccessOptions};
 use super::answer::Stamp;
-use super::neighbours::Neighbours;
+use super::fairness::Fairness;
 use super::request_id::RequestId;
 use super::watch::feed::Feed;
 use crate::logging::DroppedLines;
@@ -32,7 +32,7 @@ struct Shared {
     limits: Limits,
     access: Access,
     in_flight: Semaphore,
-    neighbours: Neighbours,
+    fairness: Fairness,
     /// Bytes of their bodies.
     bodies: Semaphore,
     searches: Arc<Semaphore>,
@@ -65,11 +65,11 @@ impl Server {
         let bodies = Semaphore::new(bodies.min(Semaphore::MAX_PERMITS));
         let feed = Feed::new(limits.watches_max);
         let request_id_prefix = format!("{:016x}-", env.random_u64());
-        let neighbours = Neighbours::new(&limits, replica.crowds());
+        let fairness = Fairness::new(&limits, replica.crowds());
         let access = Access::new(Arc::clone(&env), replica.clone(), access);
         Ok(Self(Arc::new(Shared {
             access,
-            neighbours,
+            fairness,
             env,
             replica,
             limits,
@@ -132,8 +132,8 @@ impl Server {
     }
 
     /// The places of each tenant and token.
-    pub(super) fn neighbours(&self) -> &Neighbours {
-        &self.0.neighbours
+    pub(super) fn fairness(&self) -> &Fairness {
+        &self.0.fairness
     }
 
     /// A place among the requests that are worked on; `None` when there is none left.

@@ -13,7 +13,7 @@ use hyper::header::{HeaderValue, LOCATION};
 use super::answer::{self, Answered, Failure, Stamp};
 use super::call::Call;
 use super::server::Server;
-use crate::metrics::life;
+use crate::metrics::lifecycle;
 use crate::replica::{ProposeError, Proposed};
 
 /// What the state machine answered, and who led it there.
@@ -135,7 +135,7 @@ pub(super) async fn write(
     };
     let once = may_undo_something_newer(&command);
     let envelope = Envelope {
-        pass: call.admitted.pass.clone(),
+        credential: call.admitted.credential.clone(),
         actor: call.actor().into(),
         source: call.source().into(),
         command,
@@ -153,7 +153,7 @@ pub(super) async fn write(
         other => undecided(&other),
     })?;
     if !dry_run {
-        life::swept(&answer.swept);
+        lifecycle::swept(&answer.swept);
     }
     call.admitted.conceal(&mut answer.result);
     let room = answer.result.as_ref().err();

@@ -12,7 +12,7 @@ mod exposition;
 pub(crate) mod history;
 pub(crate) mod http;
 pub(crate) mod issuers;
-pub(crate) mod life;
+pub(crate) mod lifecycle;
 pub(crate) mod memory;
 mod pools;
 mod raft;
@@ -90,7 +90,7 @@ fn install() -> Result<PrometheusHandle, MetricsError> {
 /// Tells the recorder what each metric is.
 pub(crate) fn describe() {
     allocations::describe();
-    life::describe();
+    lifecycle::describe();
     memory::describe();
     history::describe();
     http::describe();

@@ -344,7 +344,7 @@ mod tests {
             },
         )));
         let envelope = |command| Envelope {
-            pass: None,
+            credential: None,
             actor: "".into(),
             source: "".into(),
             command,

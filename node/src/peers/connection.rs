@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::frame::{Assembler, Frames, Kind, Message, frames};
-use super::hello::{Card, Hello, LinkKind, Refusal, TLS_MIGRATION, Welcome, judge_welcome};
+use super::handshake::{Card, Hello, LinkKind, Refusal, TLS_MIGRATION, Welcome, judge_welcome};
 use super::net::Net;
 
 /// The half of a connection that messages are read from.

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::connection::{DialError, Local, Target};
-use super::hello::{Card, LinkKind};
+use super::handshake::{Card, LinkKind};
 use super::link::Link;
 use super::net::Net;
 

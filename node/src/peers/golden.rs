@@ -2,7 +2,7 @@
 
 use raft_store::codec::{Record, STATE_VERSION, decode, encode};
 
-use super::hello::{Hello, Refusal, Welcome};
+use super::handshake::{Hello, Refusal, Welcome};
 use super::wire::{Reply, Request};
 
 #[path = "../../../raft-store/src/codec/golden/mod.rs"]

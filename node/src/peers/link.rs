@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::connection::{DialError, Local, Target, decode, dial, read_message, write_all};
 use super::frame::{Assembler, Frames, Kind, Message, UNANSWERED};
-use super::hello::{Card, LinkKind, Refusal};
+use super::handshake::{Card, LinkKind, Refusal};
 use super::net::Net;
 use super::wire::{Reply, Request};
 

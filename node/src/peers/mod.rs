@@ -7,12 +7,12 @@
 //! 3. Every call has a deadline, and its caller learns whether the peer may have acted on it.
 
 mod connection;
+pub mod decode;
 mod directory;
 mod frame;
-pub(crate) mod hello;
+pub(crate) mod handshake;
 mod link;
 mod net;
-pub mod reading;
 mod secure;
 mod server;
 mod service;

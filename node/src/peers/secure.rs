@@ -15,9 +15,9 @@ use tokio_rustls::TlsConnector;
 
 use super::connection::{PeerWithoutTls, read_one, write_record};
 use super::frame::{Kind, frames};
-use super::hello::Refusal;
+use super::handshake::Refusal;
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin, TokioNet, tcp_connect};
-use crate::tls::{Connection, Door, Refused, Seldom, certificate_of, host_of};
+use crate::tls::{Acceptor, Connection, LogThrottle, Refused, certificate_of, host_of};
 
 /// How long a handshake may take.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -28,12 +28,12 @@ const HANDSHAKES_MAX: usize = 64;
 
 /// TCP with TLS, both sides of which show a certificate.
 #[derive(Debug, Clone)]
-pub struct SecureNet(Door);
+pub struct SecureNet(Acceptor);
 
 impl SecureNet {
     /// Connections that begin as the door says.
-    pub fn new(door: Door) -> Self {
-        Self(door)
+    pub fn new(acceptor: Acceptor) -> Self {
+        Self(acceptor)
     }
 }
 
@@ -55,7 +55,7 @@ impl Net for SecureNet {
         Box::pin(async move {
             let listener = SecureListener {
                 tcp: TcpListener::bind(address).await?,
-                door: self.0.clone(),
+                acceptor: self.0.clone(),
                 handshakes: JoinSet::new(),
                 refused: Arc::default(),
             };
@@ -64,10 +64,10 @@ impl Net for SecureNet {
     }
 }
 
-async fn secured(door: &Door, address: &str) -> io::Result<BoxStream> {
+async fn secured(acceptor: &Acceptor, address: &str) -> io::Result<BoxStream> {
     let host = ServerName::try_from(host_of(address).to_owned());
     let host = host.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
-    let keys = door.keys().client().ok_or(io::ErrorKind::Unsupported)?;
+    let keys = acceptor.keys().client().ok_or(io::ErrorKind::Unsupported)?;
     let stream = tcp_connect(address).await?;
     let stream = TlsConnector::from(keys).connect(host, stream).await?;
     Ok(Box::new(stream))
@@ -89,9 +89,9 @@ fn speaks_otherwise(error: &io::Error) -> bool {
 
 struct SecureListener {
     tcp: TcpListener,
-    door: Door,
+    acceptor: Acceptor,
     handshakes: JoinSet<Option<(Connection, String)>>,
-    refused: Arc<Seldom>,
+    refused: Arc<LogThrottle>,
 }
 
 impl std::fmt::Debug for SecureListener {
@@ -122,7 +122,7 @@ impl Listener for SecureListener {
                     arrived = arriving => {
                         let (stream, from) = arrived?;
                         stream.set_nodelay(true)?;
-                        let opening = opened(self.door.clone(), stream, from.to_string(), Arc::clone(&self.refused));
+                        let opening = opened(self.acceptor.clone(), stream, from.to_string(), Arc::clone(&self.refused));
                         self.handshakes.spawn(opening);
                     }
                 }
@@ -137,12 +137,12 @@ impl Listener for SecureListener {
 
 /// The connection, if it was let in.
 async fn opened(
-    door: Door,
+    acceptor: Acceptor,
     stream: TcpStream,
     from: String,
-    refused: Arc<Seldom>,
+    refused: Arc<LogThrottle>,
 ) -> Option<(Connection, String)> {
-    let reason = match timeout(HANDSHAKE_MAX, door.open(stream)).await {
+    let reason = match timeout(HANDSHAKE_MAX, acceptor.open(stream)).await {
         Ok(Ok(connection)) => return Some((connection, from)),
         Ok(Err(Refused::Plain(stream))) => {
             // The connection ends whether or not the peer gets the reason.

@@ -22,12 +22,12 @@ use tokio_util::task::TaskTracker;
 
 use super::connection::{Local, decode, read_message, read_one, write_all, write_record};
 use super::frame::{Assembler, Frames, Kind, Message, UNANSWERED, frames};
-use super::hello::{Card, Hello, LinkKind, Ours, Refusal, Verdict, Welcome, judge_hello};
+use super::handshake::{Card, Hello, LinkKind, Ours, Refusal, Verdict, Welcome, judge_hello};
 use super::net::{BoxStream, Listener, Origin};
 use super::service::{Service, ServiceFuture};
 use super::snapshot::Receiving;
 use super::wire::{ForwardReply, NotProposed, Reply, Request};
-use crate::tls::{Seldom, host_of};
+use crate::tls::{LogThrottle, host_of};
 
 /// Most connections at a time.
 const CONNECTIONS_MAX: usize = 512;
@@ -51,7 +51,7 @@ pub(crate) struct Server {
     /// Ends them.
     pub(crate) stop: CancellationToken,
     /// Whoever is not let in may come again at once.
-    pub(crate) strangers: Seldom,
+    pub(crate) strangers: LogThrottle,
 }
 
 impl Server {

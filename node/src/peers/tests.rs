@@ -20,12 +20,12 @@ use super::CallError;
 use super::connection::{Local, Target, dial, probe, read_one};
 use super::directory::Directory;
 use super::frame::{Frames, Kind, Message, UNANSWERED, frames};
-use super::hello::{Card, LinkKind, Refusal};
+use super::handshake::{Card, LinkKind, Refusal};
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin};
 use super::server::Server;
 use super::service::{Service, ServiceFuture, SnapshotSink};
 use super::wire::{Append, AppendReply, Reply, Report, Request};
-use crate::tls::Seldom;
+use crate::tls::LogThrottle;
 
 mod garbage;
 mod snapshots;
@@ -217,7 +217,7 @@ fn pair() -> Pair {
         service: Arc::clone(&answers) as Arc<dyn Service>,
         tasks: tasks.clone(),
         stop: stop.clone(),
-        strangers: Seldom::default(),
+        strangers: LogThrottle::default(),
     });
     tasks.spawn(listening.run(Box::new(Arriving(arriving))));
     let links = Directory::new(
@@ -255,7 +255,7 @@ fn links_alone() -> (Directory, mpsc::Receiver<DuplexStream>, DropGuard) {
 async fn welcomed(arriving: &mut mpsc::Receiver<DuplexStream>) -> Frames {
     let mut peer = frames(Box::new(arriving.recv().await.expect("the link connects")));
     peer.next().await.expect("a hello").expect("whole");
-    let welcome = super::hello::Welcome {
+    let welcome = super::handshake::Welcome {
         card: Fixed::new(1, 11).card(),
         knows_you_as: Some(22),
     };

@@ -1,7 +1,7 @@
 //! What nodes ask each other and answer: our own structs, encoded by the store's codec.
 //!
 //! Every document carries its schema version, so that a later release can read an earlier one's. What is here keeps its
-//! bytes: a new question or answer stands behind the others, and a new field is marked (`allocator::since`).
+//! bytes: a new question or answer stands behind the others, and a new field is marked (`allocator::versioned`).
 //! Entries travel in the encoded form that the log has; they are not decoded on the way.
 
 use allocator::answer::Answer;
@@ -14,7 +14,7 @@ use raft_store::codec::{
 use serde::{Deserialize, Serialize};
 
 use super::frame::MESSAGE_BYTES_MAX;
-use super::hello::{Hello, Refusal, Welcome};
+use super::handshake::{Hello, Refusal, Welcome};
 
 /// Most bytes of the messages around a hello.
 const HELLO_BYTES_MAX: usize = 64 << 10;
@@ -103,15 +103,15 @@ pub(crate) enum Request {
     /// The sender was told to stop: may it go now? For the leader.
     MayLeave,
     /// The sender was let go, and stops now.
-    Leaves,
+    ShutdownLock,
     /// A node is to lead. For the leader.
     Lead {
         /// Its id.
         node: u64,
     },
     /// Which tenants and tokens ask the sender.
-    Crowd {
-        /// See `replica::crowd`.
+    ActiveTenants {
+        /// See `replica::active_tenants`.
         tenants: u64,
         /// Likewise.
         tokens: u64,

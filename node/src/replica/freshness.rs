@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use raft_store::AppliedState;
 use tokio::time::{Instant, sleep};
 
-use super::rounds::{ReadPoint, Rounds};
+use super::read_index_batch::{ReadIndexBatcher, ReadPoint};
 
 /// How often the leader is asked while reads come.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -86,7 +86,7 @@ impl Freshness {
     }
 
     /// Asks the leader while reads come, and once a second otherwise. Runs until it is cancelled.
-    pub(super) async fn run(self, rounds: Rounds, applied: Arc<AppliedState>) {
+    pub(super) async fn run(self, rounds: ReadIndexBatcher, applied: Arc<AppliedState>) {
         let mut asked_at: Option<Instant> = None;
         loop {
             sleep(ASK_EVERY).await;

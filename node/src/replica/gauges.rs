@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::health::UNCONFIRMED_MAX;
-use crate::consensus::Standing;
+use crate::consensus::RaftStatus;
 
 /// The gauges, and the peers that have one.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ impl Gauges {
     /// Sets all of them. `apart_seconds`: how far this node's wall clock is from the majority's.
     pub(super) fn set(
         &mut self,
-        standing: &Standing,
+        standing: &RaftStatus,
         applied_index: u64,
         apart_seconds: Option<f64>,
     ) {
@@ -66,13 +66,13 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         let shown = recorder.handle();
         let mut gauges = Gauges::default();
-        let leads = Standing {
+        let leads = RaftStatus {
             matched: BTreeMap::from([(2, Some(0)), (3, None)]),
-            ..Standing::default()
+            ..RaftStatus::default()
         };
-        let without_3 = Standing {
+        let without_3 = RaftStatus {
             matched: BTreeMap::from([(2, Some(0))]),
-            ..Standing::default()
+            ..RaftStatus::default()
         };
         // How this node stands, the clock, lines that are shown.
         let cases = [
@@ -87,7 +87,7 @@ mod tests {
                 ["peer=\"2\"} 0", "peer=\"3\"} NaN", "apart_seconds 0.5"],
             ),
             (
-                &Standing::default(),
+                &RaftStatus::default(),
                 None,
                 ["peer=\"2\"} NaN", "peer=\"3\"} NaN", "apart_seconds NaN"],
             ),

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use allocator::rules;
 
-use super::upkeep::INTRODUCED_SINCE;
+use super::maintenance::INTRODUCED_SINCE;
 use super::{ClusterStatus, Health, Inner, MemberRole, MemberStatus};
 use crate::formation::Situation;
 use crate::peers::DialError;
-use crate::peers::hello::{MAJORITY_LOST, Refusal};
+use crate::peers::handshake::{MAJORITY_LOST, Refusal};
 
 /// A node is ready while what it has applied was confirmed by a leader within this time: then there
 /// is a leader with a quorum, and this node keeps up with it.

@@ -8,31 +8,31 @@
 //!    on behalf of a request runs where the request does.
 //! 4. Every wait has a deadline, which the caller sets.
 
+pub(crate) mod active_tenants;
 mod addresses;
-pub(crate) mod crowd;
+mod dedicated_runtime;
 mod divergence;
 mod error;
 mod freshness;
 mod gauges;
-mod hand_over;
 mod health;
-mod lead;
-mod leave;
+mod maintenance;
 mod member_change;
 mod memory;
 mod observer;
 mod options;
-mod own_runtime;
 mod propose;
 mod read;
+mod read_index_batch;
 mod rebuild;
-mod rounds;
 mod service;
+mod shutdown;
+mod shutdown_lock;
 mod start;
 mod state_check;
 mod status;
+mod transfer_leadership;
 mod upgrade;
-mod upkeep;
 mod wall_time;
 
 #[cfg(test)]
@@ -59,18 +59,19 @@ pub use crate::peers::wire::MemberChange;
 pub use error::{FatalError, MemberError, ProposeError, ReadError, StartError, UpgradeError};
 pub use options::{PeerListen, Placement, ReplicaOptions};
 pub use status::{
-    ClusterStatus, Consistency, Health, MemberRole, MemberStatus, Proposed, ReadStamp, Stand,
+    ClusterStatus, Consistency, Health, MemberRole, MemberStatus, Proposed, ReadStamp,
+    ReplicaPosition,
 };
 
-use self::crowd::Crowds;
+use self::active_tenants::ActiveTenantsByNode;
+use self::dedicated_runtime::DedicatedRuntime;
 use self::freshness::Freshness;
-use self::leave::Leaves;
+use self::maintenance::Reports;
 use self::memory::MemoryWatch;
-use self::own_runtime::OwnRuntime;
+use self::read_index_batch::ReadIndexBatcher;
 use self::rebuild::Rebuild;
-use self::rounds::Rounds;
+use self::shutdown_lock::ShutdownLock;
 use self::state_check::StateCheck;
-use self::upkeep::Reports;
 use crate::batcher::Batcher;
 use crate::clock::LogClock;
 use crate::consensus::Consensus;
@@ -97,12 +98,12 @@ struct Inner {
     router: Arc<Router>,
     peers: Arc<Directory>,
     batcher: Batcher,
-    rounds: Rounds,
+    rounds: ReadIndexBatcher,
     freshness: Freshness,
     clock: Arc<LogClock>,
     reports: Reports,
-    leaves: Leaves,
-    crowds: Arc<Crowds>,
+    leaves: ShutdownLock,
+    crowds: Arc<ActiveTenantsByNode>,
     check: StateCheck,
     rebuild: Rebuild,
     memory: MemoryWatch,
@@ -121,7 +122,7 @@ struct Inner {
     callers: Handle,
     /// Places for commands that peers want tried out here.
     dry_runs: Arc<Semaphore>,
-    own_runtime: Mutex<Option<OwnRuntime>>,
+    own_runtime: Mutex<Option<DedicatedRuntime>>,
     store: Mutex<Option<StoreHold>>,
 }
 
@@ -223,9 +224,9 @@ impl Replica {
     }
 
     /// How this node stands: the part of [`Replica::status`] that costs nothing.
-    pub fn stand(&self) -> Stand {
+    pub fn stand(&self) -> ReplicaPosition {
         let standing = self.inner.consensus.standing();
-        Stand {
+        ReplicaPosition {
             vote: standing.vote,
             leader: standing.leadership.leader,
             last_log_index: standing.last_log_index().unwrap_or(0),
@@ -309,7 +310,7 @@ impl Replica {
     }
 
     /// Which tenants and tokens ask, here and elsewhere.
-    pub(crate) fn crowds(&self) -> Arc<Crowds> {
+    pub(crate) fn crowds(&self) -> Arc<ActiveTenantsByNode> {
         Arc::clone(&self.inner.crowds)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allocator::command::{Command, Envelope};
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use raft_store::codec::{EncodeError, EncodedCommand};
 use tokio::time::Instant;
 
@@ -107,8 +107,8 @@ impl Inner {
         let active = self.applied.version();
         envelope.command.fit(active);
         let command = encoded(envelope)?;
-        let switches = matches!(envelope.command, Command::ActivateVersion { .. });
-        if command.version() > active && !switches {
+        let flags = matches!(envelope.command, Command::ActivateVersion { .. });
+        if command.version() > active && !flags {
             return Err(ProposeError::NotActive {
                 needed: command.version(),
                 active,

@@ -20,9 +20,9 @@ use raft_store::types::SnapshotMeta;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Inner, MemberError};
-use crate::causes::with_causes;
 use crate::consensus::route::Route;
-use crate::peers::hello::LinkKind;
+use crate::error_chain::with_causes;
+use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Rebuilding, Reply, Request};
 use crate::peers::{Link, ServiceFuture, SnapshotSink, Target, probe_member, snapshot};
 

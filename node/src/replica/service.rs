@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use super::Inner;
 use super::rebuild::StateSink;
 use crate::batcher::{Answered, Unanswered};
-use crate::causes::with_causes;
 use crate::clock::Reading;
 use crate::consensus::Consensus;
 use crate::consensus::route::Route;
+use crate::error_chain::with_causes;
 use crate::peers::wire::{
     Follower, Forward, ForwardReply, NotProposed, Proposal, ReadIndexReply, Reply, Report, Request,
 };
@@ -213,11 +213,11 @@ impl Inner {
             Request::MayLeave => Reply::MayLeave {
                 wait_for: self.answer_leave(peer),
             },
-            Request::Leaves => {
+            Request::ShutdownLock => {
                 self.note_leave(peer);
                 Reply::Noted
             }
-            Request::Crowd { tenants, tokens } => {
+            Request::ActiveTenants { tenants, tokens } => {
                 self.crowds.tenants.told(peer, tenants);
                 self.crowds.tokens.told(peer, tokens);
                 Reply::Noted

@@ -14,16 +14,16 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::dedicated_runtime::DedicatedRuntime;
 use super::freshness::Freshness;
-use super::leave::Leaves;
+use super::maintenance::{self, Reports};
 use super::memory::MemoryWatch;
 use super::observer::MetricsObserver;
-use super::own_runtime::OwnRuntime;
+use super::read_index_batch::ReadIndexBatcher;
 use super::rebuild::Rebuild;
-use super::rounds::Rounds;
 use super::service::PeerService;
+use super::shutdown_lock::ShutdownLock;
 use super::state_check::{self, StateCheck};
-use super::upkeep::{self, Reports};
 use super::{Inner, PeerListen, Placement, Replica, ReplicaOptions, StartError, StoreHold};
 use crate::batcher::{Batcher, DriverParts};
 use crate::clock::LogClock;
@@ -32,7 +32,7 @@ use crate::consensus::route::Router;
 use crate::formation::{Formation, LocalNode, Situation};
 use crate::members::MemberChanges;
 use crate::peers::{Directory, Listener, Local, Net, Server, TokioListener};
-use crate::tls::Seldom;
+use crate::tls::LogThrottle;
 
 /// Most commands of peers that are tried out here at a time; one more is refused as too busy.
 const DRY_RUNS_MAX: usize = 64;
@@ -50,7 +50,9 @@ impl Replica {
     ) -> Result<Replica, StartError> {
         check(&options)?;
         let own_runtime = match options.placement {
-            Placement::OwnThread => Some(OwnRuntime::start("raft").map_err(StartError::Thread)?),
+            Placement::OwnThread => {
+                Some(DedicatedRuntime::start("raft").map_err(StartError::Thread)?)
+            }
             Placement::Caller => None,
         };
         let runtime = own_runtime
@@ -91,7 +93,7 @@ async fn start(
     net: Arc<dyn Net>,
     options: ReplicaOptions,
     runtimes: Runtimes,
-    own_runtime: Option<OwnRuntime>,
+    own_runtime: Option<DedicatedRuntime>,
 ) -> Result<Replica, StartError> {
     let Runtimes {
         raft: runtime,
@@ -173,7 +175,7 @@ async fn start(
     };
     let (batcher, driver) = Batcher::new(options.queue_commands_max, parts);
     let (rounds, rounds_task) =
-        Rounds::new(local.instance(), consensus.clone(), Arc::clone(&router));
+        ReadIndexBatcher::new(local.instance(), consensus.clone(), Arc::clone(&router));
     let freshness = Freshness::default();
     let (situation, situation_watch) = watch::channel(Situation::Waiting(
         "looking for the other members".to_owned(),
@@ -204,7 +206,7 @@ async fn start(
         freshness: freshness.clone(),
         clock,
         reports: Reports::default(),
-        leaves: Leaves::default(),
+        leaves: ShutdownLock::default(),
         crowds: Arc::default(),
         check: StateCheck::default(),
         rebuild: Rebuild::default(),
@@ -230,7 +232,7 @@ async fn start(
         service: Arc::new(PeerService(Arc::downgrade(&inner))),
         tasks: tasks.clone(),
         stop: stop.clone(),
-        strangers: Seldom::default(),
+        strangers: LogThrottle::default(),
     });
     let run = Runner {
         tasks,
@@ -247,7 +249,7 @@ async fn start(
         freshness.run(rounds, Arc::clone(&inner.applied)),
     );
     run.until_stop("formation", formation.run());
-    run.until_stop("upkeep", upkeep::run(Arc::downgrade(&inner)));
+    run.until_stop("upkeep", maintenance::run(Arc::downgrade(&inner)));
     run.until_stop("state check", state_check::run(Arc::downgrade(&inner)));
     run.until_stop("peers", server.run(listener));
     // openraft keeps itself alive; a replica that is dropped takes it along.

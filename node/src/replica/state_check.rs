@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Inner;
 use super::divergence::Verified;
 use crate::peers::Target;
-use crate::peers::hello::LinkKind;
+use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 /// Interval of the checks.

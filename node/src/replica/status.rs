@@ -29,7 +29,7 @@ pub enum Consistency {
 
 /// How a node stands, in a few numbers: for who looks often.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stand {
+pub struct ReplicaPosition {
     /// The vote that it has given: the term, and to whom.
     pub vote: (u64, u64),
     /// The leader that it follows, or is.

@@ -16,10 +16,10 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::fault::{Fault, Peers, faults};
+use super::diagnose::{Fault, Peers, faults};
 use super::files::{Contents, Files, TlsError};
+use super::log_throttle::LogThrottle;
 use super::provider::provider;
-use super::seldom::Seldom;
 use super::x509::Validity;
 use crate::metrics::tls as metrics;
 
@@ -57,7 +57,7 @@ pub struct Keys {
     /// What is wrong with the files, or with the certificate in use.
     warning: RwLock<Option<String>>,
     reload: Notify,
-    ends_soon: Seldom,
+    ends_soon: LogThrottle,
 }
 
 struct Loaded {
@@ -92,7 +92,7 @@ impl Keys {
             host: host.map(str::to_owned),
             warning: RwLock::default(),
             reload: Notify::new(),
-            ends_soon: Seldom::default(),
+            ends_soon: LogThrottle::default(),
         }))
     }
 

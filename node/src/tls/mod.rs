@@ -6,23 +6,23 @@
 //! 2. A connection keeps the certificates that it began with, so that new ones end none.
 //! 3. No key stands in a log, an error or a `Debug`.
 
-mod anyone;
-pub mod authority;
+mod acceptor;
+pub mod ca;
 mod certificate;
-mod door;
-mod fault;
+mod diagnose;
 mod files;
 mod keys;
+mod log_throttle;
+mod no_verify;
 mod provider;
-mod seldom;
 mod trust;
 mod x509;
 
-pub(crate) use anyone::trusting_anyone;
+pub(crate) use acceptor::certificate_of;
+pub use acceptor::{Acceptor, Connection, Refused};
 pub use certificate::{Certificate, host_of};
-pub(crate) use door::certificate_of;
-pub use door::{Connection, Door, Refused};
 pub use files::{Files, TlsError};
 pub use keys::{Keys, Port};
-pub(crate) use seldom::Seldom;
+pub(crate) use log_throttle::LogThrottle;
+pub(crate) use no_verify::trusting_anyone;
 pub(crate) use trust::trusting;

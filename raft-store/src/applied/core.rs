@@ -6,7 +6,7 @@ use std::vec;
 
 use allocator::answer::{Answer, Outcome};
 use allocator::command::{Entry, Position};
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use openraft::EntryPayload;
 use parking_lot::RwLockWriteGuard;
 use thiserror::Error;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use allocator::State;
 use allocator::answer::Answer;
 use allocator::command::Envelope;
-use allocator::pages::Cut;
+use allocator::snapshot::Snapshot;
 use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 
@@ -70,8 +70,8 @@ impl Loaded {
 
 /// A cut of the state with all that belongs to its point of the log.
 #[derive(Debug)]
-pub(crate) struct StateCut {
-    pub(crate) cut: Cut,
+pub(crate) struct StateSnapshot {
+    pub(crate) cut: Snapshot,
     pub(crate) last: Option<LogId>,
     pub(crate) membership: StoredMembership,
     pub(crate) mark: Option<DigestMark>,
@@ -79,7 +79,7 @@ pub(crate) struct StateCut {
     pub(crate) applied_bytes: u64,
 }
 
-type CutReceiver = Box<dyn FnOnce(StateCut) + Send + Sync>;
+type SnapshotReceiver = Box<dyn FnOnce(StateSnapshot) + Send + Sync>;
 
 /// The state behind its lock.
 pub struct AppliedState {
@@ -107,7 +107,7 @@ struct Inner {
     mid_entry: bool,
     /// A command has begun and not ended: seen by others only after a panic in the middle of it.
     mid_command: bool,
-    cuts_wanted: Vec<CutReceiver>,
+    cuts_wanted: Vec<SnapshotReceiver>,
 }
 
 impl AppliedState {
@@ -196,10 +196,10 @@ impl AppliedState {
     ///
     /// # Panics
     /// Applying has panicked in the middle of a command; the process is on its way down.
-    pub fn cut(&self) -> Cut {
+    pub fn cut(&self) -> Snapshot {
         let mut inner = self.inner.write();
         inner.assert_whole();
-        inner.state.cut()
+        inner.state.snapshot()
     }
 
     /// Keeps answers only for the entries that this node proposed. Nobody reads the others, and they can be large.
@@ -283,7 +283,10 @@ impl AppliedState {
     }
 
     /// Takes a cut at the next end of an entry: now, when no entry is being applied.
-    pub(crate) fn cut_at_boundary(&self, receive: impl FnOnce(StateCut) + Send + Sync + 'static) {
+    pub(crate) fn cut_at_boundary(
+        &self,
+        receive: impl FnOnce(StateSnapshot) + Send + Sync + 'static,
+    ) {
         let mut inner = self.inner.write();
         if inner.mid_entry {
             inner.cuts_wanted.push(Box::new(receive));
@@ -338,9 +341,9 @@ impl AppliedState {
         drop(old);
     }
 
-    fn cut_of(&self, inner: &mut Inner) -> StateCut {
-        StateCut {
-            cut: inner.state.cut(),
+    fn cut_of(&self, inner: &mut Inner) -> StateSnapshot {
+        StateSnapshot {
+            cut: inner.state.snapshot(),
             last: inner.last,
             membership: inner.membership.clone(),
             mark: inner.digests.reached(),

@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 use self::rebuild::{RebuildJob, RebuildStage};
 use self::snapshots::{BuildDone, InstallJob, ReceiveJob, SnapshotJob, Wanted};
 use crate::StoreObserver;
-use crate::applied::{AppliedState, StateCut};
+use crate::applied::{AppliedState, StateSnapshot};
 use crate::checkpoint::{CheckpointJob, Checkpointer, Progress};
-use crate::durable::Durable;
+use crate::compaction_point::Durable;
 use crate::env::{Bell, Core, Env, Inbox, Next};
 use crate::failure::{Failures, StoreFailure};
 use crate::snapshot::{Naming, SnapshotError, SnapshotFile, Snapshots};
@@ -116,12 +116,12 @@ pub(crate) struct Background {
     /// Those who wait for a checkpoint that is begun after they asked.
     forced: Vec<oneshot::Sender<()>>,
     /// Where the next cut arrives.
-    cut: Arc<Mutex<Option<StateCut>>>,
+    cut: Arc<Mutex<Option<StateSnapshot>>>,
     cut_asked: bool,
-    last_cut: Option<LastCut>,
+    last_cut: Option<LastSnapshot>,
     /// Snapshots that are to be built, and where the cut for the first arrives.
     wanted: VecDeque<Wanted>,
-    wanted_cut: Arc<Mutex<Option<StateCut>>>,
+    wanted_cut: Arc<Mutex<Option<StateSnapshot>>>,
     /// Not before then, to keep the rate.
     not_before: Duration,
     /// How long the steps of the running checkpoint took; its waits do not count.
@@ -130,7 +130,7 @@ pub(crate) struct Background {
     rest_until: Duration,
 }
 
-struct LastCut {
+struct LastSnapshot {
     at: Duration,
     last: Option<LogId>,
     applied_bytes: u64,
@@ -248,7 +248,7 @@ impl Background {
     fn begin_checkpoint(&mut self, now: Duration) -> Next {
         if let Some(cut) = self.cut.lock().take() {
             self.cut_asked = false;
-            self.last_cut = Some(LastCut {
+            self.last_cut = Some(LastSnapshot {
                 at: now,
                 last: cut.last,
                 applied_bytes: cut.applied_bytes,
@@ -285,7 +285,7 @@ impl Background {
         let last = self.parts.applied.last();
         let Some(before) = &self.last_cut else {
             // The first one after the start waits its time, too.
-            self.last_cut = Some(LastCut {
+            self.last_cut = Some(LastSnapshot {
                 at: now,
                 last: self.parts.durable.checkpoint(),
                 applied_bytes: 0,

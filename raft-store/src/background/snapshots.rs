@@ -9,11 +9,11 @@ use std::io;
 use std::time::Duration;
 use std::vec;
 
-use allocator::pages::{Page, PageKey};
+use allocator::snapshot::{Page, PageKey};
 use tokio::sync::oneshot;
 
-use super::{Background, Job, LastCut, chain};
-use crate::applied::{Loaded, StateCut};
+use super::{Background, Job, LastSnapshot, chain};
+use crate::applied::{Loaded, StateSnapshot};
 use crate::env::Next;
 use crate::failure::StoreFailure;
 use crate::snapshot::{Naming, SnapshotError, SnapshotFile, SnapshotWriter, format};
@@ -72,7 +72,7 @@ pub(super) struct InstallJob {
 impl Background {
     fn attempt_snapshot(
         &mut self,
-        cut: StateCut,
+        cut: StateSnapshot,
         done: BuildDone,
         pause: Duration,
         now: Duration,
@@ -342,7 +342,7 @@ impl Background {
             first.asked = false;
         }
         drop(self.wanted_cut.lock().take());
-        self.last_cut = Some(LastCut {
+        self.last_cut = Some(LastSnapshot {
             at: Duration::ZERO,
             last: None,
             applied_bytes: 0,

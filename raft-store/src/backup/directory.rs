@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::pages::LoadError;
+use allocator::snapshot::LoadError;
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use parking_lot::Mutex;

@@ -8,8 +8,8 @@
 //!    cluster follows: nothing leads back to the cluster that it came from.
 
 mod directory;
+mod pending_restore;
 mod stream;
-mod waiting;
 
 use std::io;
 use std::path::Path;
@@ -24,9 +24,9 @@ use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotWriter, format};
 use crate::types::{LogId, Member, Membership, SnapshotMeta, StoredMembership};
 
 pub use self::directory::{DirectoryError, Found, LogEnd};
+pub(crate) use self::pending_restore::FILE as WAITING;
+pub use self::pending_restore::PendingRestore;
 pub use self::stream::BackupStream;
-pub(crate) use self::waiting::FILE as WAITING;
-pub use self::waiting::Waiting;
 
 /// A state, and where in a log it stood.
 #[derive(Debug)]
@@ -97,7 +97,7 @@ impl Backup {
             last_membership: self.loaded.membership.clone(),
             snapshot_id: id,
         };
-        let cut = self.loaded.state.cut();
+        let cut = self.loaded.state.snapshot();
         let mut writer =
             SnapshotWriter::begin(Arc::clone(file), &meta, self.loaded.mark, cut.digest())?;
         for (key, page) in cut.pages() {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::vec;
 
-use allocator::pages::{Page, PageKey};
+use allocator::snapshot::{Page, PageKey};
 use tokio::sync::oneshot;
 
 use crate::applied::AppliedState;

@@ -7,7 +7,7 @@
 //! ```
 //! Integers in keys are big-endian, so that rows stand in order of their numbers.
 
-use allocator::pages::PageKey;
+use allocator::snapshot::PageKey;
 use serde::{Deserialize, Serialize};
 
 use crate::applied::DigestMark;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use allocator::State;
-use allocator::pages::{Page, PageKey};
+use allocator::snapshot::{Page, PageKey};
 
 use super::layout::{CurrentRecord, Key, ManifestRecord, PageVersion};
 use super::{AppliedStore, CheckpointError};

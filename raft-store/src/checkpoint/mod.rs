@@ -22,7 +22,7 @@ mod writer;
 use std::fmt;
 use std::io;
 
-use allocator::pages::LoadError;
+use allocator::snapshot::LoadError;
 use thiserror::Error;
 
 pub(crate) use self::load::{LoadedCheckpoint, load};

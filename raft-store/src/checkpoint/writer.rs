@@ -5,12 +5,12 @@ use std::io;
 use std::time::Duration;
 use std::vec;
 
-use allocator::pages::{PageChange, PageKey};
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
+use allocator::snapshot::{PageChange, PageKey};
 
 use super::layout::{CurrentRecord, Key, ManifestRecord, PageVersion, parts};
 use super::{AppliedStore, LoadedCheckpoint, ROOM_MIN, RowChange};
-use crate::applied::StateCut;
+use crate::applied::StateSnapshot;
 use crate::codec;
 use crate::snapshot::format::{PageRecord, reckoned};
 use crate::types::LogId;
@@ -101,7 +101,7 @@ impl Checkpointer {
             orphans,
             ..
         } = loaded;
-        let epoch = used.then_some(allocator::pages::LOADED);
+        let epoch = used.then_some(allocator::snapshot::LOADED);
         Self {
             store,
             instance,
@@ -119,7 +119,7 @@ impl Checkpointer {
     }
 
     /// Begins a checkpoint of a cut.
-    pub(crate) fn begin(&mut self, cut: StateCut, now: Duration) -> CheckpointJob {
+    pub(crate) fn begin(&mut self, cut: StateSnapshot, now: Duration) -> CheckpointJob {
         self.cut += 1;
         let changes: Vec<PageChange> = if let Some(epoch) = self.epoch {
             cut.cut.pages_since(epoch).collect()

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 
 use allocator::command::{Entry, Envelope, Stamp};
-use allocator::since::Written;
+use allocator::versioned::Written;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -131,7 +131,7 @@ mod tests {
 
     fn envelope(source: &str, holds_max: u32) -> Envelope {
         Envelope {
-            pass: None,
+            credential: None,
             actor: "".into(),
             source: source.into(),
             command: Command::Expire { holds_max },
@@ -147,7 +147,7 @@ mod tests {
         };
         let spec = ClaimSpec::new(named("t"), named(&format!("c{name}")), pool);
         Envelope {
-            pass: None,
+            credential: None,
             actor: "".into(),
             source: "".into(),
             command: Command::ClaimCreate(Box::new(ClaimSpec { ordinary, ..spec })),

@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! 1. A record that was written is never edited. What changes is a new schema version: fields that came with it are
-//!    marked ([`allocator::since`]), and new variants of an enum stand behind the old ones.
+//!    marked ([`allocator::versioned`]), and new variants of an enum stand behind the old ones.
 //! 2. A record is written in the first version that has a place for all of it. So whatever uses nothing new can be read by
 //!    the programs before.
 //! 3. Decoding is bounded by [`Record::SIZE_MAX`] before anything is allocated, and what is left
@@ -19,7 +19,7 @@ mod records;
 
 use std::cell::Cell;
 
-use allocator::since::{Seed, Written};
+use allocator::versioned::{Seed, Written};
 use bincode::enc::write::Writer;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -265,7 +265,7 @@ mod tests {
     struct Now {
         first: u32,
         parts: Vec<Part>,
-        #[serde(with = "allocator::since::v2")]
+        #[serde(with = "allocator::versioned::v2")]
         added: Vec<u16>,
         last: Option<bool>,
     }
@@ -274,7 +274,7 @@ mod tests {
     enum Part {
         Named {
             name: String,
-            #[serde(with = "allocator::since::v2")]
+            #[serde(with = "allocator::versioned::v2")]
             added: Option<String>,
         },
         Listed(BTreeMap<u8, String>),

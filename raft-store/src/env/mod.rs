@@ -13,7 +13,7 @@
 
 mod core;
 #[cfg(target_os = "linux")]
-mod direct;
+mod direct_io;
 mod fs;
 mod real;
 pub mod sim;

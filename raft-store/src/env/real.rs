@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use rand_core::{OsRng, RngCore};
 
 #[cfg(target_os = "linux")]
-use super::direct::Direct;
+use super::direct_io::DirectIo;
 use super::{Bell, Core, CoreHandle, DirectoryLock, Env, File, Fs, Next};
 
 /// The machine.
@@ -179,7 +179,7 @@ impl Fs for RealFs {
 struct RealFile {
     file: std::fs::File,
     #[cfg(target_os = "linux")]
-    direct: parking_lot::Mutex<Direct>,
+    direct: parking_lot::Mutex<DirectIo>,
 }
 
 impl From<std::fs::File> for RealFile {

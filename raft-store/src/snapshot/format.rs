@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::pages::{Page, PageKey};
+use allocator::snapshot::{Page, PageKey};
 use serde::{Deserialize, Serialize};
 
 use super::{SnapshotError, SnapshotFile};

@@ -18,7 +18,7 @@ pub(crate) mod format;
 use std::io;
 use std::path::PathBuf;
 
-use allocator::pages::LoadError;
+use allocator::snapshot::LoadError;
 use openraft::AnyError;
 use thiserror::Error;
 

@@ -8,7 +8,7 @@
 //! record   payload size 4 | checksum 4 | kind 1 | payload
 //! ```
 
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use serde::{Deserialize, Serialize};
 
 use super::Owner;

@@ -23,8 +23,8 @@
 
 mod entries;
 mod format;
-mod keeper;
 mod recovery;
+mod segment_files;
 mod store;
 mod synced;
 mod tail;
@@ -81,13 +81,13 @@ pub(crate) struct Owner {
 
 /// Where a log is.
 #[derive(Debug, Clone)]
-pub(crate) struct Place {
+pub(crate) struct WalLocation {
     pub(crate) fs: Arc<dyn Fs>,
     pub(crate) dir: PathBuf,
     pub(crate) owner: Owner,
 }
 
-impl Place {
+impl WalLocation {
     fn segment(&self, number: u64) -> PathBuf {
         self.dir.join(segment_name(number))
     }

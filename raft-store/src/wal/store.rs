@@ -17,17 +17,17 @@ use tokio::sync::{oneshot, watch};
 
 use super::entries::{Entries, Found, Location};
 use super::format::{Kind, record_decode};
-use super::keeper::{Keeper, KeeperRequest, Prepared};
 use super::recovery::Recovered;
+use super::segment_files::{Prepared, SegmentFiles, SegmentRequest};
 use super::synced::Synced;
 use super::watchdog::{SyncClock, Watchdog};
 use super::writer::{Request, Writer, WriterParts};
-use super::{Place, WalOptions};
+use super::{WalLocation, WalOptions};
 use crate::StoreObserver;
 use crate::codec::{self, EntryRecord};
-use crate::durable::Durable;
+use crate::compaction_point::Durable;
 use crate::env::{Bell, Core, CoreHandle, Env, File, Post, inbox};
-use crate::failure::{Failures, Guarded};
+use crate::failure::{FailureGuard, Failures};
 use crate::types::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 
 /// Most bytes of entries that replication reads at once: a message has to reach the follower and
@@ -65,7 +65,7 @@ pub(crate) struct LogCores(pub(crate) Vec<CoreHandle>);
 /// Starts the cores of a log that was recovered.
 pub(crate) fn start(
     env: &Arc<dyn Env>,
-    place: &Place,
+    place: &WalLocation,
     options: WalOptions,
     recovered: Recovered,
     failures: &Failures,
@@ -82,8 +82,8 @@ pub(crate) fn start(
 
     let keeper_bell = Bell::new();
     let (keeper, keeper_inbox) = inbox(keeper_bell.clone());
-    keeper.send(KeeperRequest::Prepare(current + 1));
-    let keeper_core = Keeper::new(keeper_inbox, Arc::clone(&prepared));
+    keeper.send(SegmentRequest::Prepare(current + 1));
+    let keeper_core = SegmentFiles::new(keeper_inbox, Arc::clone(&prepared));
 
     let watchdog_bell = Bell::new();
     let (watchdog, watchdog_inbox) = inbox(watchdog_bell.clone());
@@ -145,7 +145,7 @@ pub(crate) fn start(
 }
 
 fn guarded<C: Core>(name: &'static str, failures: &Failures, core: C) -> Box<dyn Core> {
-    Box::new(Guarded::new(name, failures.clone(), core))
+    Box::new(FailureGuard::new(name, failures.clone(), core))
 }
 
 /// Sizes and ids that decide about snapshots and purges.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::format::Position;
-use super::{Place, WalError, io_error};
+use super::{WalError, WalLocation, io_error};
 use crate::codec::{self, Record, VoteRecord};
 use crate::env::File;
 use crate::types::Vote;
@@ -46,7 +46,7 @@ pub(super) struct VoteFile {
 impl VoteFile {
     /// Makes the file, with no vote in it, and with all the space that it will ever need. The
     /// directory is for the caller to sync.
-    pub(super) fn create(place: &Place) -> Result<(), WalError> {
+    pub(super) fn create(place: &WalLocation) -> Result<(), WalError> {
         let path = place.vote();
         let file = place
             .fs
@@ -68,7 +68,7 @@ impl VoteFile {
     }
 
     /// Opens the file and reads the newer slot that is whole.
-    pub(super) fn open(place: &Place) -> Result<Self, WalError> {
+    pub(super) fn open(place: &WalLocation) -> Result<Self, WalError> {
         let path = place.vote();
         let file = place.fs.open(&path).map_err(io_error("opening", &path))?;
         let mut newest: Option<SlotRecord> = None;

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::planted::{Bug, planted};
+use allocator::planted_bugs::{Bug, planted};
 use openraft::storage::LogFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -19,12 +19,12 @@ use super::format::{
     BLOCK, GROUP_BODY_MAX, GroupBuilder, HeadRecord, IdRecord, Kind, Position, SegmentHeader,
     VERSION,
 };
-use super::keeper::{KeeperRequest, Prepared};
 use super::recovery::Recovered;
+use super::segment_files::{Prepared, SegmentRequest};
 use super::tail::Tail;
 use super::vote_file::VoteFile;
 use super::watchdog::SyncClock;
-use super::{Place, WalOptions};
+use super::{WalLocation, WalOptions};
 use crate::StoreObserver;
 use crate::codec::{self, EncodeError, EntryRecord, Record, VoteRecord};
 use crate::env::{Core, Env, File, Inbox, Next, Post};
@@ -54,11 +54,11 @@ pub(super) enum Request {
 /// What the writer works with.
 pub(super) struct WriterParts {
     pub(super) env: Arc<dyn Env>,
-    pub(super) place: Place,
+    pub(super) place: WalLocation,
     pub(super) options: WalOptions,
     pub(super) inbox: Inbox<Request>,
     pub(super) entries: Arc<Mutex<Entries>>,
-    pub(super) keeper: Post<KeeperRequest>,
+    pub(super) keeper: Post<SegmentRequest>,
     pub(super) prepared: Arc<Prepared>,
     pub(super) sync_clock: Arc<SyncClock>,
     /// The last entry that is on disk.
@@ -87,13 +87,13 @@ pub(super) struct Writer {
 
 enum Phase {
     Ready,
-    Written(Waiting),
-    Synced(Waiting),
+    Written(PendingRestore),
+    Synced(PendingRestore),
 }
 
 /// Who is told when what was written is on disk.
 #[derive(Default)]
-struct Waiting {
+struct PendingRestore {
     callbacks: Vec<LogFlushed<TypeConfig>>,
     votes: Vec<oneshot::Sender<()>>,
     vote: Option<Vote>,
@@ -172,7 +172,7 @@ impl Writer {
         if self.backlog.is_empty() {
             return self.quiet();
         }
-        let mut waiting = Waiting::default();
+        let mut waiting = PendingRestore::default();
         let mut placed = Vec::new();
         let before = self.head;
         let mut group = self.begin_group()?;
@@ -208,9 +208,9 @@ impl Writer {
                 self.parts.options.idle.saturating_sub(quiet),
             )));
         }
-        let mut waiting = Waiting {
+        let mut waiting = PendingRestore {
             sync: true,
-            ..Waiting::default()
+            ..PendingRestore::default()
         };
         if self.tail.synced == self.tail.end {
             let group = self.begin_group()?;
@@ -236,7 +236,7 @@ impl Writer {
         request: Request,
         group: &mut GroupBuilder,
         placed: &mut Vec<Placed>,
-        waiting: &mut Waiting,
+        waiting: &mut PendingRestore,
     ) -> Result<(), WriteError> {
         match request {
             Request::Append { entries, callback } => {
@@ -371,7 +371,7 @@ impl Writer {
     }
 
     /// Makes what was written durable: the log, then the second copy of the vote.
-    fn sync(&mut self, waiting: &Waiting) -> Result<(), WriteError> {
+    fn sync(&mut self, waiting: &PendingRestore) -> Result<(), WriteError> {
         self.sync_log()?;
         if let Some(vote) = waiting.vote {
             self.parts.sync_clock.begin(self.parts.env.monotonic());
@@ -395,7 +395,7 @@ impl Writer {
     }
 
     /// Tells those who waited, and lets go of what is no longer needed.
-    fn synced(&mut self, waiting: Waiting) {
+    fn synced(&mut self, waiting: PendingRestore) {
         // The clock runs until here, because in the simulation a sync takes its time between steps.
         if let Some(began) = self.parts.sync_clock.end()
             && waiting.sync
@@ -411,7 +411,7 @@ impl Writer {
         {
             // Only now: so only the last file can have lost its header in a crash.
             self.prepared = self.tail.end.segment;
-            let next = KeeperRequest::Prepare(self.tail.end.segment + 1);
+            let next = SegmentRequest::Prepare(self.tail.end.segment + 1);
             self.parts.keeper.send(next);
         }
         if waiting.sync {
@@ -445,7 +445,7 @@ impl Writer {
         {
             let (number, _) = first.remove_entry();
             self.parts.entries.lock().segments.remove(&number);
-            self.parts.keeper.send(KeeperRequest::Delete(number));
+            self.parts.keeper.send(SegmentRequest::Delete(number));
         }
     }
 
@@ -457,7 +457,7 @@ impl Writer {
             reason: reason.clone(),
         });
         let waiting = match std::mem::replace(&mut self.phase, Phase::Ready) {
-            Phase::Ready => Waiting::default(),
+            Phase::Ready => PendingRestore::default(),
             Phase::Written(waiting) | Phase::Synced(waiting) => waiting,
         };
         for callback in waiting.callbacks {

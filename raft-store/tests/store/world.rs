@@ -122,7 +122,7 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 /// The commands of an entry that makes tenants of these names.
 pub(crate) fn tenants(names: &[String]) -> Payload {
     let command = |name: &String| Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "".into(),
         command: Command::TenantCreate(Box::new(TenantSpec {

@@ -1,7 +1,7 @@
 //! The fields that the role `node` may set. Any other field must have its default, so a new one is
 //! refused until it is listed here.
 
-use crate::words::{ClaimSpec, PoolSource, PoolSpec};
+use crate::types::{ClaimSpec, PoolSource, PoolSpec};
 
 /// A host may shape its own pool. It may not share it, drain it, or put a child pool ahead of the
 /// others for selectors.
@@ -19,8 +19,8 @@ pub(super) fn may_set_pool(spec: &PoolSpec) -> bool {
         exclude: spec.exclude.clone(),
         subnet: spec.subnet,
         gateway: spec.gateway,
-        handout: spec.handout.clone(),
-        life: spec.life,
+        network_config: spec.network_config.clone(),
+        lifecycle: spec.lifecycle,
         labels: spec.labels.clone(),
         annotations: spec.annotations.clone(),
         description: spec.description.clone(),
@@ -48,7 +48,7 @@ pub(super) fn may_set_claim(spec: &ClaimSpec) -> bool {
         within: _,
         family: _,
         owner: _,
-        life: _,
+        lifecycle: _,
         labels: _,
         annotations: _,
         description: _,

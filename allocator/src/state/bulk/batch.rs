@@ -9,14 +9,14 @@ use alloc::vec::Vec;
 use crate::rules::Rule;
 use crate::state::State;
 use crate::state::memory::Growth;
-use crate::state::refusals::{invalid, number_check};
-use crate::state::store::Who;
-use crate::words::{BATCH_OPERATIONS_MAX, Name, Operation, Outcome, Rejection, count};
+use crate::state::store::Actor;
+use crate::state::validation::{invalid, number_check};
+use crate::types::{BATCH_OPERATIONS_MAX, Name, Operation, Outcome, Rejection, count};
 
 impl State {
     pub(crate) fn batch_atomic(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Outcome, Rejection> {
@@ -44,7 +44,7 @@ impl State {
 
     pub(crate) fn batch_each(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         tenant: &Name,
         operations: &[Operation],
     ) -> Result<Outcome, Rejection> {
@@ -59,7 +59,7 @@ impl State {
 
     pub(crate) fn operation(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         operation: &Operation,
     ) -> Result<Outcome, Rejection> {
         match operation {

@@ -4,14 +4,14 @@
 use core::mem::discriminant;
 
 use crate::state::State;
-use crate::state::store::Who;
-use crate::words::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
+use crate::state::store::Actor;
+use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
 
 impl State {
     /// The refusal of the operation at `place`, after all of the batch was taken back.
     pub(crate) fn refusal_of_before(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         operations: &[Operation],
         place: usize,
         refusal: Rejection,
@@ -89,7 +89,7 @@ impl State {
     }
 
     /// Why the operation is refused by itself; `None` where it is not.
-    fn refused_alone(&mut self, who: Who<'_>, operation: &Operation) -> Option<Rejection> {
+    fn refused_alone(&mut self, who: Actor<'_>, operation: &Operation) -> Option<Rejection> {
         let savepoint = self.savepoint();
         let refused = self.operation(who, operation).err();
         self.savepoint_restore(&savepoint);

@@ -12,12 +12,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{Hold, HoldId, Holder, Pool, PoolId, TenantId};
+use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::State;
 use crate::state::pools::create::HOLDERS_SHOWN;
-use crate::state::refusals::{number_check, revision_check};
-use crate::state::store::{Happened, Who};
-use crate::words::{
+use crate::state::store::{Actor, Happened};
+use crate::state::validation::{number_check, revision_check};
+use crate::types::{
     AllocationView, CASCADE_POOLS_MAX, EventKind, Outcome, PoolCascade, PoolCascaded, PoolSpec,
     PoolTally, RELEASE_BLOCKS_MAX, Rejection, count,
 };
@@ -27,9 +27,9 @@ use super::owner_release::limit_check;
 /// Something that ends.
 enum End {
     /// What a claim holds.
-    Held(HoldId),
+    Held(AllocationId),
     /// What is kept for a claim that is gone.
-    Kept(HoldId),
+    Kept(AllocationId),
     /// A child pool in which nothing is left.
     Child(PoolId),
 }
@@ -69,7 +69,7 @@ struct Cascade {
 impl State {
     pub(crate) fn pool_cascade(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         asked: &PoolCascade,
     ) -> Result<Outcome, Rejection> {
         let (id, plan) = self.cascade_plan(asked)?;
@@ -157,11 +157,11 @@ impl State {
         plan.pools = plan.pools.saturating_add(1);
         let (mut more, mut newer) = (false, false);
         for trie in &self.pool_index(id).tries {
-            let _end = trie.holds_from(&self.index.nodes, None, &mut |hold| {
+            let _end = trie.allocations_from(&self.index.nodes, None, &mut |allocation| {
                 if plan.pools > CASCADE_POOLS_MAX {
                     return ControlFlow::Break(());
                 }
-                match self.cascade_hold(plan, hold) {
+                match self.cascade_allocation(plan, allocation) {
                     Left::Nothing => {}
                     Left::More => more = true,
                     Left::Newer => newer = true,
@@ -176,10 +176,10 @@ impl State {
         if newer { Left::Newer } else { Left::More }
     }
 
-    fn cascade_hold(&self, plan: &mut Cascade, id: HoldId) -> Left {
-        let hold = self.tables.hold(id);
-        let given = hold.given_revision() <= plan.as_of_revision;
-        match &hold.holder {
+    fn cascade_allocation(&self, plan: &mut Cascade, id: AllocationId) -> Left {
+        let allocation = self.tables.allocation(id);
+        let given = allocation.given_revision() <= plan.as_of_revision;
+        match &allocation.holder {
             // It goes with the pool.
             Holder::Reservation { .. } => Left::Nothing,
             Holder::Claim(claim) if claim.tenant != plan.tenant => {
@@ -191,7 +191,7 @@ impl State {
                 self.cascade_foreign(plan, id)
             }
             Holder::Claim(_) | Holder::Child { .. } if !given => plan.stays(Left::Newer),
-            Holder::Claim(_) => plan.ends(ended(id, hold)),
+            Holder::Claim(_) => plan.ends(ended(id, allocation)),
             Holder::Child { pool } => match self.cascade_pool(plan, *pool) {
                 Left::Nothing => {
                     let left = plan.ends_child(*pool, self.pool_index(*pool).withheld.len());
@@ -206,7 +206,7 @@ impl State {
     }
 
     /// Another tenant's: the whole cascade is refused.
-    fn cascade_foreign(&self, plan: &mut Cascade, id: HoldId) -> Left {
+    fn cascade_foreign(&self, plan: &mut Cascade, id: AllocationId) -> Left {
         if plan.shown.len() < HOLDERS_SHOWN {
             plan.shown.push(self.allocation_view(id));
         }
@@ -218,7 +218,7 @@ impl State {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
         for end in ends {
             if let End::Held(id) = end {
-                let released = pools.entry(self.tables.hold(*id).pool).or_default();
+                let released = pools.entry(self.tables.allocation(*id).pool).or_default();
                 *released = released.saturating_add(1);
             }
         }
@@ -226,7 +226,7 @@ impl State {
     }
 
     /// Nothing new is handed out of the pool from here on.
-    fn pool_drain(&mut self, who: Who<'_>, id: PoolId) {
+    fn pool_drain(&mut self, who: Actor<'_>, id: PoolId) {
         let pool = self.tables.pool(id);
         if pool.spec.drain {
             return;
@@ -250,8 +250,8 @@ impl State {
     }
 }
 
-fn ended(id: HoldId, hold: &Hold) -> End {
-    if hold.kept().is_some() {
+fn ended(id: AllocationId, allocation: &Allocation) -> End {
+    if allocation.kept().is_some() {
         End::Kept(id)
     } else {
         End::Held(id)

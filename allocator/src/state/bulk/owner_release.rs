@@ -9,11 +9,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{HoldId, PoolId, TenantId};
+use crate::record::{AllocationId, PoolId, TenantId};
 use crate::state::State;
-use crate::state::refusals::{invalid, number_check};
-use crate::state::store::Who;
-use crate::words::{
+use crate::state::store::Actor;
+use crate::state::validation::{invalid, number_check};
+use crate::types::{
     EventKind, HoldingRef, Name, Outcome, OwnedBefore, OwnerHoldings, OwnerRelease, OwnerReleased,
     PoolTally, Prefix, RELEASE_BLOCKS_MAX, Rejection, count,
 };
@@ -21,7 +21,7 @@ use crate::words::{
 /// What a release of several holdings comes to.
 struct ReleaseOfMany {
     /// In order of address.
-    holds: Vec<HoldId>,
+    allocations: Vec<AllocationId>,
     already_ended: u64,
     remaining: u64,
 }
@@ -29,7 +29,7 @@ struct ReleaseOfMany {
 impl State {
     pub(crate) fn owner_release(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         release: &OwnerRelease,
     ) -> Result<Outcome, Rejection> {
         match &release.what {
@@ -44,9 +44,9 @@ impl State {
             OwnerHoldings::Owned(owned) => self.owned_plan(tenant, &release.tenant, owned)?,
             OwnerHoldings::Listed(holdings) => self.listed_plan(tenant, holdings)?,
         };
-        let pools = self.holds_release(who, &plan.holds);
+        let pools = self.allocations_release(who, &plan.allocations);
         Ok(Outcome::OwnerReleased(Box::new(OwnerReleased {
-            released: count(plan.holds.len()),
+            released: count(plan.allocations.len()),
             already_ended: plan.already_ended,
             remaining: plan.remaining,
             pools,
@@ -66,17 +66,17 @@ impl State {
             .map(|pool| self.pool_resolve((tenant, name), pool))
             .collect::<Result<_, _>>()?;
         let meant = self
-            .owned_holds(tenant, &owned.owners)
+            .owned_allocations(tenant, &owned.owners)
             .filter_map(|id| {
-                let hold = self.tables.hold(id);
-                let given = hold.given_revision() <= owned.as_of_revision;
-                let from = pools.is_empty() || pools.contains(&hold.pool);
-                (given && from).then_some((hold.block, id))
+                let allocation = self.tables.allocation(id);
+                let given = allocation.given_revision() <= owned.as_of_revision;
+                let from = pools.is_empty() || pools.contains(&allocation.pool);
+                (given && from).then_some((allocation.block, id))
             })
             .collect();
-        let (holds, remaining) = lowest(meant, owned.limit)?;
+        let (allocations, remaining) = lowest(meant, owned.limit)?;
         Ok(ReleaseOfMany {
-            holds,
+            allocations,
             already_ended: 0,
             remaining,
         })
@@ -91,12 +91,12 @@ impl State {
         let mut ended = BTreeSet::new();
         for (place, holding) in holdings.iter().enumerate() {
             match self.holding_find(tenant, place, holding)? {
-                Some(id) => held.insert((self.tables.hold(id).block, id)),
+                Some(id) => held.insert((self.tables.allocation(id).block, id)),
                 None => ended.insert((holding.cidr, holding.generation)),
             };
         }
         Ok(ReleaseOfMany {
-            holds: held.into_iter().map(|(_, id)| id).collect(),
+            allocations: held.into_iter().map(|(_, id)| id).collect(),
             already_ended: count(ended.len()),
             remaining: 0,
         })
@@ -108,7 +108,7 @@ impl State {
         tenant: TenantId,
         place: usize,
         holding: &HoldingRef,
-    ) -> Result<Option<HoldId>, Rejection> {
+    ) -> Result<Option<AllocationId>, Rejection> {
         let last = self.meta.generation;
         if holding.generation == 0 || holding.generation > last {
             return Err(invalid(
@@ -125,21 +125,21 @@ impl State {
                 Err(_) => return Ok(None),
             },
         };
-        let is_meant = |id: &HoldId| {
-            let hold = self.tables.hold(*id);
-            (hold.block, hold.generation) == (holding.cidr, holding.generation)
+        let is_meant = |id: &AllocationId| {
+            let allocation = self.tables.allocation(*id);
+            (allocation.block, allocation.generation) == (holding.cidr, holding.generation)
         };
         let there = self
             .chains(owner, &holding.space, holding.cidr)
-            .find_map(|(_, holds)| holds.into_iter().rev().find(is_meant));
+            .find_map(|(_, allocations)| allocations.into_iter().rev().find(is_meant));
         let Some(id) = there else {
             return self.elsewhere_check(tenant, place, holding).map(|()| None);
         };
-        let hold = self.tables.hold(id);
-        match hold.claim() {
-            Some(claim) if claim.tenant == tenant => Ok(hold.kept().is_none().then_some(id)),
+        let allocation = self.tables.allocation(id);
+        match allocation.claim() {
+            Some(claim) if claim.tenant == tenant => Ok(allocation.kept().is_none().then_some(id)),
             // What another tenant's pool has is not told.
-            Some(_) | None if self.tables.pool(hold.pool).tenant != tenant => Ok(None),
+            Some(_) | None if self.tables.pool(allocation.pool).tenant != tenant => Ok(None),
             Some(_) | None => Err(invalid(
                 &format!("holdings[{place}].cidr"),
                 "it is not held by a claim of the tenant",
@@ -157,24 +157,35 @@ impl State {
         holding: &HoldingRef,
     ) -> Result<(), Rejection> {
         let found = self.held_by_generation(holding.generation);
-        let own = found.filter(|hold| {
-            hold.kept().is_none() && hold.claim().is_some_and(|claim| claim.tenant == tenant)
+        let own = found.filter(|allocation| {
+            allocation.kept().is_none()
+                && allocation
+                    .claim()
+                    .is_some_and(|claim| claim.tenant == tenant)
         });
         match own {
             None => Ok(()),
-            Some(hold) => Err(invalid(
+            Some(allocation) => Err(invalid(
                 &format!("holdings[{place}].cidr"),
                 "the holding of that generation is of another block or routing domain",
-                format!("{} in {}", hold.block, self.tables.pool(hold.pool).space),
+                format!(
+                    "{} in {}",
+                    allocation.block,
+                    self.tables.pool(allocation.pool).space
+                ),
             )),
         }
     }
 
     /// Releases claims' holds, each as a claim's own release does; how many of each pool.
-    pub(crate) fn holds_release(&mut self, who: Who<'_>, holds: &[HoldId]) -> Box<[PoolTally]> {
+    pub(crate) fn allocations_release(
+        &mut self,
+        who: Actor<'_>,
+        allocations: &[AllocationId],
+    ) -> Box<[PoolTally]> {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
-        for id in holds {
-            let released = pools.entry(self.tables.hold(*id).pool).or_default();
+        for id in allocations {
+            let released = pools.entry(self.tables.allocation(*id).pool).or_default();
             *released = released.saturating_add(1);
             self.release_commit(who, *id, EventKind::Released);
         }
@@ -230,9 +241,9 @@ pub(crate) fn limit_check(limit: Option<u32>) -> Result<(), Rejection> {
 /// The first so many in order of address, and how many are left; without a limit all, unless they are
 /// too many for one command.
 fn lowest(
-    mut meant: Vec<(Prefix, HoldId)>,
+    mut meant: Vec<(Prefix, AllocationId)>,
     limit: Option<u32>,
-) -> Result<(Vec<HoldId>, u64), Rejection> {
+) -> Result<(Vec<AllocationId>, u64), Rejection> {
     let most = usize::try_from(limit.unwrap_or(RELEASE_BLOCKS_MAX)).unwrap_or(usize::MAX);
     let remaining = meant.len().saturating_sub(most);
     if remaining > 0 {
@@ -243,6 +254,6 @@ fn lowest(
         meant.truncate(most);
     }
     meant.sort_unstable();
-    let holds = meant.into_iter().map(|(_, id)| id).collect();
-    Ok((holds, count(remaining)))
+    let allocations = meant.into_iter().map(|(_, id)| id).collect();
+    Ok((allocations, count(remaining)))
 }

@@ -14,13 +14,13 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::ordered::Key;
-use crate::record::{Claim, HoldId, ScopeId, ScopeRecord, Suspect, SuspectId, TenantId, ms};
+use crate::ordered_index::Key;
+use crate::record::{AllocationId, Claim, ScopeId, ScopeRecord, Suspect, SuspectId, TenantId, ms};
 use crate::state::State;
-use crate::state::refusals::{invalid, number_check};
-use crate::state::store::Who;
+use crate::state::store::Actor;
 use crate::state::store::index::suspects::scope_form;
-use crate::words::{
+use crate::state::validation::{invalid, number_check};
+use crate::types::{
     EPOCH_END, LIVE_MAX, Labels, Live, Outcome, Owner, OwnerMatch, Prefix, RELEASE_BLOCKS_MAX,
     Reconcile, Reconciled, Rejection, ReleasedHolding, SCOPE_BYTES_MAX, SCOPE_IDLE_MS, SCOPES_MAX,
     SUSPECTS_MAX, SUSPECTS_SHOWN, Scope, SuspectHolder, SuspectView, TENANT_SCOPES_MAX,
@@ -33,7 +33,7 @@ const FORGOTTEN_MAX: usize = 16;
 /// What one holder has in the scope.
 #[derive(Default)]
 struct Group {
-    holds: Vec<HoldId>,
+    allocations: Vec<AllocationId>,
     /// The last revision at which any of it changed.
     changed: u64,
 }
@@ -49,13 +49,13 @@ struct ReconcilePlan {
     shown: Vec<SuspectView>,
     suspects: u64,
     /// By address.
-    release: BTreeSet<(Prefix, HoldId)>,
+    release: BTreeSet<(Prefix, AllocationId)>,
 }
 
 impl State {
     pub(crate) fn owners_reconcile(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         asked: &Reconcile,
     ) -> Result<Outcome, Rejection> {
         reconcile_check(asked)?;
@@ -93,8 +93,8 @@ impl State {
             Live::Owners(owners) => {
                 let holds_nothing = |owner: &&Owner| {
                     let index = &self.index.owners;
-                    let mut holds = index.held.of_owner(&self.tables, tenant, owner);
-                    holds.next().is_none()
+                    let mut allocations = index.held.of_owner(&self.tables, tenant, owner);
+                    allocations.next().is_none()
                 };
                 let missing = owners.iter().filter(holds_nothing);
                 missing.map(|owner| Box::from(owner.as_str())).collect()
@@ -154,9 +154,11 @@ impl State {
         let mut groups: BTreeMap<(bool, &str), Group> = BTreeMap::new();
         let live = self.live_holders(tenant, &asked.live);
         let unowned = matches!(asked.live, Live::Claims(_));
-        for id in self.scope_holds(tenant, &asked.scope) {
-            let hold = self.tables.hold(id);
-            let Some(claim) = hold.claim() else { continue };
+        for id in self.scope_allocations(tenant, &asked.scope) {
+            let allocation = self.tables.allocation(id);
+            let Some(claim) = allocation.claim() else {
+                continue;
+            };
             // What is withheld is not held by anybody who could be absent.
             if claim.asked.reservation {
                 continue;
@@ -166,12 +168,12 @@ impl State {
                 continue;
             }
             let group = groups.entry(holder).or_default();
-            group.holds.push(id);
-            group.changed = group.changed.max(hold.revision);
+            group.allocations.push(id);
+            group.changed = group.changed.max(allocation.revision);
         }
         let named = |group: Group| {
-            let first = group.holds.first()?;
-            let claim = self.tables.hold(*first).claim()?;
+            let first = group.allocations.first()?;
+            let claim = self.tables.allocation(*first).claim()?;
             let holder = claim.owner().map_or_else(
                 || SuspectHolder::Claim(claim.name.clone()),
                 |owner| SuspectHolder::Owner(owner.clone()),
@@ -187,20 +189,20 @@ impl State {
             Live::Claims(claims) => claims
                 .iter()
                 .filter_map(|name| self.claim_find(tenant, name))
-                .filter_map(|id| self.tables.hold(id).claim().map(holder_of))
+                .filter_map(|id| self.tables.allocation(id).claim().map(holder_of))
                 .collect(),
         }
     }
 
     /// What claims hold in a scope.
-    fn scope_holds<'s>(
+    fn scope_allocations<'s>(
         &'s self,
         tenant: TenantId,
         scope: &'s Scope,
-    ) -> Box<dyn Iterator<Item = HoldId> + 's> {
+    ) -> Box<dyn Iterator<Item = AllocationId> + 's> {
         match scope {
             Scope::OwnerPrefix(prefix) => {
-                self.owned_holds(tenant, &OwnerMatch::Prefix(prefix.clone()))
+                self.owned_allocations(tenant, &OwnerMatch::Prefix(prefix.clone()))
             }
             Scope::Labels(labels) => {
                 let first = Key::text(u64::from(tenant), "");
@@ -208,7 +210,7 @@ impl State {
                     .index
                     .claim_names
                     .after(first, self.tables.claim_keys());
-                let claim = |id: &HoldId| self.tables.hold(*id).claim();
+                let claim = |id: &AllocationId| self.tables.allocation(*id).claim();
                 Box::new(
                     claims
                         .take_while(move |id| claim(id).is_some_and(|one| one.tenant == tenant))
@@ -250,16 +252,16 @@ impl State {
         };
         let age_ms = now_ms.saturating_sub(suspect.first_ms);
         if suspect.sightings >= u32::from(asked.sightings) && age_ms >= ms(asked.grace_seconds) {
-            let blocks = group.holds.iter();
+            let blocks = group.allocations.iter();
             plan.release
-                .extend(blocks.map(|id| (self.tables.hold(*id).block, *id)));
+                .extend(blocks.map(|id| (self.tables.allocation(*id).block, *id)));
             return;
         }
         plan.suspects = plan.suspects.saturating_add(1);
         if plan.shown.len() < SUSPECTS_SHOWN {
             plan.shown.push(SuspectView {
                 holder: suspect.holder.clone(),
-                blocks: count(group.holds.len()),
+                blocks: count(group.allocations.len()),
                 sightings: suspect.sightings,
                 age_ms,
             });
@@ -318,7 +320,7 @@ impl State {
 
     fn reconcile_commit(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         tenant: TenantId,
         asked: &Reconcile,
         plan: ReconcilePlan,
@@ -349,9 +351,12 @@ impl State {
         for suspect in plan.new {
             self.suspect_insert(Suspect { scope, ..suspect });
         }
-        let holds: Vec<HoldId> = plan.release.into_iter().map(|(_, id)| id).collect();
-        let released = holds.iter().map(|id| self.released_holding(*id)).collect();
-        let pools = self.holds_release(who, &holds);
+        let allocations: Vec<AllocationId> = plan.release.into_iter().map(|(_, id)| id).collect();
+        let released = allocations
+            .iter()
+            .map(|id| self.released_holding(*id))
+            .collect();
+        let pools = self.allocations_release(who, &allocations);
         Outcome::Reconciled(Box::new(Reconciled {
             repeated: false,
             suspects: plan.shown,
@@ -380,7 +385,7 @@ impl State {
                 let group = absent.get(&suspect.holder)?;
                 Some(SuspectView {
                     holder: suspect.holder.clone(),
-                    blocks: count(group.holds.len()),
+                    blocks: count(group.allocations.len()),
                     sightings: suspect.sightings,
                     age_ms: now_ms.saturating_sub(suspect.first_ms),
                 })
@@ -398,18 +403,18 @@ impl State {
         }))
     }
 
-    fn released_holding(&self, id: HoldId) -> ReleasedHolding {
-        let hold = self.tables.hold(id);
-        let claim = hold.claim().expect("a suspect holds by claims");
-        let (pool_tenant, pool) = self.pool_names(hold.pool);
+    fn released_holding(&self, id: AllocationId) -> ReleasedHolding {
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("a suspect holds by claims");
+        let (pool_tenant, pool) = self.pool_names(allocation.pool);
         ReleasedHolding {
             claim: claim.name.clone(),
             owner: claim.owner().cloned(),
             pool_tenant,
             pool,
-            space: self.tables.pool(hold.pool).space.clone(),
-            cidr: hold.block,
-            generation: hold.generation,
+            space: self.tables.pool(allocation.pool).space.clone(),
+            cidr: allocation.block,
+            generation: allocation.generation,
         }
     }
 }

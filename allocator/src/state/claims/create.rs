@@ -7,23 +7,26 @@ use alloc::sync::Arc;
 use alloc::vec;
 
 use crate::record::{
-    Asked, Claim, Extras, Hold, HoldId, Holder, PackedLabels, Past, Pool, PoolId, TenantId,
+    Allocation, AllocationId, Claim, Extras, Holder, PackedLabels, Past, Pool, PoolId, Requested,
+    TenantId,
 };
 use crate::state::State;
-use crate::state::pools::closure::open_check;
-use crate::state::pools::fits;
-use crate::state::pools::fits::{drain_check, family_check, length_check, reservation_length};
-use crate::state::refusals::invalid;
-use crate::state::store::Who;
-use crate::words::{ClaimFrom, ClaimSpec, EventKind, Outcome, Phase, Prefix, Rejection};
+use crate::state::pools::closing::open_check;
+use crate::state::pools::constraints;
+use crate::state::pools::constraints::{
+    drain_check, family_check, length_check, reservation_length,
+};
+use crate::state::store::Actor;
+use crate::state::validation::invalid;
+use crate::types::{ClaimFrom, ClaimSpec, EventKind, Outcome, Phase, Prefix, Rejection};
 
-use super::life::claim_life_check;
+use super::lifecycle::claim_lifecycle_check;
 use super::plan::{ClaimPlan, Wanted};
 
 impl State {
     pub(crate) fn claim_create(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
         if spec.recovery {
@@ -37,14 +40,19 @@ impl State {
 
     pub(super) fn claim_try(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
         let plan = self.claim_plan(spec)?;
         Ok(self.claim_do(who, spec, &plan))
     }
 
-    pub(super) fn claim_do(&mut self, who: Who<'_>, spec: &ClaimSpec, plan: &ClaimPlan) -> Outcome {
+    pub(super) fn claim_do(
+        &mut self,
+        who: Actor<'_>,
+        spec: &ClaimSpec,
+        plan: &ClaimPlan,
+    ) -> Outcome {
         let id = match *plan {
             ClaimPlan::Repeat(id) => {
                 return Outcome::ClaimRepeated(Box::new(self.claim_view_of(id)));
@@ -94,10 +102,10 @@ impl State {
         &self,
         spec: &ClaimSpec,
         tenant: TenantId,
-        existing: Option<HoldId>,
+        existing: Option<AllocationId>,
     ) -> Result<(), Rejection> {
         let pools = match (existing, &spec.from) {
-            (Some(id), _) => vec![self.tables.hold(id).pool],
+            (Some(id), _) => vec![self.tables.allocation(id).pool],
             (None, ClaimFrom::Pool(pool)) => vec![self.pool_resolve((tenant, &spec.tenant), pool)?],
             (None, ClaimFrom::Selector(_)) => self.claim_pools(spec)?,
         };
@@ -134,7 +142,7 @@ impl State {
         }
         family_check("family", spec.family, pool.family)?;
         family_check("cidr", spec.cidr.map(Prefix::family), pool.family)?;
-        let spans = fits::spans(&spec.within, pool)?;
+        let spans = constraints::spans(&spec.within, pool)?;
         let field = if spec.cidr.is_some() {
             "cidr"
         } else {
@@ -146,7 +154,7 @@ impl State {
         } else {
             length_check(field, asked, pool)?
         };
-        claim_life_check(spec.reservation, &spec.life, &pool.spec.life)?;
+        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &pool.spec.lifecycle)?;
         Ok(Wanted { length, spans })
     }
 
@@ -180,15 +188,15 @@ impl State {
 
     fn claim_commit(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
         tenant: TenantId,
         pool: PoolId,
         block: Prefix,
-    ) -> HoldId {
+    ) -> AllocationId {
         let revision = self.revision_open();
         let generation = self.generation_next();
-        let id = self.hold_insert(Hold {
+        let id = self.allocation_insert(Allocation {
             block,
             phase: Phase::Allocated,
             returned: false,
@@ -217,7 +225,7 @@ impl State {
     ) -> Claim {
         Claim {
             tenant,
-            asked: Asked {
+            asked: Requested {
                 prefix_length: spec.prefix_length,
                 cidr: spec.cidr.is_some(),
                 family: spec.family.is_some(),
@@ -225,7 +233,7 @@ impl State {
             },
             name: spec.name.clone(),
             extras: extras_of(spec),
-            life: self.life_begin(spec, &self.tables.pool(pool).spec.life, past),
+            lifecycle: self.lifecycle_begin(spec, &self.tables.pool(pool).spec.lifecycle, past),
         }
     }
 }
@@ -241,7 +249,7 @@ pub(super) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
             format!("{} or absent", cidr.length()),
         ));
     }
-    fits::check_alone(spec)
+    constraints::check_alone(spec)
 }
 
 fn no_pool_matches(spec: &ClaimSpec) -> Rejection {

@@ -3,48 +3,48 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use crate::record::{Claim, Extras, Hold, HoldId, Holder};
+use crate::record::{Allocation, AllocationId, Claim, Extras, Holder};
 use crate::state::State;
-use crate::state::pools::closure::open_check;
+use crate::state::pools::closing::open_check;
+use crate::state::pools::constraints;
 use crate::state::pools::difference::same_pool;
-use crate::state::pools::fits;
-use crate::state::refusals::{Problems, labels_check};
-use crate::state::store::Who;
-use crate::words::{
-    ClaimChange, ClaimEdit, ClaimFrom, ClaimLife, EventKind, Outcome, PoolRef, Rejection,
+use crate::state::store::Actor;
+use crate::state::validation::{Problems, labels_check};
+use crate::types::{
+    ClaimChange, ClaimEdit, ClaimFrom, ClaimLifecycle, EventKind, Outcome, PoolRef, Rejection,
 };
 
 use super::create::extras_of;
-use super::life::claim_life_check;
+use super::lifecycle::claim_lifecycle_check;
 
 impl State {
     pub(crate) fn claim_edit(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         edit: &ClaimEdit,
     ) -> Result<Outcome, Rejection> {
         let tenant = self.tenant_find(&edit.tenant)?;
         let id = self
             .claim_find(tenant, &edit.name)
             .ok_or_else(|| self.claim_not_found(tenant, &edit.name))?;
-        open_check(self.tables.pool(self.tables.hold(id).pool))?;
+        open_check(self.tables.pool(self.tables.allocation(id).pool))?;
         let (extras, asked) = self.claim_changed(id, &edit.changes)?;
-        let hold = self.tables.hold(id);
-        let claim = hold.claim().expect("a claim's name leads to a claim");
-        if extras != claim.extras || asked != claim.life_asked() {
-            let (hold, claim) = (hold.clone(), claim.clone());
-            let life = Some(self.life_edited(&hold, &asked));
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("a claim's name leads to a claim");
+        if extras != claim.extras || asked != claim.lifecycle_asked() {
+            let (allocation, claim) = (allocation.clone(), claim.clone());
+            let lifecycle = Some(self.lifecycle_edited(&allocation, &asked));
             let revision = self.revision_open();
-            self.hold_replace(
+            self.allocation_replace(
                 id,
-                Hold {
+                Allocation {
                     revision,
                     holder: Holder::Claim(Claim {
                         extras,
-                        life,
+                        lifecycle,
                         ..claim
                     }),
-                    ..hold
+                    ..allocation
                 },
             );
             self.event_push(who, self.happened(EventKind::ClaimChanged, id, false));
@@ -54,12 +54,12 @@ impl State {
 
     fn claim_changed(
         &self,
-        id: HoldId,
+        id: AllocationId,
         changes: &[ClaimChange],
-    ) -> Result<(Option<Arc<Extras>>, ClaimLife), Rejection> {
+    ) -> Result<(Option<Arc<Extras>>, ClaimLifecycle), Rejection> {
         let mut spec = self.claim_view_of(id).spec;
-        let hold = self.tables.hold(id);
-        let held_in = &self.tables.pool(hold.pool).spec;
+        let allocation = self.tables.allocation(id);
+        let held_in = &self.tables.pool(allocation.pool).spec;
         let mut problems = Problems::default();
         for change in changes {
             match change {
@@ -90,23 +90,23 @@ impl State {
                     problems.immutable("purpose", *reservation == spec.reservation);
                 }
                 ClaimChange::PrefixLength(length) => {
-                    let same = restated(*length, spec.prefix_length, hold.block.length());
+                    let same = restated(*length, spec.prefix_length, allocation.block.length());
                     problems.immutable("prefixLength", same);
                 }
                 ClaimChange::Cidr(cidr) => {
-                    problems.immutable("cidr", restated(*cidr, spec.cidr, hold.block));
+                    problems.immutable("cidr", restated(*cidr, spec.cidr, allocation.block));
                 }
                 ClaimChange::Within(ranges) => {
-                    problems.immutable("within", fits::same(ranges, &spec.within));
+                    problems.immutable("within", constraints::same(ranges, &spec.within));
                 }
                 ClaimChange::Family(family) => {
-                    let same = restated(*family, spec.family, hold.block.family());
+                    let same = restated(*family, spec.family, allocation.block.family());
                     problems.immutable("family", same);
                 }
                 ClaimChange::Owner(owner) => problems.immutable("owner", *owner == spec.owner),
-                ClaimChange::TtlSeconds(ttl) => spec.life.ttl_seconds = *ttl,
-                ClaimChange::GraceSeconds(grace) => spec.life.grace_seconds = *grace,
-                ClaimChange::ReclaimPolicy(policy) => spec.life.reclaim_policy = *policy,
+                ClaimChange::TtlSeconds(ttl) => spec.lifecycle.ttl_seconds = *ttl,
+                ClaimChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
+                ClaimChange::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
                 ClaimChange::Labels(labels) => labels.apply(&mut spec.labels),
                 ClaimChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
                 ClaimChange::Description(description) => spec.description.clone_from(description),
@@ -114,13 +114,13 @@ impl State {
         }
         problems.check()?;
         labels_check(&spec.labels, &spec.annotations)?;
-        if hold
+        if allocation
             .claim()
-            .is_none_or(|claim| claim.life_asked() != spec.life)
+            .is_none_or(|claim| claim.lifecycle_asked() != spec.lifecycle)
         {
-            claim_life_check(spec.reservation, &spec.life, &held_in.life)?;
+            claim_lifecycle_check(spec.reservation, &spec.lifecycle, &held_in.lifecycle)?;
         }
-        Ok((extras_of(&spec), spec.life))
+        Ok((extras_of(&spec), spec.lifecycle))
     }
 }
 

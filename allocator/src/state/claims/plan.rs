@@ -3,15 +3,18 @@
 use alloc::borrow::Cow;
 
 use crate::free::Span;
-use crate::record::{HoldId, PoolId, TenantId};
-use crate::words::Prefix;
+use crate::record::{AllocationId, PoolId, TenantId};
+use crate::types::Prefix;
 
 /// What a claim comes to.
 pub(crate) enum ClaimPlan {
     /// It is there already.
-    Repeat(HoldId),
+    Repeat(AllocationId),
     /// The block that is kept for the holder goes back to it.
-    Return { tenant: TenantId, kept: HoldId },
+    Return {
+        tenant: TenantId,
+        kept: AllocationId,
+    },
     /// This block is to be taken.
     Take {
         tenant: TenantId,

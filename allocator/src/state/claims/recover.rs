@@ -12,18 +12,18 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{HoldId, Holder, PoolId, TenantId};
+use crate::record::{AllocationId, Holder, PoolId, TenantId};
 use crate::state::State;
-use crate::state::pools::closure::Origin;
-use crate::state::refusals::{invalid, number_check};
-use crate::state::store::Who;
-use crate::words::{
+use crate::state::pools::closing::Origin;
+use crate::state::store::Actor;
+use crate::state::validation::{invalid, number_check};
+use crate::types::{
     ChildBlock, ClaimFrom, ClaimSpec, EventKind, NodeBlock, Outcome, PoolSource, PoolSpec, Prefix,
     Purpose, Rejection, count,
 };
 
 use super::create::claim_check_alone;
-use super::on_node::{node_block_check, of_the_block};
+use super::node_block::{node_block_check, of_the_block};
 
 /// Most allocations that one recovery claim or pool replaces.
 const REPLACED_MAX: u64 = 65_536;
@@ -31,7 +31,7 @@ const REPLACED_MAX: u64 = 65_536;
 impl State {
     pub(super) fn claim_recover(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
         self.all_or_nothing(|state| state.claim_recover_attempt(who, spec))
@@ -40,7 +40,7 @@ impl State {
     /// Creates a pool that is in use and that the backup lacks. In a closed parent it replaces the backup's claims.
     pub(crate) fn pool_recover(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &PoolSpec,
     ) -> Result<Outcome, Rejection> {
         self.all_or_nothing(|state| {
@@ -73,7 +73,7 @@ impl State {
 
     fn claim_recover_attempt(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
     ) -> Result<Outcome, Rejection> {
         let cidr = spec.cidr.ok_or_else(needs_cidr)?;
@@ -83,14 +83,14 @@ impl State {
         claim_check_alone(spec)?;
         let tenant = self.tenant_find(&spec.tenant)?;
         if let Some(id) = self.claim_find(tenant, &spec.name) {
-            let hold = self.tables.hold(id);
+            let allocation = self.tables.allocation(id);
             let is_from_backup =
-                self.tables.pool(hold.pool).is_closed() && !self.is_recovered(hold);
+                self.tables.pool(allocation.pool).is_closed() && !self.is_recovered(allocation);
             match self.claim_difference(id, spec) {
                 None => {
                     if is_from_backup {
                         // The holder keeps its generation; the new revision marks the claim as recovered.
-                        self.life_change(who, id, EventKind::ClaimChanged, |_, _| {});
+                        self.lifecycle_change(who, id, EventKind::ClaimChanged, |_, _| {});
                     }
                     return Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_of(id))));
                 }
@@ -127,7 +127,7 @@ impl State {
     /// The host's block around an address, which is created if the backup lacks it.
     fn host_block_recover(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &ClaimSpec,
         tenant: TenantId,
         node: &NodeBlock,
@@ -158,12 +158,17 @@ impl State {
     }
 
     /// In a closed pool, ends the backup's allocations that overlap a block. Refuses if one of them has to stay.
-    fn block_vacate(&mut self, who: Who<'_>, pool: PoolId, cidr: Prefix) -> Result<(), Rejection> {
+    fn block_vacate(
+        &mut self,
+        who: Actor<'_>,
+        pool: PoolId,
+        cidr: Prefix,
+    ) -> Result<(), Rejection> {
         if !self.tables.pool(pool).is_closed() {
             return Ok(());
         }
-        for id in self.holds_overlapping(pool, cidr)? {
-            match self.tables.hold(id).holder {
+        for id in self.allocations_overlapping(pool, cidr)? {
+            match self.tables.allocation(id).holder {
                 Holder::Claim(_) if self.is_replaceable(id) => self.replaced_end(who, id),
                 Holder::Child { pool: child } if self.is_abandoned(child)? => {
                     for claim in self.claims_in_block(child)? {
@@ -180,9 +185,9 @@ impl State {
         Ok(())
     }
 
-    fn is_replaceable(&self, id: HoldId) -> bool {
-        let hold = self.tables.hold(id);
-        hold.purpose() == Purpose::Claim && !self.is_recovered(hold)
+    fn is_replaceable(&self, id: AllocationId) -> bool {
+        let allocation = self.tables.allocation(id);
+        allocation.purpose() == Purpose::Claim && !self.is_recovered(allocation)
     }
 
     /// It is a host's block from the backup, and that host has recovered nothing in it.
@@ -196,41 +201,49 @@ impl State {
     }
 
     /// All allocations of a child pool but its own reservations.
-    fn claims_in_block(&self, id: PoolId) -> Result<Vec<HoldId>, Rejection> {
+    fn claims_in_block(&self, id: PoolId) -> Result<Vec<AllocationId>, Rejection> {
         let block = self.tables.pool(id).blocks.first();
         let block = block.expect("a child has its block").cidr;
-        let mut holds = self.holds_overlapping(id, block)?;
-        holds.retain(|id| !self.tables.hold(*id).is_own_reservation());
-        Ok(holds)
+        let mut allocations = self.allocations_overlapping(id, block)?;
+        allocations.retain(|id| !self.tables.allocation(*id).is_own_reservation());
+        Ok(allocations)
     }
 
     /// Ends a claim without a grace period: its holder had given it up before the cluster was lost.
-    fn replaced_end(&mut self, who: Who<'_>, id: HoldId) {
-        let kind = match self.tables.hold(id).kept() {
+    fn replaced_end(&mut self, who: Actor<'_>, id: AllocationId) {
+        let kind = match self.tables.allocation(id).kept() {
             Some(_) => EventKind::Reclaimed,
             None => EventKind::Released,
         };
         self.end_commit(who, id, kind);
     }
 
-    fn holds_overlapping(&self, pool: PoolId, cidr: Prefix) -> Result<Vec<HoldId>, Rejection> {
+    fn allocations_overlapping(
+        &self,
+        pool: PoolId,
+        cidr: Prefix,
+    ) -> Result<Vec<AllocationId>, Rejection> {
         let nodes = &self.index.nodes;
         let trie = self.inside_check("cidr", pool, cidr)?;
         let first = trie.overlapping(nodes, cidr);
-        let mut holds = Vec::new();
-        if let Some(first) = first.map(|id| self.tables.hold(id).block.first()) {
-            let _end = trie.holds_from(nodes, Some(first), &mut |id| {
-                if self.tables.hold(id).block.first() > cidr.last()
-                    || count(holds.len()) > REPLACED_MAX
+        let mut allocations = Vec::new();
+        if let Some(first) = first.map(|id| self.tables.allocation(id).block.first()) {
+            let _end = trie.allocations_from(nodes, Some(first), &mut |id| {
+                if self.tables.allocation(id).block.first() > cidr.last()
+                    || count(allocations.len()) > REPLACED_MAX
                 {
                     return ControlFlow::Break(());
                 }
-                holds.push(id);
+                allocations.push(id);
                 ControlFlow::Continue(())
             });
         }
-        number_check("allocations to replace", count(holds.len()), REPLACED_MAX)?;
-        Ok(holds)
+        number_check(
+            "allocations to replace",
+            count(allocations.len()),
+            REPLACED_MAX,
+        )?;
+        Ok(allocations)
     }
 }
 

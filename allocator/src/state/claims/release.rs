@@ -4,19 +4,21 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use crate::record::{Claim, Ended, EndedHolder, Hold, HoldId, Holder, Kept, Life, Pool, ms};
+use crate::record::{
+    Allocation, AllocationId, Claim, Ended, EndedHolder, Holder, Kept, Lifecycle, Pool, ms,
+};
 use crate::state::State;
 use crate::state::layout::holder_network;
-use crate::state::store::Who;
-use crate::words::{
-    ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, Handout, Outcome, Phase, PoolLife,
-    ReclaimPolicy, Rejection,
+use crate::state::store::Actor;
+use crate::types::{
+    ClaimRelease, ClaimView, EndReason, EventKind, FreedBy, NetworkConfig, Outcome, Phase,
+    PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
 /// What a release comes to.
 enum ReleasePlan {
     /// This hold is to end.
-    End(HoldId),
+    End(AllocationId),
     /// That holding ended before.
     EndedBefore(Box<ClaimView>),
 }
@@ -24,7 +26,7 @@ enum ReleasePlan {
 impl State {
     pub(crate) fn claim_release(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         release: &ClaimRelease,
     ) -> Result<Outcome, Rejection> {
         match self.release_plan(release)? {
@@ -41,7 +43,7 @@ impl State {
     fn release_plan(&self, release: &ClaimRelease) -> Result<ReleasePlan, Rejection> {
         let tenant = self.tenant_find(&release.tenant)?;
         let held = self.claim_find(tenant, &release.name);
-        let current = held.map(|id| self.tables.hold(id).generation);
+        let current = held.map(|id| self.tables.allocation(id).generation);
         if let Some(id) = held
             && release
                 .generation
@@ -61,11 +63,13 @@ impl State {
     }
 
     /// Takes the view of a claim that was just released to what it is now, or as it last was.
-    fn released_view(&self, id: HoldId, view: &mut ClaimView) {
-        let hold = self.tables.holds.get(id);
-        let kept = hold.filter(|hold| hold.generation == view.generation);
-        if let Some((hold, claim)) = kept.and_then(|hold| Some((hold, hold.claim()?))) {
-            *view = self.claim_view(hold, claim);
+    fn released_view(&self, id: AllocationId, view: &mut ClaimView) {
+        let allocation = self.tables.allocations.get(id);
+        let kept = allocation.filter(|allocation| allocation.generation == view.generation);
+        if let Some((allocation, claim)) =
+            kept.and_then(|allocation| Some((allocation, allocation.claim()?)))
+        {
+            *view = self.claim_view(allocation, claim);
             return;
         }
         view.phase = Phase::Released;
@@ -74,22 +78,22 @@ impl State {
         view.released_at_ms = Some(self.meta.clock.wall_ms());
         view.reclaim_at_ms = Some(self.meta.clock.wall_ms());
         view.revision = self.meta.revision;
-        view.handout = Handout::default();
+        view.network_config = NetworkConfig::default();
     }
 
     /// Ends a claim's holding: its block is kept for the holder, or free. `kind` tells why.
-    pub(crate) fn release_commit(&mut self, who: Who<'_>, id: HoldId, kind: EventKind) {
+    pub(crate) fn release_commit(&mut self, who: Actor<'_>, id: AllocationId, kind: EventKind) {
         let revision = self.revision_open();
-        let hold = self.tables.hold(id);
-        let claim = hold.claim().expect("a claim's hold is released");
-        let pool = self.tables.pool(hold.pool);
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("a claim's hold is released");
+        let pool = self.tables.pool(allocation.pool);
         let kept_for = kept_for(claim, pool);
         if kept_for == Some(0) {
             self.end_commit(who, id, kind);
         } else {
             let now_ms = self.meta.clock.now_ms();
             let reclaim_ms = kept_for.map(|grace| now_ms.saturating_add(ms(grace)));
-            let pool = hold.pool;
+            let pool = allocation.pool;
             let kept = Kept {
                 released_at_ms: self.meta.clock.wall_ms(),
                 expired: kind == EventKind::Expired,
@@ -97,65 +101,65 @@ impl State {
                 // Each release has an event, and no two events have one number.
                 serial: self.tables.events.end(),
             };
-            let life = Life {
+            let lifecycle = Lifecycle {
                 lease: None,
                 kept: Some(kept),
-                ..hold.life_to_change()
+                ..allocation.lifecycle_to_change()
             };
             let claim = Claim {
-                life: Some(Arc::new(life)),
+                lifecycle: Some(Arc::new(lifecycle)),
                 ..claim.clone()
             };
-            let hold = Hold {
+            let allocation = Allocation {
                 phase: Phase::Released,
                 revision,
                 holder: Holder::Claim(claim),
-                ..hold.clone()
+                ..allocation.clone()
             };
-            self.hold_replace(id, hold);
+            self.allocation_replace(id, allocation);
             self.content_touch(pool);
             self.event_push(who, self.happened(kind, id, false));
         }
     }
 
     /// The next end of a hold frees its block: that of its grace, or that of its lease without one.
-    pub(crate) fn is_freed_by_its_end(&self, id: HoldId) -> bool {
-        let hold = self.tables.hold(id);
-        let pool = self.tables.pool(hold.pool);
-        hold.kept().is_some()
-            || hold
+    pub(crate) fn is_freed_by_its_end(&self, id: AllocationId) -> bool {
+        let allocation = self.tables.allocation(id);
+        let pool = self.tables.pool(allocation.pool);
+        allocation.kept().is_some()
+            || allocation
                 .claim()
                 .is_some_and(|claim| kept_for(claim, pool) == Some(0))
     }
 
     /// Ends a claim's holding whose block is free at once, or the grace after it. `kind` tells why.
-    pub(crate) fn end_commit(&mut self, who: Who<'_>, id: HoldId, kind: EventKind) {
+    pub(crate) fn end_commit(&mut self, who: Actor<'_>, id: AllocationId, kind: EventKind) {
         self.revision_open();
         let happened = self.happened(kind, id, true);
-        let pool = self.tables.hold(id).pool;
+        let pool = self.tables.allocation(id).pool;
         let ended = self.ended_of(id, kind);
         self.ended_push(ended);
-        self.hold_end(id);
+        self.allocation_end(id);
         self.content_touch(pool);
         self.event_push(who, happened);
     }
 
     /// The record of a claim's holding whose block is kept no longer. `kind` tells why.
-    pub(crate) fn ended_of(&mut self, id: HoldId, kind: EventKind) -> Ended {
-        let space = self.space_text(self.tables.hold(id).pool);
-        let hold = self.tables.hold(id);
-        let claim = hold.claim().expect("it is a claim's holding");
-        let kept = hold.kept();
+    pub(crate) fn ended_of(&mut self, id: AllocationId, kind: EventKind) -> Ended {
+        let space = self.space_text(self.tables.allocation(id).pool);
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("it is a claim's holding");
+        let kept = allocation.kept();
         let tenant = self.tables.tenant(claim.tenant);
-        let pool = self.tables.pool(hold.pool);
-        let (subnet, gateway) = holder_network(pool, hold.block);
+        let pool = self.tables.pool(allocation.pool);
+        let (subnet, gateway) = holder_network(pool, allocation.block);
         Ended {
-            block: hold.block,
+            block: allocation.block,
             subnet_length: subnet.length(),
             gateway,
-            returned: hold.returned,
-            generation: hold.generation,
-            revision: kept.map_or(self.meta.revision, |_| hold.revision),
+            returned: allocation.returned,
+            generation: allocation.generation,
+            revision: kept.map_or(self.meta.revision, |_| allocation.revision),
             gone: self.meta.revision,
             reason: if kept.map_or(kind == EventKind::Expired, |kept| kept.expired) {
                 EndReason::Expired
@@ -167,7 +171,7 @@ impl State {
                 EventKind::Reclaimed => Some(FreedBy::Reclaim),
                 _ => None,
             },
-            allocated_at_ms: hold.allocated_at_ms,
+            allocated_at_ms: allocation.allocated_at_ms,
             until_ms: kept.map_or(self.meta.clock.wall_ms(), |kept| kept.released_at_ms),
             tenant_serial: tenant.serial,
             tenant: tenant.text,
@@ -178,7 +182,7 @@ impl State {
                 asked: claim.asked,
                 name: claim.name.clone(),
                 extras: claim.extras.clone(),
-                life: claim.life.clone(),
+                lifecycle: claim.lifecycle.clone(),
             },
         }
     }
@@ -186,15 +190,22 @@ impl State {
 
 /// For how many seconds a claim's block is kept after its end; `None` until an operator reclaims it.
 fn kept_for(claim: &Claim, pool: &Pool) -> Option<u32> {
-    let asked = claim.life_asked();
+    let asked = claim.lifecycle_asked();
     // A reservation is kept for nobody.
-    let pool_life = if claim.asked.reservation {
-        PoolLife::default()
+    let pool_lifecycle = if claim.asked.reservation {
+        PoolLifecycle::default()
     } else {
-        pool.spec.life
+        pool.spec.lifecycle
     };
-    match asked.reclaim_policy.unwrap_or_else(|| pool_life.policy()) {
+    match asked
+        .reclaim_policy
+        .unwrap_or_else(|| pool_lifecycle.policy())
+    {
         ReclaimPolicy::Retain => None,
-        ReclaimPolicy::Delete => Some(asked.grace_seconds.unwrap_or_else(|| pool_life.grace())),
+        ReclaimPolicy::Delete => Some(
+            asked
+                .grace_seconds
+                .unwrap_or_else(|| pool_lifecycle.grace()),
+        ),
     }
 }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::words::{ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
+use crate::types::{ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
 
 use super::plan::ClaimPlan;
 

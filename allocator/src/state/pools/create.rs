@@ -9,21 +9,22 @@ use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, Span};
 use crate::record::{
-    Ended, EndedHolder, Extras, Hold, HoldId, Holder, PackedLabels, Pool, PoolId, TenantId, TextId,
+    Allocation, AllocationId, Ended, EndedHolder, Extras, Holder, PackedLabels, Pool, PoolId,
+    TenantId, TextId,
 };
 use crate::state::State;
 use crate::state::layout::holder_network;
-use crate::state::refusals::revision_check;
-use crate::state::store::{Happened, Who};
-use crate::words::{
+use crate::state::store::{Actor, Happened};
+use crate::state::validation::revision_check;
+use crate::types::{
     AllocationView, ChildBlock, EndReason, EventKind, Labels, Name, ObjectKind, Outcome, Phase,
     PoolRef, PoolSource, PoolSpec, PoolView, Prefix, Rejection, count,
 };
 
-use super::closure::{Origin, open_check};
+use super::closing::{Origin, open_check};
+use super::constraints::{drain_check, family_check, length_check};
 use super::fields::{Bounds, Parent};
-use super::fits::{drain_check, family_check, length_check};
-use super::handout::check_handout;
+use super::network_config::check_network_config;
 use super::{difference, fields};
 
 /// Holders that a refusal to delete a pool names.
@@ -50,7 +51,7 @@ struct Make {
 impl State {
     pub(crate) fn pool_create(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &PoolSpec,
     ) -> Result<Outcome, Rejection> {
         self.pool_create_as(who, spec, Origin::Request)
@@ -58,7 +59,7 @@ impl State {
 
     pub(crate) fn pool_create_as(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         spec: &PoolSpec,
         origin: Origin,
     ) -> Result<Outcome, Rejection> {
@@ -91,7 +92,7 @@ impl State {
         let make = match &spec.source {
             PoolSource::Root { space, cidrs } => {
                 let fields = fields::root(spec, space.as_ref(), cidrs)?;
-                check_handout(&spec.handout, fields.family)?;
+                check_network_config(&spec.network_config, fields.family)?;
                 let withheld = fields::withheld(spec, &fields)?;
                 for block in &fields.blocks {
                     self.root_check(tenant, &fields.space, block.cidr)?;
@@ -133,7 +134,7 @@ impl State {
         let length = length_check(field, Some(length), parent)?;
         // The bounds follow from the length of the block: they are checked before it is chosen.
         Bounds::of(spec, parent.family, length)?;
-        check_handout(&spec.handout, parent.family)?;
+        check_network_config(&spec.network_config, parent.family)?;
         if origin == Origin::Request {
             open_check(parent)?;
         }
@@ -187,7 +188,13 @@ impl State {
         }
     }
 
-    fn pool_commit(&mut self, who: Who<'_>, spec: &PoolSpec, make: Make, origin: Origin) -> PoolId {
+    fn pool_commit(
+        &mut self,
+        who: Actor<'_>,
+        spec: &PoolSpec,
+        make: Make,
+        origin: Origin,
+    ) -> PoolId {
         let closure = self.closure_of_new(spec, make.carve.map(|(parent, _)| parent), origin);
         let revision = self.revision_open();
         let wall_ms = self.meta.clock.wall_ms();
@@ -195,7 +202,7 @@ impl State {
         let pool = self.tables.pools.next_id();
         let carved = make.carve.map(|(parent, block)| {
             let generation = self.generation_next();
-            let id = self.hold_insert(Hold {
+            let id = self.allocation_insert(Allocation {
                 block,
                 phase: Phase::Allocated,
                 returned: false,
@@ -239,12 +246,14 @@ impl State {
         }
         self.content_touch(pool);
         let tenant = self.tables.tenant(make.tenant).text;
-        let (generation, hold) = carved.map_or((0, 0), |(_, hold, generation)| (generation, hold));
+        let (generation, allocation) = carved.map_or((0, 0), |(_, allocation, generation)| {
+            (generation, allocation)
+        });
         self.event_push(
             who,
             Happened {
                 generation,
-                hold,
+                allocation,
                 ..Happened::of(EventKind::PoolCreated, tenant, text)
             },
         );
@@ -253,7 +262,7 @@ impl State {
 
     pub(crate) fn pool_delete(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         tenant: &Name,
         pool: &Name,
         if_revision: Option<u64>,
@@ -303,8 +312,8 @@ impl State {
     ) -> Vec<AllocationView> {
         let mut holders = Vec::new();
         for trie in tries {
-            let visited = trie.holds_from(&self.index.nodes, None, &mut |id| {
-                if !self.tables.hold(id).is_own_reservation() {
+            let visited = trie.allocations_from(&self.index.nodes, None, &mut |id| {
+                if !self.tables.allocation(id).is_own_reservation() {
                     holders.push(self.allocation_view(id));
                 }
                 if holders.len() < HOLDERS_SHOWN {
@@ -320,11 +329,11 @@ impl State {
         holders
     }
 
-    pub(crate) fn pool_delete_commit(&mut self, who: Who<'_>, id: PoolId) -> PoolView {
+    pub(crate) fn pool_delete_commit(&mut self, who: Actor<'_>, id: PoolId) -> PoolView {
         let revision = self.revision_open();
         let view = self.pool_view(id);
-        for reservation in self.all_holds(id) {
-            self.hold_remove(reservation);
+        for reservation in self.all_allocations(id) {
+            self.allocation_remove(reservation);
         }
         let pool = self.tables.pool(id);
         let tenant = self.tables.tenant(pool.tenant).text;
@@ -332,13 +341,13 @@ impl State {
         happened.ends = pool.parent.is_some();
         match pool.parent {
             None => self.pool_remove(id),
-            Some((parent, hold)) => {
+            Some((parent, allocation)) => {
                 let space = self.space_text(parent);
-                let ended = self.ended_child(id, hold, revision, space);
+                let ended = self.ended_child(id, allocation, revision, space);
                 happened.generation = ended.generation;
-                happened.hold = hold;
+                happened.allocation = allocation;
                 self.ended_push(ended);
-                self.hold_end(hold);
+                self.allocation_end(allocation);
                 self.content_touch(parent);
                 self.pool_remove(id);
             }
@@ -350,22 +359,28 @@ impl State {
     }
 
     /// The record of the end of a child pool's holding.
-    fn ended_child(&self, id: PoolId, hold: HoldId, revision: u64, space: TextId) -> Ended {
-        let (pool, hold) = (self.tables.pool(id), self.tables.hold(hold));
-        let parent = self.tables.pool(hold.pool);
-        let (subnet, gateway) = holder_network(parent, hold.block);
+    fn ended_child(
+        &self,
+        id: PoolId,
+        allocation: AllocationId,
+        revision: u64,
+        space: TextId,
+    ) -> Ended {
+        let (pool, allocation) = (self.tables.pool(id), self.tables.allocation(allocation));
+        let parent = self.tables.pool(allocation.pool);
+        let (subnet, gateway) = holder_network(parent, allocation.block);
         let tenant = self.tables.tenant(pool.tenant);
         Ended {
-            block: hold.block,
+            block: allocation.block,
             subnet_length: subnet.length(),
             gateway,
-            returned: hold.returned,
-            generation: hold.generation,
+            returned: allocation.returned,
+            generation: allocation.generation,
             revision,
             gone: revision,
             reason: EndReason::PoolDeleted,
             freed: None,
-            allocated_at_ms: hold.allocated_at_ms,
+            allocated_at_ms: allocation.allocated_at_ms,
             until_ms: self.meta.clock.wall_ms(),
             tenant_serial: tenant.serial,
             tenant: tenant.text,
@@ -380,16 +395,16 @@ impl State {
     }
 
     /// All holds of a pool, by address: of one that is to go, its reservations.
-    fn all_holds(&self, pool: PoolId) -> Vec<HoldId> {
-        let mut holds = Vec::new();
+    fn all_allocations(&self, pool: PoolId) -> Vec<AllocationId> {
+        let mut allocations = Vec::new();
         for trie in &self.pool_index(pool).tries {
-            let visited = trie.holds_from(&self.index.nodes, None, &mut |id| {
-                holds.push(id);
+            let visited = trie.allocations_from(&self.index.nodes, None, &mut |id| {
+                allocations.push(id);
                 ControlFlow::Continue(())
             });
             assert!(visited.is_continue(), "every hold is visited");
         }
-        holds
+        allocations
     }
 }
 

@@ -4,13 +4,13 @@ use alloc::collections::BTreeSet;
 
 use crate::record::Pool;
 use crate::state::layout::widest;
-use crate::state::refusals;
-use crate::words::{
+use crate::state::validation;
+use crate::types::{
     Address, ChildBlock, Exclusion, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, SPACE_DEFAULT,
 };
 
 use super::fields::Bounds;
-use super::life::life_difference;
+use super::lifecycle::lifecycle_difference;
 
 /// The first field in which a pool differs from what is asked; defaults that are stated are the same
 /// as defaults that are not.
@@ -24,7 +24,7 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
         pool.family,
         widest(pool.blocks.iter().map(|block| block.cidr)),
     );
-    let life = life_difference(&there.life, &spec.life);
+    let lifecycle = lifecycle_difference(&there.lifecycle, &spec.lifecycle);
     let fields = [
         (
             "family",
@@ -43,14 +43,17 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
         ("exclude", same_exclusions(&there.exclude, &spec.exclude)),
         ("subnet", there.subnet == spec.subnet),
         ("gateway", there.gateway == spec.gateway),
-        ("routes", there.handout.routes == spec.handout.routes),
-        ("dns", there.handout.dns == spec.handout.dns),
-        ("mtu", there.handout.mtu == spec.handout.mtu),
+        (
+            "routes",
+            there.network_config.routes == spec.network_config.routes,
+        ),
+        ("dns", there.network_config.dns == spec.network_config.dns),
+        ("mtu", there.network_config.mtu == spec.network_config.mtu),
         (
             "parameters",
-            there.handout.parameters == spec.handout.parameters,
+            there.network_config.parameters == spec.network_config.parameters,
         ),
-        (life.unwrap_or_default(), life.is_none()),
+        (lifecycle.unwrap_or_default(), lifecycle.is_none()),
         ("labels", there.labels == spec.labels),
         ("annotations", there.annotations == spec.annotations),
         ("description", there.description == spec.description),
@@ -59,7 +62,7 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
             there.keep_empty_seconds == spec.keep_empty_seconds,
         ),
     ];
-    refusals::difference(fields)
+    validation::difference(fields)
 }
 
 fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> {
@@ -72,7 +75,7 @@ fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> 
             },
         ) => {
             let same_space = space_of(space.as_ref()) == space_of(asked_space.as_ref());
-            refusals::difference([("space", same_space), ("cidrs", same_cidrs(cidrs, asked))])
+            validation::difference([("space", same_space), ("cidrs", same_cidrs(cidrs, asked))])
         }
         (
             PoolSource::Child { parent, block },
@@ -86,7 +89,7 @@ fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> 
                 ChildBlock::Cidr(_) => "cidr",
             };
             let same_parent = same_pool(parent, asked_parent, &there.tenant);
-            refusals::difference([("parent", same_parent), (block_field, block == asked)])
+            validation::difference([("parent", same_parent), (block_field, block == asked)])
         }
         (PoolSource::Root { .. }, PoolSource::Child { .. })
         | (PoolSource::Child { .. }, PoolSource::Root { .. }) => Some("parent"),

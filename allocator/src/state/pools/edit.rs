@@ -6,21 +6,21 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::planted::{Bug, planted};
-use crate::record::{HoldId, Holder, Pool, PoolId, TenantId};
+use crate::planted_bugs::{Bug, planted};
+use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::Rule;
 use crate::state::State;
-use crate::state::refusals::{Problems, labels_check, revision_check};
-use crate::state::store::{Happened, Who};
-use crate::words::{
+use crate::state::store::{Actor, Happened};
+use crate::state::validation::{Problems, labels_check, revision_check};
+use crate::types::{
     ChildBlock, EventKind, Name, Outcome, PoolChange, PoolEdit, PoolSource, PoolSpec, Prefix,
     Rejection, SPACE_DEFAULT,
 };
 
+use super::constraints::family_check;
 use super::difference::same_pool;
 use super::fields::{Bounds, Parent, Resolved};
-use super::fits::family_check;
-use super::handout::{check_handout, dns_changed, parameters_changed};
+use super::network_config::{check_network_config, dns_changed, parameters_changed};
 use super::{fields, gateways};
 
 /// What an edit comes to.
@@ -29,14 +29,14 @@ struct Edited {
     spec: PoolSpec,
     fields: Resolved,
     /// Reservations that go, and those that come.
-    freed: Vec<HoldId>,
+    freed: Vec<AllocationId>,
     reserved: BTreeMap<Prefix, Arc<str>>,
 }
 
 impl State {
     pub(crate) fn pool_edit(
         &mut self,
-        who: Who<'_>,
+        who: Actor<'_>,
         edit: &PoolEdit,
     ) -> Result<Outcome, Rejection> {
         let id = self.pool_get(&edit.tenant, &edit.pool)?;
@@ -59,10 +59,10 @@ impl State {
     }
 
     /// The planted bug of that name: a holder of the pool has to take what it gets now.
-    fn renumber(&mut self, who: Who<'_>, pool: PoolId) -> Result<(), Rejection> {
-        let held = self.tables.holds.iter().find_map(|(id, hold)| {
-            let claim = hold.claim().filter(|_| hold.kept().is_none())?;
-            (hold.pool == pool).then(|| (id, self.claim_view(hold, claim).spec))
+    fn renumber(&mut self, who: Actor<'_>, pool: PoolId) -> Result<(), Rejection> {
+        let held = self.tables.allocations.iter().find_map(|(id, allocation)| {
+            let claim = allocation.claim().filter(|_| allocation.kept().is_none())?;
+            (allocation.pool == pool).then(|| (id, self.claim_view(allocation, claim).spec))
         });
         if let Some((id, spec)) = held {
             self.release_commit(who, id, EventKind::Released);
@@ -95,7 +95,7 @@ impl State {
             let left_out = gateways::left_out(pool, &spec, &fields);
             spec.exclude.extend(left_out);
         }
-        check_handout(&spec.handout, fields.family)?;
+        check_network_config(&spec.network_config, fields.family)?;
         let withheld = fields::withheld(&spec, &fields)?;
         if pool.parent.is_none() {
             for block in &fields.blocks {
@@ -114,14 +114,17 @@ impl State {
             let cidr = pool.block_of(block).map(|block| block.cidr);
             fields.blocks.iter().any(|after| Some(after.cidr) == cidr)
         };
-        for (block, hold) in &self.pool_index(id).withheld {
-            match (reserved.get(block), &self.tables.hold(*hold).holder) {
+        for (block, allocation) in &self.pool_index(id).withheld {
+            match (
+                reserved.get(block),
+                &self.tables.allocation(*allocation).holder,
+            ) {
                 (Some(reason), Holder::Reservation { reason: there })
                     if reason == there && stays(*block) =>
                 {
                     reserved.remove(block);
                 }
-                _ => freed.push(*hold),
+                _ => freed.push(*allocation),
             }
         }
         Ok(Edited {
@@ -198,12 +201,12 @@ impl State {
         })
     }
 
-    fn pool_edit_commit(&mut self, who: Who<'_>, edited: Edited) {
+    fn pool_edit_commit(&mut self, who: Actor<'_>, edited: Edited) {
         let id = edited.id;
         let revision = self.revision_open();
         let wall_ms = self.meta.clock.wall_ms();
-        for hold in edited.freed {
-            self.hold_remove(hold);
+        for allocation in edited.freed {
+            self.allocation_remove(allocation);
         }
         let before = self.tables.pool(id).clone();
         let (tenant, text) = (self.tables.tenant(before.tenant).text, before.text);
@@ -289,18 +292,18 @@ fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
             PoolChange::Subnet(subnet) => spec.subnet = *subnet,
             PoolChange::Gateway(gateway) => spec.gateway = *gateway,
             PoolChange::Routes(routes) => {
-                spec.handout.routes = routes.as_deref().map(Arc::from);
+                spec.network_config.routes = routes.as_deref().map(Arc::from);
             }
-            PoolChange::Dns(parts) => dns_changed(&mut spec.handout.dns, parts.as_deref()),
-            PoolChange::Mtu(mtu) => spec.handout.mtu = *mtu,
+            PoolChange::Dns(parts) => dns_changed(&mut spec.network_config.dns, parts.as_deref()),
+            PoolChange::Mtu(mtu) => spec.network_config.mtu = *mtu,
             PoolChange::Parameters(change) => {
-                parameters_changed(&mut spec.handout.parameters, change.as_ref());
+                parameters_changed(&mut spec.network_config.parameters, change.as_ref());
             }
-            PoolChange::GraceSeconds(grace) => spec.life.grace_seconds = *grace,
-            PoolChange::ReclaimPolicy(policy) => spec.life.reclaim_policy = *policy,
-            PoolChange::MaxGraceSeconds(longest) => spec.life.max_grace_seconds = *longest,
-            PoolChange::AllowRetain(allowed) => spec.life.allow_retain = *allowed,
-            PoolChange::MaxTtlSeconds(longest) => spec.life.max_ttl_seconds = *longest,
+            PoolChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
+            PoolChange::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
+            PoolChange::MaxGraceSeconds(longest) => spec.lifecycle.max_grace_seconds = *longest,
+            PoolChange::AllowRetain(allowed) => spec.lifecycle.allow_retain = *allowed,
+            PoolChange::MaxTtlSeconds(longest) => spec.lifecycle.max_ttl_seconds = *longest,
             PoolChange::Labels(labels) => labels.apply(&mut spec.labels),
             PoolChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
             PoolChange::Description(description) => spec.description.clone_from(description),

@@ -10,14 +10,14 @@ use alloc::vec::Vec;
 use crate::record::{Pool, PoolBlock};
 use crate::state::layout;
 use crate::state::layout::{RESERVATIONS_MAX, Singles, singles, widest};
-use crate::state::refusals::{Problems, blocks_text, invalid, number_check};
-use crate::words::{
+use crate::state::validation::{Problems, blocks_text, invalid, number_check};
+use crate::types::{
     Address, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec, Prefix, Rejection,
     SPACE_DEFAULT, address_number, count,
 };
 
-use super::fits::family_check;
-use super::life::check_life;
+use super::constraints::family_check;
+use super::lifecycle::check_lifecycle;
 
 /// Most CIDRs of a pool.
 pub(crate) const CIDRS_MAX: usize = 256;
@@ -84,7 +84,7 @@ pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
             &format_args!("at most {EXCLUSIONS_MAX}"),
         );
     }
-    check_life(&spec.life, &mut problems);
+    check_lifecycle(&spec.lifecycle, &mut problems);
     for (place, exclusion) in spec.exclude.iter().enumerate().take(EXCLUSIONS_MAX) {
         let ordered = Family::of(exclusion.first) == Family::of(exclusion.last)
             && address_number(exclusion.first) <= address_number(exclusion.last);

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::record::{Holder, Pool, PoolId};
 use crate::state::layout::{SINGLE_REASONS, Singles, is_counted, singles};
 use crate::state::{State, layout};
-use crate::words::{Address, Exclusion, PoolSpec, Prefix, Rejection, address_number};
+use crate::types::{Address, Exclusion, PoolSpec, Prefix, Rejection, address_number};
 
 use super::fields::Resolved;
 
@@ -107,7 +107,7 @@ impl State {
             let Some(held) = held else {
                 continue;
             };
-            let is_withheld = match &self.tables.hold(held).holder {
+            let is_withheld = match &self.tables.allocation(held).holder {
                 Holder::Reservation { .. } => true,
                 Holder::Claim(claim) => claim.asked.reservation,
                 Holder::Child { .. } => false,

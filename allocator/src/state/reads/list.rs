@@ -6,11 +6,11 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::ordered::Key;
-use crate::record::{Claim, Hold, HoldId, Pool, PoolId, TenantId};
+use crate::ordered_index::Key;
+use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
-use crate::words::{
+use crate::types::{
     Address, ClaimFilter, ClaimView, Family, Name, Owner, Page, PoolFilter, PoolPhase, PoolView,
     Prefix, Rejection, TenantFilter, TenantView,
 };
@@ -26,7 +26,7 @@ pub(crate) struct Pager<T, K> {
 
 /// Whose list of a tenant's objects it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sight {
+pub(crate) enum Visibility {
     /// The tenant's own: a pool is named among its own, and what others hold of those is listed too.
     Tenant,
     /// One over all tenants: a pool of that name may be anybody's, and what is held is listed once,
@@ -160,7 +160,7 @@ impl State {
     ) -> Result<Page<PoolView, Name>, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         let mut pager = Pager::new(limit);
-        let flow = self.pools_of(tenant, Sight::Tenant, filter, after, &mut pager);
+        let flow = self.pools_of(tenant, Visibility::Tenant, filter, after, &mut pager);
         Ok(pager.page(flow.is_break()))
     }
 
@@ -168,7 +168,7 @@ impl State {
     pub(crate) fn pools_of(
         &self,
         tenant: TenantId,
-        sight: Sight,
+        sight: Visibility,
         filter: &PoolFilter,
         after: Option<&Name>,
         pager: &mut Pager<PoolView, Name>,
@@ -202,11 +202,11 @@ impl State {
         ids.take_while(move |id| self.tables.pool(*id).tenant == tenant)
     }
 
-    fn pool_passes(&self, id: PoolId, pool: &Pool, sight: Sight, filter: &PoolFilter) -> bool {
+    fn pool_passes(&self, id: PoolId, pool: &Pool, sight: Visibility, filter: &PoolFilter) -> bool {
         let parent = pool
             .parent
             .map(|(parent, _)| &*self.tables.pool(parent).spec)
-            .filter(|parent| sight == Sight::All || parent.tenant == pool.spec.tenant)
+            .filter(|parent| sight == Visibility::All || parent.tenant == pool.spec.tenant)
             .map(|parent| &parent.name);
         let owner = pool.spec.owner.as_ref();
         passes(filter.parent.as_ref(), |name| parent == Some(name))
@@ -258,7 +258,7 @@ impl State {
     ) -> Result<Page<ClaimView, Name>, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         let mut pager = Pager::new(limit);
-        let flow = self.claims_of(tenant, Sight::Tenant, filter, after, &mut pager);
+        let flow = self.claims_of(tenant, Visibility::Tenant, filter, after, &mut pager);
         Ok(pager.page(flow.is_break()))
     }
 
@@ -266,22 +266,25 @@ impl State {
     pub(crate) fn claims_of(
         &self,
         tenant: TenantId,
-        sight: Sight,
+        sight: Visibility,
         filter: &ClaimFilter,
         after: Option<&Name>,
         pager: &mut Pager<ClaimView, Name>,
     ) -> ControlFlow<()> {
         let key = Key::text(u64::from(tenant), after.map_or("", Name::as_str));
-        let ids: Box<dyn Iterator<Item = HoldId>> = match self.few_owned_claims(tenant, filter) {
-            Some(few) => Box::new(few.into_iter().filter(move |id| {
-                let name = self.tables.hold(*id).claim().map(|claim| &claim.name);
-                after.is_none_or(|after| name > Some(after))
-            })),
-            None => Box::new(self.index.claim_names.after(key, self.tables.claim_keys())),
-        };
+        let ids: Box<dyn Iterator<Item = AllocationId>> =
+            match self.few_owned_claims(tenant, filter) {
+                Some(few) => Box::new(few.into_iter().filter(move |id| {
+                    let name = self.tables.allocation(*id).claim().map(|claim| &claim.name);
+                    after.is_none_or(|after| name > Some(after))
+                })),
+                None => Box::new(self.index.claim_names.after(key, self.tables.claim_keys())),
+            };
         for id in ids {
-            let hold = self.tables.hold(id);
-            let claim = hold.claim().expect("the index of claims leads to claims");
+            let allocation = self.tables.allocation(id);
+            let claim = allocation
+                .claim()
+                .expect("the index of claims leads to claims");
             if claim.tenant != tenant {
                 break;
             }
@@ -289,28 +292,39 @@ impl State {
                 return ControlFlow::Break(());
             }
             let item = self
-                .claim_passes(hold, claim, sight, filter)
-                .then(|| self.claim_view(hold, claim));
+                .claim_passes(allocation, claim, sight, filter)
+                .then(|| self.claim_view(allocation, claim));
             pager.row(claim.name.clone(), item);
         }
         ControlFlow::Continue(())
     }
 
-    fn claim_passes(&self, hold: &Hold, claim: &Claim, sight: Sight, filter: &ClaimFilter) -> bool {
-        let pool = self.tables.pool(hold.pool);
+    fn claim_passes(
+        &self,
+        allocation: &Allocation,
+        claim: &Claim,
+        sight: Visibility,
+        filter: &ClaimFilter,
+    ) -> bool {
+        let pool = self.tables.pool(allocation.pool);
         passes(filter.pool.as_ref(), |name| {
-            pool.spec.name == *name && (sight == Sight::All || pool.tenant == claim.tenant)
-        }) && passes(filter.purpose, |purpose| hold.purpose() == purpose)
+            pool.spec.name == *name && (sight == Visibility::All || pool.tenant == claim.tenant)
+        }) && passes(filter.purpose, |purpose| allocation.purpose() == purpose)
             && passes(filter.space.as_ref(), |space| pool.space == *space)
-            && passes(filter.phase, |phase| hold.phase == phase)
-            && block_passes(hold.block, filter.family, filter.within, filter.contains)
+            && passes(filter.phase, |phase| allocation.phase == phase)
+            && block_passes(
+                allocation.block,
+                filter.family,
+                filter.within,
+                filter.contains,
+            )
             && owner_passes(
                 claim.owner(),
                 filter.owner.as_ref(),
                 filter.owner_prefix.as_ref(),
             )
             && passes(filter.allocated_before_ms, |before| {
-                hold.allocated_at_ms < before
+                allocation.allocated_at_ms < before
             })
             && filter.labels.matches(|key| claim.label(key))
     }

@@ -3,13 +3,13 @@
 use alloc::boxed::Box;
 use core::ops::ControlFlow;
 
-use crate::record::{Claim, Hold, HoldId, Holder, Pool, PoolId, TenantId};
+use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::words::{
+use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
 
-use super::list::{Pager, Sight, block_passes, owner_passes, passes};
+use super::list::{Pager, Visibility, block_passes, owner_passes, passes};
 
 impl State {
     /// What is held from a tenant's pools, by name of the pool and address, and then what it holds of
@@ -26,7 +26,7 @@ impl State {
     ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         let mut pager = Pager::new(limit);
-        let flow = self.allocations_of(tenant, Sight::Tenant, filter, after, &mut pager);
+        let flow = self.allocations_of(tenant, Visibility::Tenant, filter, after, &mut pager);
         Ok(pager.page(flow.is_break()))
     }
 
@@ -34,7 +34,7 @@ impl State {
     pub(crate) fn allocations_of(
         &self,
         tenant: TenantId,
-        sight: Sight,
+        sight: Visibility,
         filter: &AllocationFilter,
         after: Option<&AllocationKey>,
         pager: &mut Pager<AllocationView, AllocationKey>,
@@ -44,9 +44,9 @@ impl State {
                 if pager.is_full() {
                     return ControlFlow::Break(());
                 }
-                let hold = self.tables.hold(id);
-                let passes = allocations_pool_passes(self.tables.pool(hold.pool), filter)
-                    && self.allocation_passes(tenant, hold, filter);
+                let allocation = self.tables.allocation(id);
+                let passes = allocations_pool_passes(self.tables.pool(allocation.pool), filter)
+                    && self.allocation_passes(tenant, allocation, filter);
                 let item = passes.then(|| self.allocation_view(id));
                 pager.row(self.allocation_key(tenant, id), item);
             }
@@ -55,8 +55,8 @@ impl State {
         let own = match after {
             None => None,
             Some(AllocationKey::Own { pool, cidr }) => Some((pool, *cidr)),
-            Some(AllocationKey::Foreign { cidr, hold }) => {
-                let after = Some((*cidr, *hold));
+            Some(AllocationKey::Foreign { cidr, allocation }) => {
+                let after = Some((*cidr, *allocation));
                 return self.allocations_elsewhere(tenant, sight, after, filter, pager);
             }
         };
@@ -89,23 +89,29 @@ impl State {
     fn allocations_elsewhere(
         &self,
         tenant: TenantId,
-        sight: Sight,
-        after: Option<(Prefix, HoldId)>,
+        sight: Visibility,
+        after: Option<(Prefix, AllocationId)>,
         filter: &AllocationFilter,
         pager: &mut Pager<AllocationView, AllocationKey>,
     ) -> ControlFlow<()> {
-        if sight == Sight::Tenant && filter.pool.is_some() {
+        if sight == Visibility::Tenant && filter.pool.is_some() {
             return ControlFlow::Continue(());
         }
         for (cidr, id) in self.index.foreign.after(tenant, after) {
             if pager.is_full() {
                 return ControlFlow::Break(());
             }
-            let hold = self.tables.hold(id);
-            let passes = allocations_pool_passes(self.tables.pool(hold.pool), filter)
-                && self.allocation_passes(tenant, hold, filter);
+            let allocation = self.tables.allocation(id);
+            let passes = allocations_pool_passes(self.tables.pool(allocation.pool), filter)
+                && self.allocation_passes(tenant, allocation, filter);
             let item = passes.then(|| self.allocation_view(id));
-            pager.row(AllocationKey::Foreign { cidr, hold: id }, item);
+            pager.row(
+                AllocationKey::Foreign {
+                    cidr,
+                    allocation: id,
+                },
+                item,
+            );
         }
         ControlFlow::Continue(())
     }
@@ -114,7 +120,7 @@ impl State {
     fn allocations_of_pool(
         &self,
         pool: PoolId,
-        sight: Sight,
+        sight: Visibility,
         after: Option<Prefix>,
         filter: &AllocationFilter,
         pager: &mut Pager<AllocationView, AllocationKey>,
@@ -124,21 +130,22 @@ impl State {
             (pool.tenant, &pool.spec.name)
         };
         for trie in &self.pool_index(pool).tries {
-            trie.holds_from(&self.index.nodes, after.map(Prefix::first), &mut |id| {
-                let hold = self.tables.hold(id);
-                if after.is_some_and(|after| hold.block <= after) {
+            trie.allocations_from(&self.index.nodes, after.map(Prefix::first), &mut |id| {
+                let allocation = self.tables.allocation(id);
+                if after.is_some_and(|after| allocation.block <= after) {
                     return ControlFlow::Continue(());
                 }
                 if pager.is_full() {
                     return ControlFlow::Break(());
                 }
-                let listed = sight == Sight::Tenant || self.holder_tenant(hold) == tenant;
-                let passes = listed && self.allocation_passes(tenant, hold, filter);
+                let listed =
+                    sight == Visibility::Tenant || self.holder_tenant(allocation) == tenant;
+                let passes = listed && self.allocation_passes(tenant, allocation, filter);
                 let item = passes.then(|| self.allocation_view(id));
                 pager.row(
                     AllocationKey::Own {
                         pool: name.clone(),
-                        cidr: hold.block,
+                        cidr: allocation.block,
                     },
                     item,
                 );
@@ -149,25 +156,30 @@ impl State {
     }
 
     /// The tenant whose object a hold is; what is withheld is the pool's.
-    fn holder_tenant(&self, hold: &Hold) -> TenantId {
-        match &hold.holder {
+    fn holder_tenant(&self, allocation: &Allocation) -> TenantId {
+        match &allocation.holder {
             Holder::Claim(claim) => claim.tenant,
             Holder::Child { pool } => self.tables.pool(*pool).tenant,
-            Holder::Reservation { .. } => self.tables.pool(hold.pool).tenant,
+            Holder::Reservation { .. } => self.tables.pool(allocation.pool).tenant,
         }
     }
 
     /// Whether an allocation is one of those that are wanted. Owner and labels are the holder's own
     /// affair: another tenant finds nothing by them.
-    fn allocation_passes(&self, viewer: TenantId, hold: &Hold, filter: &AllocationFilter) -> bool {
-        let child = match &hold.holder {
+    fn allocation_passes(
+        &self,
+        viewer: TenantId,
+        allocation: &Allocation,
+        filter: &AllocationFilter,
+    ) -> bool {
+        let child = match &allocation.holder {
             Holder::Child { pool } => Some(self.tables.pool(*pool)),
             Holder::Claim(_) | Holder::Reservation { .. } => None,
         };
         let child = child
             .filter(|child| child.tenant == viewer)
             .map(|child| &*child.spec);
-        let claim = hold.claim().filter(|claim| claim.tenant == viewer);
+        let claim = allocation.claim().filter(|claim| claim.tenant == viewer);
         let owner = claim
             .and_then(Claim::owner)
             .or_else(|| child.and_then(|child| child.owner.as_ref()));
@@ -176,12 +188,12 @@ impl State {
             (None, Some(child)) => child.labels.get(key).map(|value| &**value),
             (None, None) => None,
         };
-        passes(filter.purpose, |purpose| hold.purpose() == purpose)
-            && passes(filter.phase, |phase| hold.phase == phase)
-            && block_passes(hold.block, None, filter.within, filter.contains)
+        passes(filter.purpose, |purpose| allocation.purpose() == purpose)
+            && passes(filter.phase, |phase| allocation.phase == phase)
+            && block_passes(allocation.block, None, filter.within, filter.contains)
             && owner_passes(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
             && passes(filter.allocated_before_ms, |before| {
-                hold.allocated_at_ms < before
+                allocation.allocated_at_ms < before
             })
             && filter.labels.matches(label)
     }
@@ -198,12 +210,13 @@ impl State {
         cidr: Prefix,
     ) -> Result<AllocationView, Rejection> {
         let id = self.tenant_find(tenant)?;
-        let exact = self.chains(id, space, cidr).find_map(|(_, holds)| {
-            let is_exact = |hold: &HoldId| self.tables.hold(*hold).block == cidr;
-            holds.into_iter().rev().find(is_exact)
+        let exact = self.chains(id, space, cidr).find_map(|(_, allocations)| {
+            let is_exact =
+                |allocation: &AllocationId| self.tables.allocation(*allocation).block == cidr;
+            allocations.into_iter().rev().find(is_exact)
         });
         exact
-            .map(|hold: HoldId| self.allocation_view(hold))
+            .map(|allocation: AllocationId| self.allocation_view(allocation))
             .ok_or_else(|| Rejection::AllocationNotFound {
                 tenant: tenant.clone(),
                 space: space.clone(),

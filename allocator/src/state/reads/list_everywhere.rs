@@ -9,12 +9,12 @@ use core::ops::ControlFlow;
 
 use crate::record::TenantId;
 use crate::state::State;
-use crate::words::{
+use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, ClaimFilter, ClaimView, Name, Page,
     PoolFilter, PoolView, TenantKey,
 };
 
-use super::list::{Pager, Sight};
+use super::list::{Pager, Visibility};
 
 impl State {
     /// Pools of all tenants, by name of the tenant and of the pool.
@@ -25,7 +25,7 @@ impl State {
         limit: usize,
     ) -> Page<PoolView, TenantKey<Name>> {
         self.everywhere(after, limit, |tenant, after, pager| {
-            self.pools_of(tenant, Sight::All, filter, after, pager)
+            self.pools_of(tenant, Visibility::All, filter, after, pager)
         })
     }
 
@@ -37,7 +37,7 @@ impl State {
         limit: usize,
     ) -> Page<ClaimView, TenantKey<Name>> {
         self.everywhere(after, limit, |tenant, after, pager| {
-            self.claims_of(tenant, Sight::All, filter, after, pager)
+            self.claims_of(tenant, Visibility::All, filter, after, pager)
         })
     }
 
@@ -51,7 +51,7 @@ impl State {
         limit: usize,
     ) -> Page<AllocationView, TenantKey<AllocationKey>> {
         self.everywhere(after, limit, |tenant, after, pager| {
-            self.allocations_of(tenant, Sight::All, filter, after, pager)
+            self.allocations_of(tenant, Visibility::All, filter, after, pager)
         })
     }
 

@@ -5,12 +5,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::record::{HoldId, PoolId, TenantId};
+use crate::record::{AllocationId, PoolId, TenantId};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
-use crate::words::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMatch, PoolFilter};
+use crate::types::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMatch, PoolFilter};
 
-use super::list::Sight;
+use super::list::Visibility;
 
 /// The owners that a filter names.
 fn owners(owner: Option<&Owner>, prefix: Option<&Owner>) -> Option<OwnerMatch> {
@@ -34,10 +34,10 @@ impl State {
         &self,
         tenant: TenantId,
         filter: &ClaimFilter,
-    ) -> Option<Vec<HoldId>> {
+    ) -> Option<Vec<AllocationId>> {
         let owners = owners(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
-        let mut ids = few(self.owned_holds(tenant, &owners))?;
-        let name = |id: &HoldId| self.tables.hold(*id).claim().map(|claim| &claim.name);
+        let mut ids = few(self.owned_allocations(tenant, &owners))?;
+        let name = |id: &AllocationId| self.tables.allocation(*id).claim().map(|claim| &claim.name);
         ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
         Some(ids)
     }
@@ -60,22 +60,28 @@ impl State {
     pub(crate) fn few_owned_allocations(
         &self,
         tenant: TenantId,
-        sight: Sight,
+        sight: Visibility,
         filter: &AllocationFilter,
         after: Option<&AllocationKey>,
-    ) -> Option<Vec<HoldId>> {
+    ) -> Option<Vec<AllocationId>> {
         let owners = owners(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
         let index = &self.index.owners;
         let kept = index.kept.matching(&self.tables, tenant, &owners);
-        let carved = self
-            .owned_pools(tenant, &owners)
-            .filter_map(|id| self.tables.pool(id).parent.map(|(_, hold)| hold));
-        let all = self.owned_holds(tenant, &owners).chain(kept).chain(carved);
+        let carved = self.owned_pools(tenant, &owners).filter_map(|id| {
+            self.tables
+                .pool(id)
+                .parent
+                .map(|(_, allocation)| allocation)
+        });
+        let all = self
+            .owned_allocations(tenant, &owners)
+            .chain(kept)
+            .chain(carved);
         let mut ids = few(all)?;
-        let key = |id: &HoldId| self.allocation_key(tenant, *id);
+        let key = |id: &AllocationId| self.allocation_key(tenant, *id);
         ids.retain(|id| {
             let key = key(id);
-            let told = sight == Sight::All
+            let told = sight == Visibility::All
                 || filter.pool.is_none()
                 || matches!(key, AllocationKey::Own { .. });
             told && after.is_none_or(|after| key > *after)
@@ -85,15 +91,18 @@ impl State {
     }
 
     /// Where an allocation stands in the order of the list.
-    pub(crate) fn allocation_key(&self, viewer: TenantId, id: HoldId) -> AllocationKey {
-        let hold = self.tables.hold(id);
-        let pool = self.tables.pool(hold.pool);
-        let cidr = hold.block;
+    pub(crate) fn allocation_key(&self, viewer: TenantId, id: AllocationId) -> AllocationKey {
+        let allocation = self.tables.allocation(id);
+        let pool = self.tables.pool(allocation.pool);
+        let cidr = allocation.block;
         if pool.tenant == viewer {
             let pool = pool.spec.name.clone();
             AllocationKey::Own { pool, cidr }
         } else {
-            AllocationKey::Foreign { cidr, hold: id }
+            AllocationKey::Foreign {
+                cidr,
+                allocation: id,
+            }
         }
     }
 

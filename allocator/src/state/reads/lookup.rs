@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use crate::record::{PoolId, TenantId};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
-use crate::words::{LookupView, Name, Prefix, Rejection};
+use crate::types::{LookupView, Name, Prefix, Rejection};
 
 impl State {
     /// Who has that address or block: the pools around it, the root first, and what the innermost of
@@ -22,24 +22,24 @@ impl State {
         query: Prefix,
     ) -> Result<LookupView, Rejection> {
         let tenant = self.tenant_find(tenant)?;
-        let (pools, holds) = self.chain(tenant, space, query);
+        let (pools, allocations) = self.chain(tenant, space, query);
         // Where a child pool contains the block, what the child holds there is asked for, and not that
         // the parent holds the child; unless it is the child that is asked for.
-        let innermost = holds
-            .last()
-            .copied()
-            .filter(|id| holds.len() == pools.len() || self.tables.hold(*id).block == query);
+        let innermost = allocations.last().copied().filter(|id| {
+            allocations.len() == pools.len() || self.tables.allocation(*id).block == query
+        });
         let claim = innermost.and_then(|id| {
-            let hold = self.tables.hold(id);
-            hold.claim()
-                .filter(|_| hold.kept().is_none())
-                .map(|claim| Box::new(self.claim_view(hold, claim)))
+            let allocation = self.tables.allocation(id);
+            allocation
+                .claim()
+                .filter(|_| allocation.kept().is_none())
+                .map(|claim| Box::new(self.claim_view(allocation, claim)))
         });
         Ok(LookupView {
             query,
             pools: pools.iter().map(|id| self.pool_names(*id)).collect(),
             allocation: innermost.map(|id| self.allocation_view(id)),
-            by: innermost.and_then(|id| self.begun_by(self.tables.hold(id).generation)),
+            by: innermost.and_then(|id| self.begun_by(self.tables.allocation(id).generation)),
             held_in_part: innermost.is_none() && self.held_inside(tenant, space, &pools, query),
             claim,
         })

@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::free::Layout;
-use crate::record::{HoldId, Holder};
+use crate::record::{AllocationId, Holder};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
 use crate::state::layout::widest;
-use crate::state::pools::fits::family_check;
-use crate::state::refusals::invalid;
-use crate::words::{
+use crate::state::pools::constraints::family_check;
+use crate::state::validation::invalid;
+use crate::types::{
     Address, Family, MapKind, MapRun, MapView, Name, Prefix, Rejection, address_number,
     address_of_number,
 };
@@ -81,11 +81,11 @@ impl State {
         }
     }
 
-    fn kind_of(&self, id: HoldId) -> MapKind {
-        let hold = self.tables.hold(id);
-        match &hold.holder {
+    fn kind_of(&self, id: AllocationId) -> MapKind {
+        let allocation = self.tables.allocation(id);
+        match &allocation.holder {
             Holder::Claim(claim) if claim.asked.reservation => MapKind::Reserved,
-            Holder::Claim(_) => MapKind::Claims(hold.phase),
+            Holder::Claim(_) => MapKind::Claims(allocation.phase),
             Holder::Reservation { .. } => MapKind::Reserved,
             Holder::Child { pool } => {
                 let (tenant, name) = self.pool_names(*pool);
@@ -122,7 +122,7 @@ impl Runs {
         match grown {
             Some(run) => {
                 run.last = block.last();
-                run.holds = run.holds.saturating_add(u64::from(held));
+                run.allocations = run.allocations.saturating_add(u64::from(held));
                 if let (MapKind::Mixed(there), MapKind::Mixed(largest)) = (&mut run.kind, &kind) {
                     *there = larger(*there, *largest);
                 }
@@ -131,7 +131,7 @@ impl Runs {
                 first: block.first(),
                 last: block.last(),
                 kind,
-                holds: u64::from(held),
+                allocations: u64::from(held),
             }),
         }
         self.closed = false;

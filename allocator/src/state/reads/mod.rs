@@ -1,11 +1,11 @@
 //! Lists, look-up, map, tree, free blocks, search. Changes nothing.
 
+pub(super) mod free_space;
 pub(super) mod list;
 pub(super) mod list_allocations;
 pub(super) mod list_everywhere;
 pub(super) mod list_owned;
 pub(super) mod lookup;
 pub(super) mod map;
-pub(super) mod room;
 pub mod search;
 pub(super) mod tree;

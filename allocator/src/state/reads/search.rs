@@ -3,11 +3,11 @@
 
 use alloc::boxed::Box;
 
-use crate::paged::Paged;
-use crate::pages::size;
-use crate::record::{Claim, Hold, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
+use crate::cow_pages::CowPages;
+use crate::record::{Allocation, Claim, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
+use crate::snapshot::size;
 use crate::state::State;
-use crate::words::{ClaimView, Labels, Name, Owner, PoolView, Prefix, Rejection, TenantView};
+use crate::types::{ClaimView, Labels, Name, Owner, PoolView, Prefix, Rejection, TenantView};
 
 impl Seen<'_> {
     /// Its name.
@@ -57,9 +57,9 @@ const CLAIMS: u8 = 2;
 #[derive(Debug, Clone)]
 pub struct Searched {
     tenant: Option<TenantId>,
-    tenants: Paged<Tenant, { size::TENANTS }>,
-    pools: Paged<Pool, { size::POOLS }>,
-    holds: Paged<Hold, { size::HOLDS }>,
+    tenants: CowPages<Tenant, { size::TENANTS }>,
+    pools: CowPages<Pool, { size::POOLS }>,
+    allocations: CowPages<Allocation, { size::HOLDS }>,
 }
 
 impl State {
@@ -72,7 +72,7 @@ impl State {
             tenant: tenant.map(|tenant| self.tenant_find(tenant)).transpose()?,
             tenants: self.tables.tenants.paged(),
             pools: self.tables.pools.paged(),
-            holds: self.tables.holds.paged(),
+            allocations: self.tables.allocations.paged(),
         })
     }
 
@@ -80,7 +80,7 @@ impl State {
     pub fn found(
         &self,
         tenant: Option<&Name>,
-        place: SearchPlace,
+        place: SearchCursor,
         matches: impl FnOnce(&Seen<'_>) -> bool,
     ) -> Option<Found> {
         let tenant = match tenant {
@@ -100,10 +100,10 @@ impl State {
                 is_wanted.then(|| Found::Pool(Box::new(self.pool_view(index))))
             }
             _ => {
-                let hold = tables.holds.get(index)?;
-                let claim = claim_of(hold, tenant)?;
-                matches(&seen_claim(claim, hold.block))
-                    .then(|| Found::Claim(Box::new(self.claim_view(hold, claim))))
+                let allocation = tables.allocations.get(index)?;
+                let claim = claim_of(allocation, tenant)?;
+                matches(&seen_claim(claim, allocation.block))
+                    .then(|| Found::Claim(Box::new(self.claim_view(allocation, claim))))
             }
         }
     }
@@ -113,21 +113,21 @@ impl Searched {
     /// Shows the next `examined` records from a place on, and says where it goes on, if it does.
     pub fn look(
         &self,
-        from: SearchPlace,
+        from: SearchCursor,
         examined: u32,
-        see: &mut dyn FnMut(SearchPlace, &Seen<'_>),
-    ) -> Option<SearchPlace> {
+        see: &mut dyn FnMut(SearchCursor, &Seen<'_>),
+    ) -> Option<SearchCursor> {
         let mut at = from;
         for _ in 0..examined {
             let end = match at.table {
                 TENANTS => self.tenants.end(),
                 POOLS => self.pools.end(),
-                CLAIMS => self.holds.end(),
+                CLAIMS => self.allocations.end(),
                 _ => return None,
             };
             let index = u64::from(at.index);
             if index >= end {
-                at = SearchPlace {
+                at = SearchCursor {
                     table: at.table.saturating_add(1),
                     index: 0,
                 };
@@ -136,10 +136,12 @@ impl Searched {
             let seen = match at.table {
                 TENANTS => seen_tenant(self.tenants.get(index), self.tenant),
                 POOLS => seen_pool(self.pools.get(index), self.tenant),
-                _ => self
-                    .holds
-                    .get(index)
-                    .and_then(|hold| Some(seen_claim(claim_of(hold, self.tenant)?, hold.block))),
+                _ => self.allocations.get(index).and_then(|allocation| {
+                    Some(seen_claim(
+                        claim_of(allocation, self.tenant)?,
+                        allocation.block,
+                    ))
+                }),
             };
             if let Some(seen) = seen {
                 see(at, &seen);
@@ -176,8 +178,8 @@ fn seen_pool(pool: Option<&Pool>, of: Option<TenantId>) -> Option<Seen<'_>> {
 }
 
 /// What is kept for somebody who left is nobody's.
-fn claim_of(hold: &Hold, of: Option<TenantId>) -> Option<&Claim> {
-    let claim = hold.claim().filter(|_| hold.kept().is_none())?;
+fn claim_of(allocation: &Allocation, of: Option<TenantId>) -> Option<&Claim> {
+    let claim = allocation.claim().filter(|_| allocation.kept().is_none())?;
     of.is_none_or(|tenant| tenant == claim.tenant)
         .then_some(claim)
 }
@@ -196,7 +198,7 @@ fn seen_claim(claim: &Claim, block: Prefix) -> Seen<'_> {
 
 /// Where a search goes on: the records are looked through in the order of their places, which do not change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SearchPlace {
+pub struct SearchCursor {
     /// Tenants, pools or claims, in this order.
     pub table: u8,
     /// The record in it.
@@ -229,3 +231,7 @@ pub struct Seen<'a> {
     pub(crate) first: Option<Prefix>,
     pub(crate) others: &'a [PoolBlock],
 }
+
+// Names of 0.2.0, which programs that use `ipam-client` may still have.
+#[doc(hidden)]
+pub use SearchCursor as SearchPlace;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::record::PoolId;
 use crate::state::State;
 use crate::state::views::{capacity, utilization_e4};
-use crate::words::{Name, Rejection, TreeNode, count};
+use crate::types::{Name, Rejection, TreeNode, count};
 
 /// Most pools of a tree.
 const TREE_POOLS_MAX: usize = 1_000;

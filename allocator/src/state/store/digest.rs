@@ -6,7 +6,7 @@ use crate::digest::Digester;
 use crate::record::{Footprint, Meta, table};
 use crate::state::State;
 
-use super::index::held::Step;
+use super::index::usage::Step;
 
 impl State {
     /// Hash of the state: equal on all nodes that have applied the same entries.

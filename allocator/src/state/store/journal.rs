@@ -5,15 +5,15 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::record::{
-    Content, Hold, HoldId, Meta, Pass, PassId, Pool, PoolId, ScopeId, ScopeRecord, Suspect,
-    SuspectId, Tenant, TenantId, TextId,
+    Allocation, AllocationId, Content, Credential, CredentialId, Meta, Pool, PoolId, ScopeId,
+    ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
 };
 use crate::state::State;
-use crate::words::{EventKind, Swept};
+use crate::types::{EventKind, Swept};
 
 /// Who asked for a change.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Who<'a> {
+pub(crate) struct Actor<'a> {
     pub(crate) actor: &'a str,
     pub(crate) source: &'a str,
 }
@@ -25,7 +25,7 @@ pub(crate) struct Happened {
     pub(crate) tenant: TextId,
     pub(crate) pool: TextId,
     pub(crate) generation: u64,
-    pub(crate) hold: HoldId,
+    pub(crate) allocation: AllocationId,
     /// See [`crate::record::Event::ends`].
     pub(crate) ends: bool,
 }
@@ -38,7 +38,7 @@ impl Happened {
             tenant,
             pool,
             generation: 0,
-            hold: 0,
+            allocation: 0,
             ends: false,
         }
     }
@@ -54,14 +54,14 @@ pub(crate) enum Undo {
     PoolReplaced(PoolId, Pool),
     TenantReplaced(TenantId, Tenant),
     ContentSet(PoolId, Option<Content>),
-    HoldInserted(HoldId),
-    HoldRemoved(HoldId, Hold),
-    HoldReplaced(HoldId, Hold),
+    AllocationInserted(AllocationId),
+    AllocationRemoved(AllocationId, Allocation),
+    AllocationReplaced(AllocationId, Allocation),
     TextRemoved(u32, Arc<str>),
     Suspects(SuspectUndo),
-    PassInserted(PassId),
-    PassRemoved(PassId, Pass),
-    PassReplaced(PassId, Pass),
+    CredentialInserted(CredentialId),
+    CredentialRemoved(CredentialId, Credential),
+    CredentialReplaced(CredentialId, Credential),
     EventPushed,
     EndedPushed,
 }
@@ -152,14 +152,14 @@ impl State {
             Undo::ContentSet(pool, content) => {
                 self.content_set(pool, self.tables.contents.get(pool).copied(), content);
             }
-            Undo::HoldInserted(id) => self.hold_remove(id),
-            Undo::HoldRemoved(id, hold) => self.hold_put(id, hold),
-            Undo::HoldReplaced(id, hold) => self.hold_replace(id, hold),
+            Undo::AllocationInserted(id) => self.allocation_remove(id),
+            Undo::AllocationRemoved(id, allocation) => self.allocation_put(id, allocation),
+            Undo::AllocationReplaced(id, allocation) => self.allocation_replace(id, allocation),
             Undo::TextRemoved(place, text) => self.text_put(place, text),
             Undo::Suspects(undo) => self.suspects_undo(undo),
-            Undo::PassInserted(id) => self.pass_remove(id),
-            Undo::PassRemoved(id, pass) => self.pass_put(id, pass),
-            Undo::PassReplaced(id, pass) => self.pass_replace(id, pass),
+            Undo::CredentialInserted(id) => self.credential_remove(id),
+            Undo::CredentialRemoved(id, credential) => self.credential_put(id, credential),
+            Undo::CredentialReplaced(id, credential) => self.credential_replace(id, credential),
             Undo::EventPushed => {
                 let event = self
                     .tables

@@ -1,10 +1,10 @@
 //! The keys by which the indexes order records.
 
-use crate::ordered::Key;
+use crate::ordered_index::Key;
 use crate::record::{
-    Claim, Hold, HoldId, Pool, PoolId, ScopeId, ScopeRecord, Suspect, Tenant, TenantId,
+    Allocation, AllocationId, Claim, Pool, PoolId, ScopeId, ScopeRecord, Suspect, Tenant, TenantId,
 };
-use crate::words::SuspectHolder;
+use crate::types::SuspectHolder;
 
 /// Bits of the number of a release in a key, below the length of the block.
 pub(super) const SERIAL_BITS: u32 = 56;
@@ -54,8 +54,12 @@ pub(crate) fn claim_key(claim: &Claim) -> Key<'_> {
     Key::text(u64::from(claim.tenant), claim.name.as_str())
 }
 
-pub(super) fn claim_key_of(hold: &Hold) -> Key<'_> {
-    claim_key(hold.claim().expect("the index of claims leads to claims"))
+pub(super) fn claim_key_of(allocation: &Allocation) -> Key<'_> {
+    claim_key(
+        allocation
+            .claim()
+            .expect("the index of claims leads to claims"),
+    )
 }
 
 /// The later a release, the smaller.
@@ -64,37 +68,37 @@ fn lateness(serial: u64) -> u64 {
 }
 
 /// The key of a kept block by its holder.
-pub(crate) fn kept_key(hold: &Hold) -> Key<'_> {
-    let claim = hold.claim().expect("only a claim's block is kept");
-    let serial = hold.kept().map_or(0, |kept| kept.serial);
-    let length = u64::from(hold.block.length()) << SERIAL_BITS;
-    Holding::of(hold.pool, claim).key(length | lateness(serial))
+pub(crate) fn kept_key(allocation: &Allocation) -> Key<'_> {
+    let claim = allocation.claim().expect("only a claim's block is kept");
+    let serial = allocation.kept().map_or(0, |kept| kept.serial);
+    let length = u64::from(allocation.block.length()) << SERIAL_BITS;
+    Holding::of(allocation.pool, claim).key(length | lateness(serial))
 }
 
 /// The key of a kept block by the name of its claim.
-pub(crate) fn kept_name_key(hold: &Hold) -> Key<'_> {
-    let claim = hold.claim().expect("only a claim's block is kept");
+pub(crate) fn kept_name_key(allocation: &Allocation) -> Key<'_> {
+    let claim = allocation.claim().expect("only a claim's block is kept");
     Key {
-        tail: lateness(hold.kept().map_or(0, |kept| kept.serial)),
+        tail: lateness(allocation.kept().map_or(0, |kept| kept.serial)),
         ..Key::text(u64::from(claim.tenant), claim.name.as_str())
     }
 }
 
 /// The key of a hold by when something is to be done about it.
-pub(crate) fn due_key(id: HoldId, hold: &Hold) -> Key<'static> {
+pub(crate) fn due_key(id: AllocationId, allocation: &Allocation) -> Key<'static> {
     Key {
         // Above 0, so that what is due at the very beginning comes after the lowest key as well.
         tail: u64::from(id).saturating_add(1),
-        ..Key::number(hold.due_ms().unwrap_or(u64::MAX))
+        ..Key::number(allocation.due_ms().unwrap_or(u64::MAX))
     }
 }
 
 /// The key of a hold by pool and when it ends.
-pub(crate) fn end_key(id: HoldId, hold: &Hold) -> Key<'static> {
-    let end_ms = hold.end_ms().unwrap_or(u64::MAX);
+pub(crate) fn end_key(id: AllocationId, allocation: &Allocation) -> Key<'static> {
+    let end_ms = allocation.end_ms().unwrap_or(u64::MAX);
     Key {
         tail: end_ms << 32_u32 | u64::from(id),
-        ..Key::number(u64::from(hold.pool) << 32_u32 | end_ms >> 32_u32)
+        ..Key::number(u64::from(allocation.pool) << 32_u32 | end_ms >> 32_u32)
     }
 }
 

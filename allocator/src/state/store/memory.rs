@@ -1,9 +1,9 @@
 //! The memory of all records, kept up to date with each write.
 
 use crate::record::{Footprint, table};
-use crate::words::MemoryUse;
+use crate::types::MemoryUse;
 
-use super::index::held::Step;
+use super::index::usage::Step;
 use super::tables::Tables;
 
 /// Sums of [`Footprint`]s.
@@ -24,13 +24,13 @@ impl MemoryCounts {
         counts.add_all(table::TENANTS, tables.tenants.iter());
         counts.add_all(table::POOLS, tables.pools.iter());
         counts.add_all(table::CONTENTS, tables.contents.iter());
-        counts.add_all(table::HOLDS, tables.holds.iter());
+        counts.add_all(table::HOLDS, tables.allocations.iter());
         counts.add_all(table::TEXTS, tables.texts.iter());
         counts.add_all(table::EVENTS, tables.events.iter());
         counts.add_all(table::ENDED, tables.ended.iter());
         counts.add_all(table::SCOPES, tables.scopes.iter());
         counts.add_all(table::SUSPECTS, tables.suspects.iter());
-        counts.add_all(table::PASSES, tables.passes.iter());
+        counts.add_all(table::PASSES, tables.credentials.iter());
         counts
     }
 

@@ -1,32 +1,32 @@
 //! The only writes: each changes one record, its part of the digest and what is indexed of it, and
 //! notes in the journal how to take it back.
 
+pub(super) mod credentials;
 pub(super) mod digest;
-pub(super) mod durable;
 pub(super) mod index;
+pub(super) mod interner;
 pub(super) mod journal;
 pub(super) mod keys;
 pub(super) mod memory;
-pub(super) mod passes;
+pub(super) mod persistence;
 mod redate;
 pub(super) mod suspects;
 pub(super) mod tables;
-pub(super) mod texts;
 
 use alloc::sync::Arc;
 
 use crate::record::{
-    Content, EVENT_WEIGHT, Ended, Event, Hold, HoldId, Pool, PoolId, Tenant, TenantId, TextId,
-    low_half, table,
+    Allocation, AllocationId, Content, EVENT_WEIGHT, Ended, Event, Pool, PoolId, Tenant, TenantId,
+    TextId, low_half, table,
 };
 use crate::rules::Rule;
-use crate::words::{Answer, EventKind, Outcome, Prefix, Rejection, Strategy, Swept};
+use crate::types::{Answer, EventKind, Outcome, Prefix, Rejection, Strategy, Swept};
 
 use super::State;
 use index::pool::PoolIndex;
-use texts::id_of;
+use interner::id_of;
 
-pub(super) use journal::{Happened, Undo, Who};
+pub(super) use journal::{Actor, Happened, Undo};
 
 impl State {
     /// The revision of the change at hand: the first change of a command opens it.
@@ -205,42 +205,44 @@ impl State {
         self.note(Undo::ContentSet(pool, before));
     }
 
-    pub(crate) fn hold_insert(&mut self, hold: Hold) -> HoldId {
-        let id = self.tables.holds.next_id();
-        self.hold_put(id, hold);
-        self.note(Undo::HoldInserted(id));
+    pub(crate) fn allocation_insert(&mut self, allocation: Allocation) -> AllocationId {
+        let id = self.tables.allocations.next_id();
+        self.allocation_put(id, allocation);
+        self.note(Undo::AllocationInserted(id));
         id
     }
 
-    fn hold_put(&mut self, id: HoldId, hold: Hold) {
+    fn allocation_put(&mut self, id: AllocationId, allocation: Allocation) {
         self.index
-            .hold_add(&self.tables, id, &hold)
+            .allocation_add(&self.tables, id, &allocation)
             .expect("a plan only takes what is free");
-        self.digest_add(table::HOLDS, u64::from(id), &hold);
-        self.tables.holds.insert_at(id, hold, self.epoch);
+        self.digest_add(table::HOLDS, u64::from(id), &allocation);
+        self.tables
+            .allocations
+            .insert_at(id, allocation, self.epoch);
     }
 
-    pub(crate) fn hold_remove(&mut self, id: HoldId) {
-        let hold = self.tables.holds.remove(id, self.epoch);
-        self.index.hold_remove(&self.tables, id, &hold);
-        self.digest_subtract(table::HOLDS, u64::from(id), &hold);
+    pub(crate) fn allocation_remove(&mut self, id: AllocationId) {
+        let allocation = self.tables.allocations.remove(id, self.epoch);
+        self.index.allocation_remove(&self.tables, id, &allocation);
+        self.digest_subtract(table::HOLDS, u64::from(id), &allocation);
         if self.attempting {
-            self.note(Undo::HoldRemoved(id, hold));
+            self.note(Undo::AllocationRemoved(id, allocation));
         }
     }
 
     /// Puts the next state of a claim's hold in its place; block and pool stay what they are.
-    pub(crate) fn hold_replace(&mut self, id: HoldId, hold: Hold) {
-        let before = self.tables.hold(id);
-        let same = (before.block, before.pool) == (hold.block, hold.pool);
+    pub(crate) fn allocation_replace(&mut self, id: AllocationId, allocation: Allocation) {
+        let before = self.tables.allocation(id);
+        let same = (before.block, before.pool) == (allocation.block, allocation.pool);
         assert!(same, "a hold stays where it is");
-        self.index.hold_change_begin(id, before);
-        self.digest_add(table::HOLDS, u64::from(id), &hold);
-        let before = self.tables.holds.replace(id, hold, self.epoch);
+        self.index.allocation_change_begin(id, before);
+        self.digest_add(table::HOLDS, u64::from(id), &allocation);
+        let before = self.tables.allocations.replace(id, allocation, self.epoch);
         self.digest_subtract(table::HOLDS, u64::from(id), &before);
         self.index
-            .hold_change_end(&self.tables, id, self.tables.hold(id));
-        self.note(Undo::HoldReplaced(id, before));
+            .allocation_change_end(&self.tables, id, self.tables.allocation(id));
+        self.note(Undo::AllocationReplaced(id, before));
     }
 
     /// The id of a text that is about to be referred to.
@@ -275,7 +277,7 @@ impl State {
     }
 
     /// Appends an event of the revision at hand.
-    pub(crate) fn event_push(&mut self, who: Who<'_>, happened: Happened) {
+    pub(crate) fn event_push(&mut self, who: Actor<'_>, happened: Happened) {
         let actor = self.text_intern(who.actor);
         let source = self.text_intern(who.source);
         let event = Event {
@@ -289,7 +291,7 @@ impl State {
             source,
             ordinal: self.ordinal,
             given: low_half(self.meta.generation),
-            hold: happened.hold,
+            allocation: happened.allocation,
             kind: happened.kind,
             ends: happened.ends,
         };
@@ -304,15 +306,15 @@ impl State {
     }
 
     /// What happened to a claim's hold; whether a holding is gone with it.
-    pub(crate) fn happened(&self, kind: EventKind, id: HoldId, ends: bool) -> Happened {
-        let hold = self.tables.hold(id);
-        let claim = hold.claim().expect("a claim's hold has a life");
+    pub(crate) fn happened(&self, kind: EventKind, id: AllocationId, ends: bool) -> Happened {
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("a claim's hold has a life");
         let tenant = self.tables.tenant(claim.tenant).text;
         Happened {
-            generation: hold.generation,
-            hold: id,
+            generation: allocation.generation,
+            allocation: id,
             ends,
-            ..Happened::of(kind, tenant, self.tables.pool(hold.pool).text)
+            ..Happened::of(kind, tenant, self.tables.pool(allocation.pool).text)
         }
     }
 

@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 
 use crate::clock::Correction;
 use crate::record::{
-    Closure, Content, Ended, EndedHolder, Event, Hold, Holder, Life, Pass, Pool, Tenant, table,
+    Allocation, Closure, Content, Credential, Ended, EndedHolder, Event, Holder, Lifecycle, Pool,
+    Tenant, table,
 };
 use crate::state::State;
 
@@ -55,12 +56,12 @@ impl State {
             let before = self.tables.events.replace(number, event, self.epoch);
             self.digest_subtract(table::EVENTS, number, &before);
         }
-        rewrite!(self, correction, holds, HOLDS, hold);
+        rewrite!(self, correction, allocations, HOLDS, allocation);
         rewrite!(self, correction, ended, ENDED, ended);
         rewrite!(self, correction, pools, POOLS, pool);
         rewrite!(self, correction, contents, CONTENTS, content);
         rewrite!(self, correction, tenants, TENANTS, tenant);
-        rewrite!(self, correction, passes, PASSES, pass);
+        rewrite!(self, correction, credentials, PASSES, credential);
 
         let dates = Dates {
             state: self,
@@ -121,49 +122,51 @@ impl Dates<'_> {
         at_ms.map(|at_ms| self.at(at_ms, None))
     }
 
-    fn hold(&self, mut hold: Hold) -> Hold {
-        hold.allocated_at_ms = match hold.holder {
-            Holder::Reservation { .. } => self.at(hold.allocated_at_ms, Some(hold.revision)),
+    fn allocation(&self, mut allocation: Allocation) -> Allocation {
+        allocation.allocated_at_ms = match allocation.holder {
+            Holder::Reservation { .. } => {
+                self.at(allocation.allocated_at_ms, Some(allocation.revision))
+            }
             Holder::Claim(_) | Holder::Child { .. } => {
-                self.began(hold.allocated_at_ms, hold.generation)
+                self.began(allocation.allocated_at_ms, allocation.generation)
             }
         };
-        if let Holder::Claim(claim) = &mut hold.holder {
-            self.life(&mut claim.life, hold.revision);
+        if let Holder::Claim(claim) = &mut allocation.holder {
+            self.lifecycle(&mut claim.lifecycle, allocation.revision);
         }
-        hold
+        allocation
     }
 
     fn ended(&self, mut ended: Ended) -> Ended {
         ended.allocated_at_ms = self.began(ended.allocated_at_ms, ended.generation);
         ended.until_ms = self.at(ended.until_ms, Some(ended.revision));
-        if let EndedHolder::Claim { life, .. } = &mut ended.holder {
-            self.life(life, ended.revision);
+        if let EndedHolder::Claim { lifecycle, .. } = &mut ended.holder {
+            self.lifecycle(lifecycle, ended.revision);
         }
         ended
     }
 
     /// `released`: the revision of the release, if there was one.
-    fn life(&self, life: &mut Option<Arc<Life>>, released: u64) {
-        let Some(shared) = life else {
+    fn lifecycle(&self, lifecycle: &mut Option<Arc<Lifecycle>>, released: u64) {
+        let Some(shared) = lifecycle else {
             return;
         };
-        let mut life = Life::clone(shared);
-        life.in_use_at_ms = life
+        let mut lifecycle = Lifecycle::clone(shared);
+        lifecycle.in_use_at_ms = lifecycle
             .in_use_at_ms
-            .map(|at_ms| self.at(at_ms, life.in_use_revision));
-        if let Some(lease) = &mut life.lease {
+            .map(|at_ms| self.at(at_ms, lifecycle.in_use_revision));
+        if let Some(lease) = &mut lifecycle.lease {
             lease.told_at_ms = self.optional(lease.told_at_ms);
         }
-        if let Some(past) = &mut life.returned {
+        if let Some(past) = &mut lifecycle.returned {
             past.first_allocated_at_ms = self.at(past.first_allocated_at_ms, None);
             past.released_at_ms = self.at(past.released_at_ms, None);
         }
-        if let Some(kept) = &mut life.kept {
+        if let Some(kept) = &mut lifecycle.kept {
             kept.released_at_ms = self.at(kept.released_at_ms, Some(released));
         }
-        if life != **shared {
-            *shared = Arc::new(life);
+        if lifecycle != **shared {
+            *shared = Arc::new(lifecycle);
         }
     }
 
@@ -199,9 +202,9 @@ impl Dates<'_> {
     }
 
     /// The expiry stays: it was stated by a node's own clock, which may have been right.
-    fn pass(&self, mut pass: Pass) -> Pass {
-        pass.created_at_ms = self.at(pass.created_at_ms, Some(pass.revision));
-        pass.used_at_ms = pass.used_at_ms.map(|at_ms| self.of_a_host(at_ms));
-        pass
+    fn credential(&self, mut credential: Credential) -> Credential {
+        credential.created_at_ms = self.at(credential.created_at_ms, Some(credential.revision));
+        credential.used_at_ms = credential.used_at_ms.map(|at_ms| self.of_a_host(at_ms));
+        credential
     }
 }

@@ -2,13 +2,13 @@
 
 use alloc::sync::Arc;
 
-use crate::ordered::Key;
-use crate::paged::{Ring, Slab};
-use crate::pages::size;
+use crate::cow_pages::{Ring, Slab};
+use crate::ordered_index::Key;
 use crate::record::{
-    Content, Ended, Event, Hold, HoldId, Pass, Pool, PoolId, ScopeId, ScopeRecord, Suspect,
-    SuspectId, Tenant, TenantId, TextId,
+    Allocation, AllocationId, Content, Credential, Ended, Event, Pool, PoolId, ScopeId,
+    ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
 };
+use crate::snapshot::size;
 
 use super::keys::{
     claim_key_of, due_key, end_key, kept_key, kept_name_key, pool_key, scope_key, suspect_key,
@@ -22,13 +22,13 @@ pub(crate) struct Tables {
     pub(crate) pools: Slab<Pool, { size::POOLS }>,
     /// By id of the pool.
     pub(crate) contents: Slab<Content, { size::CONTENTS }>,
-    pub(crate) holds: Slab<Hold, { size::HOLDS }>,
+    pub(crate) allocations: Slab<Allocation, { size::HOLDS }>,
     pub(crate) texts: Slab<Arc<str>, { size::TEXTS }>,
     pub(crate) events: Ring<Event, { size::EVENTS }>,
     pub(crate) ended: Ring<Ended, { size::ENDED }>,
     pub(crate) scopes: Slab<ScopeRecord, { size::SCOPES }>,
     pub(crate) suspects: Slab<Suspect, { size::SUSPECTS }>,
-    pub(crate) passes: Slab<Pass, { size::PASSES }>,
+    pub(crate) credentials: Slab<Credential, { size::PASSES }>,
 }
 
 /// How an index gets at the keys of its records.
@@ -49,8 +49,10 @@ impl Tables {
         self.pools.get(id).expect("an id of a pool leads to it")
     }
 
-    pub(crate) fn hold(&self, id: HoldId) -> &Hold {
-        self.holds.get(id).expect("an id of a hold leads to it")
+    pub(crate) fn allocation(&self, id: AllocationId) -> &Allocation {
+        self.allocations
+            .get(id)
+            .expect("an id of a hold leads to it")
     }
 
     pub(crate) fn scope(&self, id: ScopeId) -> &ScopeRecord {
@@ -75,17 +77,17 @@ impl Tables {
     }
 
     keys! {
-        tenant_keys: tenant_key(tenant), pool_keys: pool_key(pool), claim_keys: claim_key_of(hold),
-        kept_keys: kept_key(hold), kept_name_keys: kept_name_key(hold),
+        tenant_keys: tenant_key(tenant), pool_keys: pool_key(pool), claim_keys: claim_key_of(allocation),
+        kept_keys: kept_key(allocation), kept_name_keys: kept_name_key(allocation),
         scope_keys: scope_key(scope), suspect_keys: suspect_key(suspect),
     }
 
     pub(crate) fn due_keys(&self) -> impl Fn(u32) -> Key<'static> {
-        |id| due_key(id, self.hold(id))
+        |id| due_key(id, self.allocation(id))
     }
 
     pub(crate) fn end_keys(&self) -> impl Fn(u32) -> Key<'static> {
-        |id| end_key(id, self.hold(id))
+        |id| end_key(id, self.allocation(id))
     }
 }
 

@@ -84,7 +84,7 @@ impl Run {
                 drain: false,
                 min: None,
                 cursor: None,
-                life: World::lives()[0],
+                lifecycle: World::lives()[0],
                 mtu: None,
             },
             ModelPool {
@@ -96,7 +96,7 @@ impl Run {
                 drain: false,
                 min: None,
                 cursor: None,
-                life: World::lives()[1],
+                lifecycle: World::lives()[1],
                 mtu: None,
             },
         ];
@@ -317,7 +317,7 @@ impl Run {
             let same = there.parent.as_ref() == Some(&parent_name)
                 && there.blocks[0].length() == *length
                 && !there.drain
-                && there.mtu == spec.handout.mtu;
+                && there.mtu == spec.network_config.mtu;
             assert_eq!(result.is_ok(), same, "{result:?}");
             return;
         }
@@ -354,7 +354,7 @@ impl Run {
                     drain: false,
                     min: None,
                     cursor: None,
-                    life: PoolLife::default(),
+                    lifecycle: PoolLifecycle::default(),
                     mtu: None,
                 });
             }
@@ -427,7 +427,7 @@ impl Run {
         assert_eq!(found, expected);
         for view in &page.items {
             let expected = self.model.mtu_of(view.pool.as_str());
-            assert_eq!(view.handout.mtu, expected, "{}", view.spec.name);
+            assert_eq!(view.network_config.mtu, expected, "{}", view.spec.name);
         }
         for pool in &self.model.pools {
             let available: u128 = pool
@@ -450,7 +450,7 @@ impl Run {
             );
             assert_eq!(view.capacity.available.as_u128(), Some(available));
             assert_eq!(view.out_of_policy, self.model.out_of_policy(pool));
-            assert_eq!(view.handout.mtu, self.model.mtu_of(&pool.name));
+            assert_eq!(view.network_config.mtu, self.model.mtu_of(&pool.name));
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct ModelPool {
     pub(super) min: Option<u8>,
     /// The last address that was handed out.
     pub(super) cursor: Option<u128>,
-    pub(super) life: PoolLife,
+    pub(super) lifecycle: PoolLifecycle,
     pub(super) mtu: Option<u32>,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct ModelClaim {
     pub(super) block: Prefix,
     pub(super) asked: String,
     pub(super) owner: Option<String>,
-    pub(super) life: ClaimLife,
+    pub(super) lifecycle: ClaimLifecycle,
     pub(super) in_use: bool,
     pub(super) returned: bool,
     pub(super) lease: Option<ModelLease>,
@@ -253,9 +253,9 @@ impl Model {
 
     /// For how many seconds a claim's block is kept; `None` until it is reclaimed.
     fn kept_for(&self, claim: &ModelClaim) -> Option<u32> {
-        let pool = self.pool(&claim.pool).unwrap().life;
-        let grace = claim.life.grace_seconds.unwrap_or(pool.grace());
-        let policy = claim.life.reclaim_policy.unwrap_or(pool.policy());
+        let pool = self.pool(&claim.pool).unwrap().lifecycle;
+        let grace = claim.lifecycle.grace_seconds.unwrap_or(pool.grace());
+        let policy = claim.lifecycle.reclaim_policy.unwrap_or(pool.policy());
         (policy == ReclaimPolicy::Delete).then_some(grace)
     }
 
@@ -389,15 +389,21 @@ impl Model {
     /// Nothing that is stated contradicts what a claim has.
     fn agrees(&self, there: &ModelClaim, spec: &ClaimSpec, from: &str) -> bool {
         let pool = self.pool(&there.pool).unwrap();
-        let grace = there.life.grace_seconds.unwrap_or(pool.life.grace());
-        let policy = there.life.reclaim_policy.unwrap_or(pool.life.policy());
+        let grace = there
+            .lifecycle
+            .grace_seconds
+            .unwrap_or(pool.lifecycle.grace());
+        let policy = there
+            .lifecycle
+            .reclaim_policy
+            .unwrap_or(pool.lifecycle.policy());
         there.pool == from
             && there.owner == spec.owner.as_ref().map(ToString::to_string)
             && lies_within(there.block, &spec.within)
             && spec.cidr.unwrap_or(there.block) == there.block
             && spec.prefix_length.unwrap_or(there.block.length()) == there.block.length()
-            && spec.life.grace_seconds.unwrap_or(grace) == grace
-            && spec.life.reclaim_policy.unwrap_or(policy) == policy
+            && spec.lifecycle.grace_seconds.unwrap_or(grace) == grace
+            && spec.lifecycle.reclaim_policy.unwrap_or(policy) == policy
     }
 
     fn take(
@@ -413,8 +419,8 @@ impl Model {
             spec.prefix_length,
             spec.cidr,
             spec.within,
-            spec.life.grace_seconds,
-            spec.life.reclaim_policy
+            spec.lifecycle.grace_seconds,
+            spec.lifecycle.reclaim_policy
         );
         if let Some(there) = self.claim(&text) {
             let same = if self.open_fields_match {
@@ -457,14 +463,15 @@ impl Model {
         if length < pool.min.unwrap_or(widest) || length > family.bits() {
             return Err("length");
         }
-        let life = pool.life;
-        let too_long = life.max_ttl_seconds.unwrap_or(u32::MAX);
+        let lifecycle = pool.lifecycle;
+        let too_long = lifecycle.max_ttl_seconds.unwrap_or(u32::MAX);
         if spec
-            .life
+            .lifecycle
             .ttl_seconds
             .is_some_and(|ttl| ttl == 0 || ttl > too_long)
-            || spec.life.grace_seconds.unwrap_or(0) > life.grace_max()
-            || (spec.life.reclaim_policy == Some(ReclaimPolicy::Retain) && !life.retain_allowed())
+            || spec.lifecycle.grace_seconds.unwrap_or(0) > lifecycle.grace_max()
+            || (spec.lifecycle.reclaim_policy == Some(ReclaimPolicy::Retain)
+                && !lifecycle.retain_allowed())
         {
             return Err("outside");
         }
@@ -504,14 +511,14 @@ impl Model {
                 }
             }
         };
-        let ttl_seconds = spec.life.ttl_seconds.or(life.max_ttl_seconds);
+        let ttl_seconds = spec.lifecycle.ttl_seconds.or(lifecycle.max_ttl_seconds);
         self.claims.push(ModelClaim {
             name: text,
             pool: from,
             block,
             asked,
             owner,
-            life: spec.life,
+            lifecycle: spec.lifecycle,
             in_use: false,
             returned: back.is_some(),
             lease: ttl_seconds.map(|ttl| self.lease(ttl)),
@@ -566,7 +573,7 @@ impl Model {
         let claim = self
             .held_by(renew.name.as_str(), owner, renew.generation, current)?
             .clone();
-        let longest = self.pool(&claim.pool).unwrap().life.max_ttl_seconds;
+        let longest = self.pool(&claim.pool).unwrap().lifecycle.max_ttl_seconds;
         let ttl = renew
             .ttl_seconds
             .or(claim.lease.map(|lease| lease.ttl_seconds))

@@ -174,16 +174,16 @@ impl World {
     }
 
     /// What the two root pools say of leases and grace.
-    pub(crate) fn lives() -> [PoolLife; 2] {
-        let first = PoolLife {
+    pub(crate) fn lives() -> [PoolLifecycle; 2] {
+        let first = PoolLifecycle {
             max_grace_seconds: Some(6),
             allow_retain: Some(true),
-            ..PoolLife::default()
+            ..PoolLifecycle::default()
         };
-        let second = PoolLife {
+        let second = PoolLifecycle {
             grace_seconds: Some(3),
             max_ttl_seconds: Some(8),
-            ..PoolLife::default()
+            ..PoolLifecycle::default()
         };
         [first, second]
     }
@@ -280,7 +280,7 @@ impl World {
                 let mut spec = claim(&format!("claim{name}"), "pool0", "");
                 spec.owner = node(Some(*number));
                 spec.labels = labels(&[("node", "n")]);
-                spec.life.grace_seconds = Some(u32::from(number % 3) * 2);
+                spec.lifecycle.grace_seconds = Some(u32::from(number % 3) * 2);
                 Command::ClaimCreate(Box::new(spec))
             }
             One::Leased {
@@ -290,10 +290,10 @@ impl World {
                 grace,
             } => {
                 let mut spec = claim(&format!("claim{name}"), &format!("pool{pool}"), "");
-                spec.life.ttl_seconds = ttl.map(u32::from);
+                spec.lifecycle.ttl_seconds = ttl.map(u32::from);
                 match grace {
-                    Some(8) => spec.life.reclaim_policy = Some(ReclaimPolicy::Retain),
-                    grace => spec.life.grace_seconds = grace.map(u32::from),
+                    Some(8) => spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain),
+                    grace => spec.lifecycle.grace_seconds = grace.map(u32::from),
                 }
                 Command::ClaimCreate(Box::new(spec))
             }

@@ -114,7 +114,7 @@ fn quotas() {
         "ipv6", 3, "2001:db8::/63 2001:db8:1::/128", "2001:db8:2::/64" => "quota ipv6Prefixes64 3 3 1",
         "ipv6", 3, "2001:db8::/64", "2001:db8:2::/62" => "quota ipv6Prefixes64 3 1 4",
     ];
-    for (quota, limit, pass, refused, expected) in table {
+    for (quota, limit, credential, refused, expected) in table {
         let mut harness = Harness::default();
         let mut spec = tenant(TENANT);
         match quota {
@@ -131,7 +131,7 @@ fn quotas() {
                 "10.0.0.0/16"
             },
         ));
-        let asked: Vec<_> = pass
+        let asked: Vec<_> = credential
             .split(' ')
             .enumerate()
             .map(|(place, wanted)| (format!("c{place}"), wanted))

@@ -3,8 +3,8 @@
 
 mod claims;
 mod edits;
-mod handouts;
-mod life;
+mod lifecycle;
+mod network_config;
 mod owners;
 mod policy;
 mod pools;
@@ -110,13 +110,13 @@ pub(crate) fn line(rejection: &Rejection) -> String {
         }
         Rejection::NotApplied => String::from("not_applied"),
         Rejection::NotTogether(clash) => format!("not_together {}", clash_line(clash)),
-        Rejection::PassNotFound { kind, name } => {
+        Rejection::CredentialNotFound { kind, name } => {
             format!(
                 "pass_not_found {} {name}",
                 format!("{kind:?}").to_lowercase()
             )
         }
-        Rejection::PassOver => String::from("pass_over"),
+        Rejection::CredentialInvalid => String::from("pass_over"),
         Rejection::MemoryFull { .. } => "memory_full".to_owned(),
         Rejection::PoolClosed { pool, .. } => format!("pool_closed {pool}"),
         Rejection::NotPermitted { role, .. } => format!("not_permitted {role}"),

@@ -1,6 +1,6 @@
 //! Parameters of the lists of tokens, bindings and changes.
 
-use allocator::access::PassKind;
+use allocator::access::CredentialKind;
 use allocator::history::ChangeFilter;
 use allocator::name::Name;
 use allocator::view::EventId;
@@ -11,16 +11,16 @@ use crate::parse;
 use crate::problem::Problem;
 
 /// Parameters of `token_list` and `binding_list`.
-pub type PassList = List<PassKind, Name>;
+pub type PassList = List<CredentialKind, Name>;
 /// Parameters of `change_list`.
 pub type ChangeList = List<ChangeFilter, EventId>;
 
 impl PassList {
     /// Parses the query string.
-    pub fn parse(query: Option<&str>, kind: PassKind) -> Result<Self, Problem> {
+    pub fn parse(query: Option<&str>, kind: CredentialKind) -> Result<Self, Problem> {
         let operation = match kind {
-            PassKind::Token => "token_list",
-            PassKind::Binding => "binding_list",
+            CredentialKind::Token => "token_list",
+            CredentialKind::Binding => "binding_list",
         };
         Self::new(operation, "", &Parameters::of(operation, query)?, kind)
     }

@@ -126,7 +126,7 @@ impl PageKey for AllocationKey {
         match self {
             Self::Own { pool, cidr } => format!("{pool} {cidr}"),
             // No name begins so.
-            Self::Foreign { cidr, hold } => format!("~{hold} {cidr}"),
+            Self::Foreign { cidr, allocation } => format!("~{allocation} {cidr}"),
         }
     }
 
@@ -134,9 +134,9 @@ impl PageKey for AllocationKey {
         let (place, cidr) = text.split_once(' ')?;
         let cidr = cidr.parse().ok()?;
         match place.strip_prefix('~') {
-            Some(hold) => Some(Self::Foreign {
+            Some(allocation) => Some(Self::Foreign {
                 cidr,
-                hold: hold.parse().ok()?,
+                allocation: allocation.parse().ok()?,
             }),
             None => Some(Self::Own {
                 pool: Name::new(place).ok()?,
@@ -188,7 +188,7 @@ mod tests {
         };
         let foreign = AllocationKey::Foreign {
             cidr: "10.0.0.0/24".parse().unwrap(),
-            hold: 7,
+            allocation: 7,
         };
         for at in [own, foreign] {
             let at = TenantKey {

@@ -10,7 +10,7 @@ use serde::de::value::{Error, StrDeserializer};
 use super::{LIMIT_DEFAULT, Reading};
 use crate::parse::{self, Wrong};
 use crate::problem::Problem;
-use crate::routes::{self, Parameter, Place, Values};
+use crate::routes::{self, Parameter, ParameterLocation, Values};
 use crate::selector;
 
 /// The pairs of a query string: each known, stated once and in its bounds.
@@ -32,7 +32,7 @@ impl Parameters {
                 .iter()
                 .copied()
                 .flatten()
-                .filter(|one| one.place == Place::Query)
+                .filter(|one| one.place == ParameterLocation::Query)
         };
         let mut pairs: Vec<(&str, String)> = Vec::new();
         for (key, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {

@@ -1,6 +1,6 @@
 //! Parameters of `object_search` and `object_search_all`.
 
-use allocator::search::SearchPlace;
+use allocator::search::SearchCursor;
 
 use super::parameters::Parameters;
 use super::{List, PageKey};
@@ -15,7 +15,7 @@ pub struct SearchKey {
     /// Exact names and addresses have the lower ones.
     pub rank: u8,
     /// Orders the hits of one rank.
-    pub place: SearchPlace,
+    pub place: SearchCursor,
 }
 
 impl SearchKey {
@@ -48,7 +48,7 @@ impl Search {
 /// A key without a rank is inexact: nodes of the release before write and read it so.
 impl PageKey for SearchKey {
     fn to_text(&self) -> String {
-        let SearchPlace { table, index } = self.place;
+        let SearchCursor { table, index } = self.place;
         match self.rank {
             Self::INEXACT => format!("{table} {index}"),
             rank => format!("{table} {index} {rank}"),
@@ -57,7 +57,7 @@ impl PageKey for SearchKey {
 
     fn from_text(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, ' ');
-        let place = SearchPlace {
+        let place = SearchCursor {
             table: parts.next()?.parse().ok()?,
             index: parts.next()?.parse().ok()?,
         };

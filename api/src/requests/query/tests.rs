@@ -93,7 +93,7 @@ fn an_allocation_key_comes_back_from_its_token() {
     };
     let foreign = AllocationKey::Foreign {
         cidr: "10.0.0.0/24".parse().unwrap(),
-        hold: 7,
+        allocation: 7,
     };
     for key in [own, foreign] {
         let query = format!("pageToken={}", list.next_page_token(&key));

@@ -63,11 +63,11 @@ pub(super) async fn long(scene: &mut Scene) -> Result<()> {
     let before = installed(scene);
     scene.cluster.start(&[victim])?;
     if !purged {
-        scene.diary.found(&format!(
+        scene.recorder.found(&format!(
             "the log was not purged within {PURGED_WITHIN:?} of writing"
         ));
     } else if !wait_until(INSTALLED_WITHIN, || installed(scene) > before).await {
-        scene.diary.found(&format!(
+        scene.recorder.found(&format!(
             "node {victim} was away until the log was purged, and took no snapshot within {INSTALLED_WITHIN:?}\n{}",
             scene.cluster.node(victim).last_words()
         ));

@@ -37,7 +37,7 @@ pub(super) async fn full(scene: &mut Scene) -> Result<()> {
     if ended? {
         scene.cluster.start(&[victim])?;
     } else {
-        scene.diary.say("  it needed none");
+        scene.recorder.say("  it needed none");
     }
     scene.ends();
     Ok(())
@@ -53,7 +53,7 @@ pub(super) async fn failing_fsync(scene: &mut Scene) -> Result<()> {
     if ended {
         scene.cluster.start(&[victim])?;
     } else {
-        scene.diary.found(&format!(
+        scene.recorder.found(&format!(
             "node {victim} goes on though every sync has failed for {FAILS_WITHIN:?}"
         ));
     }

@@ -23,9 +23,9 @@ use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::Cluster;
-use super::diary::{Diary, seconds};
 use super::leaders::Leaders;
 use super::proxy::Proxy;
+use super::recorder::{RunRecorder, seconds};
 use crate::history::{Stage, What};
 pub(super) use plan::Plan;
 
@@ -102,7 +102,7 @@ pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) leaders: Leaders,
     pub(super) proxy: Proxy,
-    pub(super) diary: Diary,
+    pub(super) recorder: RunRecorder,
     pub(super) random: StdRng,
     /// What is broken now.
     broken: Option<Broken>,
@@ -118,14 +118,14 @@ impl Scene {
         cluster: Cluster,
         leaders: Leaders,
         proxy: Proxy,
-        diary: Diary,
+        recorder: RunRecorder,
         random: StdRng,
     ) -> Self {
         Self {
             cluster,
             leaders,
             proxy,
-            diary,
+            recorder,
             random,
             broken: None,
         }
@@ -138,7 +138,7 @@ impl Scene {
     pub(super) async fn strike(&mut self, kind: Kind) -> Result<()> {
         // Whoever is killed next must not have ended before.
         self.cluster.raise("while nothing was broken").await?;
-        let begun = self.diary.now_us();
+        let begun = self.recorder.now_us();
         match kind {
             Kind::KillOne | Kind::KillLeader | Kind::KillQuorum | Kind::KillAll => {
                 kills::kill(self, kind).await?;
@@ -163,11 +163,11 @@ impl Scene {
             Kind::RollingRestart => restarts::rolling(self).await?,
             Kind::LongAbsence => absence::long(self).await?,
         }
-        let whole = self.diary.now_us();
+        let whole = self.recorder.now_us();
         self.cluster.settle(&kind.name()).await?;
         self.served_since(whole, kind).await;
-        let back = self.diary.now_us();
-        self.diary.say(&format!(
+        let back = self.recorder.now_us();
+        self.recorder.say(&format!(
             "  {} was over after {} s, all well after {} s",
             kind.name(),
             seconds(whole - begun),
@@ -188,12 +188,12 @@ impl Scene {
 
     /// A fault has begun; `how` says more of it to people.
     fn begins(&mut self, kind: Kind, nodes: &[u64], how: &str) {
-        self.diary.note(What::Fault {
+        self.recorder.note(What::Fault {
             kind: kind.name(),
             nodes: nodes.to_vec(),
             stage: Stage::Begins,
         });
-        self.diary
+        self.recorder
             .say(&format!("{} of {nodes:?} {how}", kind.name()));
         self.broken = Some(Broken {
             kind,
@@ -204,7 +204,7 @@ impl Scene {
     /// The fault is over, if there is one.
     fn ends(&mut self) {
         if let Some(Broken { kind, nodes }) = self.broken.take() {
-            self.diary.note(What::Fault {
+            self.recorder.note(What::Fault {
                 kind: kind.name(),
                 nodes,
                 stage: Stage::Ends,
@@ -214,10 +214,11 @@ impl Scene {
 
     /// Waits until a write is acknowledged that is asked for from now on.
     async fn served_again(&self) {
-        let since = self.diary.now_us();
+        let since = self.recorder.now_us();
         if let Some(served) = self.served(since).await {
             let after = seconds(served - since);
-            self.diary.say(&format!("  served again after {after} s"));
+            self.recorder
+                .say(&format!("  served again after {after} s"));
         }
     }
 
@@ -227,14 +228,14 @@ impl Scene {
                 "no write was acknowledged for {SERVED_WITHIN:?} though {} was over and all nodes are ready",
                 kind.name()
             );
-            self.diary.found(&what);
+            self.recorder.found(&what);
         }
     }
 
     async fn served(&self, since: u64) -> Option<u64> {
         let until = Instant::now() + SERVED_WITHIN;
         while Instant::now() < until {
-            if let Some(at) = self.diary.served_again(since) {
+            if let Some(at) = self.recorder.served_again(since) {
                 return Some(at);
             }
             sleep(LOOK_EVERY).await;
@@ -288,7 +289,7 @@ impl Scene {
         };
         if status.code() != Some(1) {
             let words = node.last_words();
-            self.diary
+            self.recorder
                 .found(&format!("node {id} ended with {status}, not 1\n{words}"));
         }
         Ok(true)

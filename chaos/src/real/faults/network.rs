@@ -8,14 +8,14 @@ use rand::Rng;
 
 use super::{Kind, Scene};
 use crate::real::firewall;
-use crate::real::proxy::{self, Weather};
+use crate::real::proxy::{self, LinkConditions};
 
 /// Has all peers go through the proxy for a while.
 pub(super) async fn disturb(scene: &mut Scene, kind: Kind) -> Result<()> {
     let ids = scene.cluster.ids();
     let (weather, nodes, how) = draw(scene, kind).await?;
     // A stall begins when connections are there that can be stalled.
-    let at_first = Weather {
+    let at_first = LinkConditions {
         stalled: BTreeSet::new(),
         ..weather.clone()
     };
@@ -33,7 +33,7 @@ pub(super) async fn disturb(scene: &mut Scene, kind: Kind) -> Result<()> {
         scene.hold(1_000..1_500).await;
         scene.proxy.set(weather);
         scene.hold(1_000..3_500).await;
-        scene.proxy.set(Weather::default());
+        scene.proxy.set(LinkConditions::default());
         scene.hold(300..500).await;
     } else {
         scene.hold(3_000..6_000).await;
@@ -46,15 +46,15 @@ pub(super) async fn disturb(scene: &mut Scene, kind: Kind) -> Result<()> {
     Ok(())
 }
 
-async fn draw(scene: &mut Scene, kind: Kind) -> Result<(Weather, Vec<u64>, String)> {
+async fn draw(scene: &mut Scene, kind: Kind) -> Result<(LinkConditions, Vec<u64>, String)> {
     let all = scene.cluster.ids();
     Ok(match kind {
         Kind::SlowNetwork => {
             let least = scene.random.random_range(1..20);
             let most = scene.random.random_range(least..=50);
-            let weather = Weather {
+            let weather = LinkConditions {
                 delay: (Duration::from_millis(least), Duration::from_millis(most)),
-                ..Weather::default()
+                ..LinkConditions::default()
             };
             (weather, all, format!("by {least} to {most} ms"))
         }
@@ -72,16 +72,16 @@ async fn draw(scene: &mut Scene, kind: Kind) -> Result<(Weather, Vec<u64>, Strin
                 ),
                 _ => (BTreeSet::from([(node, others[0])]), "to one other"),
             };
-            let weather = Weather {
+            let weather = LinkConditions {
                 stalled,
-                ..Weather::default()
+                ..LinkConditions::default()
             };
             (weather, vec![node], how.to_owned())
         }
         _ => {
-            let weather = Weather {
+            let weather = LinkConditions {
                 lifetime: Some((Duration::from_millis(20), Duration::from_millis(800))),
-                ..Weather::default()
+                ..LinkConditions::default()
             };
             (weather, all, String::new())
         }

@@ -24,14 +24,14 @@ pub(super) async fn rolling(scene: &mut Scene) -> Result<()> {
             Some(status) if status.success() => {}
             Some(status) => {
                 let words = node.last_words();
-                scene.diary.found(&format!(
+                scene.recorder.found(&format!(
                     "node {id}, asked to stop, ended with {status}\n{words}"
                 ));
             }
             None => {
                 let words = node.last_words();
                 node.kill()?;
-                scene.diary.found(&format!(
+                scene.recorder.found(&format!(
                     "node {id} did not stop within {STOPPED_WITHIN:?}\n{words}"
                 ));
             }

@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::answer::{Meaning, meaning};
 use super::connection;
-use super::draw::Draw;
+use super::generator::Draw;
 use super::known::Known;
 use crate::history::{Consistency, Op};
-use crate::real::diary::{Asked, Diary};
+use crate::real::recorder::{Asked, RunRecorder};
 
 const DEADLINE: Duration = Duration::from_secs(2);
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
@@ -35,7 +35,7 @@ pub(super) struct Client {
     tenant: Tenant,
     draw: Draw,
     known: Arc<Known>,
-    diary: Diary,
+    recorder: RunRecorder,
     /// The latest revision that it was shown.
     seen: u64,
 }
@@ -46,7 +46,7 @@ impl Client {
         nodes: Vec<u64>,
         tenant: Tenant,
         known: Arc<Known>,
-        diary: Diary,
+        recorder: RunRecorder,
         random: StdRng,
     ) -> Self {
         let place = usize::try_from(number).unwrap_or(0) % nodes.len();
@@ -59,7 +59,7 @@ impl Client {
             tenant,
             draw: Draw::new(number, random),
             known,
-            diary,
+            recorder,
             seen: 0,
         }
     }
@@ -70,7 +70,7 @@ impl Client {
         while stop.run_until_cancelled(sleep_until(next)).await.is_some() {
             next = (next + self.pause()).max(Instant::now());
             let op = self.draw.next(&self.known, self.seen);
-            let asked = self.diary.invoke(self.number, self.node, op.clone());
+            let asked = self.recorder.invoke(self.number, self.node, op.clone());
             let heard = self.ask(&op).await;
             if !self.write_down(asked, &op, heard) || self.draw.below(WANDERS) == 0 {
                 self.move_on();
@@ -97,15 +97,15 @@ impl Client {
             Meaning::Ok(reply) => {
                 self.seen = self.seen.max(reply.revision());
                 self.known.learn(op, &reply);
-                self.diary.ok(asked, reply);
+                self.recorder.ok(asked, reply);
                 return true;
             }
-            Meaning::Fail(why) => self.diary.fail(asked, why),
-            Meaning::Unknown(why) => self.diary.unknown(asked, why),
+            Meaning::Fail(why) => self.recorder.fail(asked, why),
+            Meaning::Unknown(why) => self.recorder.unknown(asked, why),
             Meaning::Absurd(answer) => {
                 let what = format!("node {} answers {op:?} with {answer}", self.node);
-                self.diary.found(&what);
-                self.diary.unknown(asked, answer);
+                self.recorder.found(&what);
+                self.recorder.unknown(asked, answer);
             }
         }
         false

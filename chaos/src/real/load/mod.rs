@@ -2,7 +2,7 @@
 
 mod answer;
 mod client;
-mod draw;
+mod generator;
 mod known;
 mod names;
 mod watcher;
@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::diary::Diary;
+use super::recorder::RunRecorder;
 use super::world;
 use client::Client;
 use known::Known;
@@ -58,7 +58,7 @@ impl Load {
     pub(super) fn start(
         nodes: &[u64],
         tenant: &Tenant,
-        diary: &Diary,
+        recorder: &RunRecorder,
         random: &mut StdRng,
     ) -> Self {
         let stop = CancellationToken::new();
@@ -70,7 +70,7 @@ impl Load {
                 nodes.to_vec(),
                 tenant.clone(),
                 Arc::clone(&known),
-                diary.clone(),
+                recorder.clone(),
                 rand::SeedableRng::from_rng(random),
             );
             clients.spawn(client.run(stop.clone()));

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::history::{Change, What};
-use crate::real::diary::Diary;
+use crate::real::recorder::RunRecorder;
 use crate::real::world;
 
 const WATCHERS: u64 = 3;
@@ -43,7 +43,7 @@ impl Watchers {
         nodes: &[u64],
         tenant: &Tenant,
         from_revision: u64,
-        diary: &Diary,
+        recorder: &RunRecorder,
         random: &mut StdRng,
     ) -> Result<Self> {
         let mut tasks = JoinSet::new();
@@ -60,7 +60,7 @@ impl Watchers {
                 last: None,
                 reached,
                 begun: Arc::clone(&begun),
-                diary: diary.clone(),
+                recorder: recorder.clone(),
                 random: rand::SeedableRng::from_rng(random),
             };
             tasks.spawn(watcher.run());
@@ -103,7 +103,7 @@ struct Watcher {
     reached: Arc<AtomicU64>,
     /// Counts the streams of all watchers.
     begun: Arc<AtomicU64>,
-    diary: Diary,
+    recorder: RunRecorder,
     random: StdRng,
 }
 
@@ -124,7 +124,7 @@ impl Watcher {
 
     /// Follows one stream until it ends or falls silent.
     async fn follow(&mut self, node: u64, mut events: Events) {
-        self.diary.note(What::Watching {
+        self.recorder.note(What::Watching {
             watch: self.watch,
             node,
             from_revision: self.reached.load(Ordering::Relaxed),
@@ -133,12 +133,12 @@ impl Watcher {
         while let Ok(Ok((id, data))) = timeout(SILENCE_MAX, events.told()).await {
             match told(self.watch, &id, &data) {
                 Ok((revision, line)) => {
-                    self.diary.note(line);
+                    self.recorder.note(line);
                     self.reached.store(revision, Ordering::Relaxed);
                     self.last = Some(id);
                 }
                 Err(error) => {
-                    self.diary
+                    self.recorder
                         .found(&format!("node {node} tells a watcher {data}: {error:#}"));
                     return;
                 }

@@ -15,7 +15,7 @@ use rand::Rng;
 use super::{Client, DEADLINE, pools};
 use crate::history::{self, Op, Reply, What};
 use crate::invariants::Acknowledged;
-use crate::sim::basics::now;
+use crate::sim::common::now;
 
 /// How a question ended.
 enum Ended {
@@ -31,12 +31,13 @@ impl Client {
             return self.edit().await;
         };
         let id = {
-            let mut book = self.book.lock();
+            let mut oracle = self.oracle.lock();
             for generation in releases(&op) {
-                book.invariants.release_asked(generation);
+                oracle.invariants.release_asked(generation);
             }
             let at = micros(now());
-            book.history
+            oracle
+                .history
                 .invoke(at, self.seat.number, self.seat.node, op.clone())
         };
         let ended = match &op {
@@ -120,7 +121,7 @@ impl Client {
     ) -> Result<Result<(u64, Option<ClaimView>), ReadError>> {
         let (wanted, asked) = match consistency {
             history::Consistency::Linearizable => {
-                let newest = self.book.lock().invariants.newest_acknowledged();
+                let newest = self.oracle.lock().invariants.newest_acknowledged();
                 (newest, Consistency::Linearizable)
             }
             history::Consistency::Local { min_revision } => (
@@ -138,18 +139,18 @@ impl Client {
             .replica
             .applied()
             .read(|state| (state.revision(), look(state)));
-        self.book.lock().invariants.read(wanted, revision)?;
+        self.oracle.lock().invariants.read(wanted, revision)?;
         Ok(Ok((revision, seen)))
     }
 
     fn note(&mut self, id: u64, op: &Op, ended: Ended) {
-        let mut book = self.book.lock();
+        let mut oracle = self.oracle.lock();
         let at = now();
         let told = match &ended {
             Ended::Ok(reply) => format!("{reply:?}"),
             Ended::Fail(code) | Ended::Unknown(code) => code.clone(),
         };
-        book.trace.event(
+        oracle.trace.event(
             at,
             &format!(
                 "client {} of node {}: {op:?}: {told}",
@@ -158,9 +159,9 @@ impl Client {
         );
         let what = match ended {
             Ended::Ok(reply) => {
-                book.acknowledged += 1;
+                oracle.acknowledged += 1;
                 self.seen = self.seen.max(reply.revision());
-                book.invariants.answered(reply.revision());
+                oracle.invariants.answered(reply.revision());
                 let is_claim = matches!(op, Op::Claim { .. } | Op::Batch { .. });
                 for acknowledged in acknowledged(op, &reply) {
                     let Acknowledged {
@@ -171,25 +172,25 @@ impl Client {
                     } = acknowledged.clone();
                     match block {
                         Some(block) => {
-                            book.claims += u64::from(is_claim);
-                            book.heard.insert(name, (block, generation));
+                            oracle.claims += u64::from(is_claim);
+                            oracle.heard.insert(name, (block, generation));
                         }
-                        None => drop(book.heard.remove(&name)),
+                        None => drop(oracle.heard.remove(&name)),
                     }
-                    book.invariants.acknowledged(acknowledged);
+                    oracle.invariants.acknowledged(acknowledged);
                 }
                 What::Ok { id, reply }
             }
             Ended::Fail(code) => {
-                book.not_proposed += 1;
+                oracle.not_proposed += 1;
                 What::Fail { id, code }
             }
             Ended::Unknown(code) => {
-                book.unknown += 1;
+                oracle.unknown += 1;
                 What::Unknown { id, code }
             }
         };
-        book.history.note(micros(at), what);
+        oracle.history.note(micros(at), what);
     }
 }
 

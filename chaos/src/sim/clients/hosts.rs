@@ -2,7 +2,9 @@
 //!
 //! Pods with even numbers get an address from their host's block (`nodeBlock`), the others from a pool with a grace period.
 
-use allocator::access::{Bearer, Grant, NodeGrant, PassKind, PassSpec, ShownPass, TokenHash};
+use allocator::access::{
+    Bearer, CredentialKind, CredentialSpec, Grant, NodeGrant, PresentedCredential, TokenHash,
+};
 use allocator::answer::{Outcome, Rejection};
 use allocator::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
 use allocator::name::{Name, Owner};
@@ -63,7 +65,7 @@ impl Client {
     pub(super) async fn host_work(&mut self) -> Result<()> {
         let number = self.random.random_range(..PODS);
         let host = number % HOSTS;
-        let ledger = self.book.lock().ledger.clone();
+        let ledger = self.oracle.lock().ledger.clone();
         if ledger.all_recovered() && matches!(ledger.recovery, Recovery::Running | Recovery::Ending)
         {
             return self.recovery_end(host).await;
@@ -87,7 +89,7 @@ impl Client {
     }
 
     async fn pod_work(&mut self, number: usize, token: Option<u64>) -> Result<()> {
-        let (pod, version) = self.book.lock().ledger.pods[number];
+        let (pod, version) = self.oracle.lock().ledger.pods[number];
         let command = match pod {
             Pod::Pending => Command::ClaimCreate(Box::new(claim(number)?)),
             Pod::Unrecovered { address } => Command::ClaimCreate(Box::new(ClaimSpec {
@@ -97,7 +99,7 @@ impl Client {
             })),
             Pod::Running { generation, .. } => {
                 return self
-                    .book
+                    .oracle
                     .lock()
                     .ledger
                     .set(number, Pod::Stopped { generation });
@@ -111,7 +113,7 @@ impl Client {
         let Some(answer) = self.send_as(command, token).await? else {
             return Ok(());
         };
-        let ledger = &mut self.book.lock().ledger;
+        let ledger = &mut self.oracle.lock().ledger;
         if let (Some(token), Ok(_)) = (token, &answer.result) {
             ledger.accepted(token, answer.revision)?;
         }
@@ -136,7 +138,7 @@ impl Client {
                 Pod::Stopped { .. },
                 Ok(_) | Err(Rejection::ClaimNotFound { .. } | Rejection::GenerationStale { .. }),
             ) => ledger.set(number, Pod::Pending),
-            (_, Err(Rejection::PassOver))
+            (_, Err(Rejection::CredentialInvalid))
             | (Pod::Pending, Err(Rejection::PoolExhausted { .. } | Rejection::PoolClosed { .. })) => {
                 Ok(())
             }
@@ -164,16 +166,16 @@ impl Client {
             pools: Vec::new(),
             make_pools: false,
         };
-        let spec = PassSpec {
+        let spec = CredentialSpec {
             name: name(&format!("token-{:x}", self.random.random::<u64>()))?,
             bearer: Bearer::Token(TokenHash(self.random.random())),
             grants: vec![Grant::Node(Box::new(grant))],
             ends_at_ms: None,
         };
-        let answer = self.send(Command::PassCreate(Box::new(spec))).await?;
+        let answer = self.send(Command::CredentialCreate(Box::new(spec))).await?;
         match answer.map(|answer| answer.result) {
-            Some(Ok(Outcome::PassCreated(token))) => {
-                self.book.lock().ledger.tokens[host].push(token.id);
+            Some(Ok(Outcome::CredentialCreated(token))) => {
+                self.oracle.lock().ledger.tokens[host].push(token.id);
             }
             Some(other) => bail!("the creation of a token was answered {other:?}"),
             None => {}
@@ -182,12 +184,12 @@ impl Client {
     }
 
     async fn token_revoke(&mut self, id: u64) -> Result<()> {
-        let kind = PassKind::Token;
+        let kind = CredentialKind::Token;
         let applied = self.replica.applied();
-        let tokens = applied.read(|state| state.passes(kind, None, 1_000).items);
+        let tokens = applied.read(|state| state.credentials(kind, None, 1_000).items);
         let Some(token) = tokens.into_iter().find(|token| token.id == id) else {
             // An earlier revocation went through unacknowledged, or this node lags. The host gets another token.
-            let ledger = &mut self.book.lock().ledger;
+            let ledger = &mut self.oracle.lock().ledger;
             return if ledger.is_revoked(id) {
                 Ok(())
             } else {
@@ -195,15 +197,15 @@ impl Client {
             };
         };
         let name = token.spec.name;
-        match self.send(Command::PassDelete { kind, name }).await? {
-            Some(answer) => self.book.lock().ledger.revoked(id, answer.revision),
+        match self.send(Command::CredentialDelete { kind, name }).await? {
+            Some(answer) => self.oracle.lock().ledger.revoked(id, answer.revision),
             None => Ok(()),
         }
     }
 
     /// A host reports, and the operator opens one pool and then all.
     async fn recovery_end(&mut self, host: usize) -> Result<()> {
-        self.book.lock().ledger.recovery = Recovery::Ending;
+        self.oracle.lock().ledger.recovery = Recovery::Ending;
         let applied = self.replica.applied();
         let Some(restore) = applied.read(|state| state.restores().last().copied()) else {
             return Ok(());
@@ -229,7 +231,7 @@ impl Client {
             };
             ensure!(answer.result.is_ok(), "the recovery ends: {answer:?}");
         }
-        let ledger = &mut self.book.lock().ledger;
+        let ledger = &mut self.oracle.lock().ledger;
         if ledger.recovery == Recovery::Ending {
             ledger.recovery = Recovery::Ended { started: 0 };
         }
@@ -238,6 +240,6 @@ impl Client {
 }
 
 /// The credential of a token.
-pub(super) fn shown(id: u64) -> ShownPass {
-    ShownPass { id, node: None }
+pub(super) fn shown(id: u64) -> PresentedCredential {
+    PresentedCredential { id, node: None }
 }

@@ -1,8 +1,8 @@
 //! Clients on each simulated node: they ask its replica, and write down what they asked and what they were told.
 
 mod call;
-mod chores;
 pub(super) mod hosts;
+mod other_commands;
 pub(super) mod pools;
 mod work;
 
@@ -16,7 +16,7 @@ use node::replica::{ProposeError, Replica};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::book::Book;
+use super::oracle::Oracle;
 
 /// How long an answer is waited for.
 const DEADLINE: Duration = Duration::from_secs(2);
@@ -39,18 +39,18 @@ pub(super) struct Seat {
 ///
 /// # Errors
 /// It was told something that cannot be.
-pub(super) async fn run(seat: Seat, replica: Replica, book: Book) -> Result<()> {
+pub(super) async fn run(seat: Seat, replica: Replica, oracle: Oracle) -> Result<()> {
     let mut client = Client {
         random: StdRng::seed_from_u64(seat.seed),
         commands: 0,
         seen: 0,
         seat,
         replica,
-        book,
+        oracle,
     };
-    while seat.node == 1 && !client.book.lock().have_pools {
+    while seat.node == 1 && !client.oracle.lock().have_pools {
         if client.set_up().await? {
-            client.book.lock().have_pools = true;
+            client.oracle.lock().have_pools = true;
         } else {
             // A proposal can fail without any time passing.
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -61,8 +61,8 @@ pub(super) async fn run(seat: Seat, replica: Replica, book: Book) -> Result<()> 
         let think = client.random.random_range(from..=to);
         tokio::time::sleep(Duration::from_millis(think)).await;
         let (open, closed, is_restored) = {
-            let book = client.book.lock();
-            (book.have_pools, book.closed, book.is_restored())
+            let oracle = client.oracle.lock();
+            (oracle.have_pools, oracle.closed, oracle.is_restored())
         };
         if closed {
             return Ok(());
@@ -80,7 +80,7 @@ pub(super) async fn run(seat: Seat, replica: Replica, book: Book) -> Result<()> 
 struct Client {
     seat: Seat,
     replica: Replica,
-    book: Book,
+    oracle: Oracle,
     random: StdRng,
     commands: u64,
     /// The newest revision that it was told of.
@@ -94,7 +94,7 @@ impl Client {
         if self.replica.upgrade(false, DEADLINE).await.is_err() {
             return Ok(false);
         }
-        let is_restored = self.book.lock().is_restored();
+        let is_restored = self.oracle.lock().is_restored();
         let hash = TokenHash([u8::from(is_restored); 32]);
         let first = if self.seat.secured {
             Command::AccessBegin { hash }
@@ -104,7 +104,12 @@ impl Client {
         let rest = if is_restored {
             Vec::new()
         } else {
-            [pools::set_up()?, chores::set_up()?, hosts::set_up()?].concat()
+            [
+                pools::set_up()?,
+                other_commands::set_up()?,
+                hosts::set_up()?,
+            ]
+            .concat()
         };
         for command in [first].into_iter().chain(rest) {
             let envelope = self.envelope(command);
@@ -115,8 +120,8 @@ impl Client {
             let admin = self
                 .replica
                 .applied()
-                .read(|state| state.pass_of(&Bearer::Token(hash)));
-            self.book.lock().ledger.admin = admin.map(|admin| admin.id);
+                .read(|state| state.credential_of(&Bearer::Token(hash)));
+            self.oracle.lock().ledger.admin = admin.map(|admin| admin.id);
         }
         Ok(true)
     }
@@ -129,20 +134,20 @@ impl Client {
     /// The same with another token, if one is given.
     async fn send_as(&mut self, command: Command, token: Option<u64>) -> Result<Option<Answer>> {
         let mut envelope = self.envelope(command);
-        envelope.pass = token.map(hosts::shown).or(envelope.pass);
+        envelope.credential = token.map(hosts::shown).or(envelope.credential);
         let proposed = self.replica.propose(envelope, DEADLINE).await;
-        let mut book = self.book.lock();
+        let mut oracle = self.oracle.lock();
         match proposed {
             Ok(proposed) => {
-                book.acknowledged += 1;
-                book.invariants.answered(proposed.answer.revision);
+                oracle.acknowledged += 1;
+                oracle.invariants.answered(proposed.answer.revision);
                 return Ok(Some(proposed.answer));
             }
-            Err(ProposeError::OutcomeUnknown) => book.unknown += 1,
+            Err(ProposeError::OutcomeUnknown) => oracle.unknown += 1,
             Err(error @ (ProposeError::TooLarge { .. } | ProposeError::NotActive { .. })) => {
                 bail!("{error}")
             }
-            Err(_) => book.not_proposed += 1,
+            Err(_) => oracle.not_proposed += 1,
         }
         Ok(None)
     }
@@ -151,7 +156,7 @@ impl Client {
     fn envelope(&mut self, command: Command) -> Envelope {
         self.commands += 1;
         Envelope {
-            pass: self.book.lock().ledger.admin.map(hosts::shown),
+            credential: self.oracle.lock().ledger.admin.map(hosts::shown),
             actor: "".into(),
             source: format!("{}.{}", self.seat.number, self.commands).into(),
             command,

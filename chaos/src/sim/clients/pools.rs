@@ -115,7 +115,7 @@ pub(super) fn set_up() -> Result<Vec<Command>> {
             spec.min_prefix_length = Some(28);
         }
         if pool.name == "lease" {
-            spec.life.max_ttl_seconds = Some(60);
+            spec.lifecycle.max_ttl_seconds = Some(60);
         }
         commands.push(Command::PoolCreate(Box::new(spec)));
     }
@@ -143,7 +143,7 @@ pub(super) fn root(tenant: Name, pool: &str, cidr: &str, grace_s: u32) -> Result
         }],
     };
     let mut spec = PoolSpec::new(tenant, name(pool)?, source);
-    spec.life.grace_seconds = Some(grace_s);
+    spec.lifecycle.grace_seconds = Some(grace_s);
     Ok(spec)
 }
 
@@ -165,7 +165,7 @@ pub(super) fn claim(name_text: &str, ttl: Option<Duration>) -> Result<ClaimSpec>
     };
     let mut spec = ClaimSpec::new(tenant(), name(name_text)?, pool);
     spec.cidr = cidr_of(name_text).as_deref().map(prefix).transpose()?;
-    spec.life.ttl_seconds = ttl.map(|ttl| u32::try_from(ttl.as_secs())).transpose()?;
+    spec.lifecycle.ttl_seconds = ttl.map(|ttl| u32::try_from(ttl.as_secs())).transpose()?;
     Ok(spec)
 }
 

@@ -5,30 +5,30 @@ use rand::seq::IteratorRandom;
 
 use super::{Client, pools};
 use crate::history::{Consistency, Op};
-use crate::sim::book::Pages;
+use crate::sim::oracle::Pages;
 
 impl Client {
     /// Draws the next thing to ask for; `None` for an edit of a pool, which is no holder's affair.
     pub(super) fn draw(&mut self) -> Option<Op> {
-        let book = self.book.clone();
-        let mut book = book.lock();
+        let oracle = self.oracle.clone();
+        let mut oracle = oracle.lock();
         Some(match self.random.random_range(0..100) {
-            0..40 => self.claim(&mut book),
-            40..62 => match self.release(&book) {
+            0..40 => self.claim(&mut oracle),
+            40..62 => match self.release(&oracle) {
                 Some(release) => release,
-                None => self.claim(&mut book),
+                None => self.claim(&mut oracle),
             },
-            62..71 => self.renew(&book)?,
-            71..78 => self.batch(&mut book),
-            78..97 => self.look(&book),
+            62..71 => self.renew(&oracle)?,
+            71..78 => self.batch(&mut oracle),
+            78..97 => self.look(&oracle),
             _ => return None,
         })
     }
 
-    fn claim(&mut self, book: &mut Pages) -> Op {
+    fn claim(&mut self, oracle: &mut Pages) -> Op {
         let name = if self.random.random_bool(0.3) {
-            book.names += 1;
-            format!("many-{}", book.names)
+            oracle.names += 1;
+            format!("many-{}", oracle.names)
         } else {
             self.contended()
         };
@@ -40,16 +40,16 @@ impl Client {
         format!("{pool}-{}", self.random.random_range(..names))
     }
 
-    fn release(&mut self, book: &Pages) -> Option<Op> {
-        let (name, (_, generation)) = book.heard.iter().choose(&mut self.random)?;
+    fn release(&mut self, oracle: &Pages) -> Option<Op> {
+        let (name, (_, generation)) = oracle.heard.iter().choose(&mut self.random)?;
         Some(Op::Release {
             name: name.clone(),
             generation: *generation,
         })
     }
 
-    fn renew(&mut self, book: &Pages) -> Option<Op> {
-        let leases = book
+    fn renew(&mut self, oracle: &Pages) -> Option<Op> {
+        let leases = oracle
             .heard
             .iter()
             .filter(|(name, _)| (pools::RULES.ttl_ms)(name).is_some());
@@ -62,11 +62,11 @@ impl Client {
     }
 
     /// Moves a name's block to others, all or nothing.
-    fn batch(&mut self, book: &mut Pages) -> Op {
-        let mut operations: Vec<Op> = self.release(book).into_iter().collect();
+    fn batch(&mut self, oracle: &mut Pages) -> Op {
+        let mut operations: Vec<Op> = self.release(oracle).into_iter().collect();
         let released = operations.first().map(|op| name_of(op).to_owned());
         for _ in 0..self.random.random_range(1..=2) {
-            let claim = self.claim(book);
+            let claim = self.claim(oracle);
             let twice = operations.iter().any(|op| name_of(op) == name_of(&claim));
             if !twice && released.as_deref() != Some(name_of(&claim)) {
                 operations.push(claim);
@@ -75,7 +75,7 @@ impl Client {
         Op::Batch { operations }
     }
 
-    fn look(&mut self, book: &Pages) -> Op {
+    fn look(&mut self, oracle: &Pages) -> Op {
         let consistency = if self.random.random_bool(0.5) {
             Consistency::Linearizable
         } else {
@@ -86,7 +86,7 @@ impl Client {
             };
             Consistency::Local { min_revision }
         };
-        let heard = book.heard.iter().choose(&mut self.random);
+        let heard = oracle.heard.iter().choose(&mut self.random);
         match heard {
             Some((_, (block, _))) if self.random.random_bool(0.3) => Op::Lookup {
                 block: block.clone(),

@@ -11,10 +11,10 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
 use super::Run;
-use super::basics::mix;
+use super::common::mix;
 use super::links::Cut;
-use super::net::Weather;
-use super::order::Order;
+use super::net::LinkConditions;
+use super::replacement::Order;
 use kinds::Kind;
 
 /// Most faults at a time.
@@ -302,9 +302,9 @@ impl Faults {
                     write: (Duration::ZERO, slow / 4),
                     sync: (Duration::ZERO, slow),
                 });
-                let weather = Weather {
+                let weather = LinkConditions {
                     delay: slow,
-                    ..Weather::default()
+                    ..LinkConditions::default()
                 };
                 run.world.air.set(one, weather);
                 (long, vec![one], Undo::Speed(one))
@@ -358,7 +358,7 @@ impl Faults {
             }
             Kind::Loss | Kind::Duplication | Kind::Reordering | Kind::Break | Kind::Delay => {
                 let rate = self.random.random_range(10..250);
-                let mut weather = Weather::default();
+                let mut weather = LinkConditions::default();
                 match kind {
                     Kind::Loss => weather.lost = rate / 2,
                     Kind::Duplication => weather.twice = rate * 2,
@@ -372,9 +372,9 @@ impl Faults {
                 (long, all.clone(), Undo::Clear(all))
             }
             Kind::Stall => {
-                let weather = Weather {
+                let weather = LinkConditions {
                     stalled: true,
-                    ..Weather::default()
+                    ..LinkConditions::default()
                 };
                 run.world.air.set(one, weather);
                 (short, vec![one], Undo::Clear(vec![one]))
@@ -420,11 +420,11 @@ fn end(run: &mut Run<'_>, over: &Active) {
         Undo::Disk(node) => heal_disk(run, *node),
         Undo::Speed(node) => {
             heal_disk(run, *node);
-            run.world.air.set(*node, Weather::default());
+            run.world.air.set(*node, LinkConditions::default());
         }
         Undo::Clear(nodes) => {
             for node in nodes {
-                run.world.air.set(*node, Weather::default());
+                run.world.air.set(*node, LinkConditions::default());
             }
         }
         Undo::Clocks(by_ms) => {
@@ -432,7 +432,7 @@ fn end(run: &mut Run<'_>, over: &Active) {
                 machine.wall_jump(-by_ms);
             }
         }
-        Undo::Replace(node) => run.world.book.lock().order = Some(Order::new(*node)),
+        Undo::Replace(node) => run.world.oracle.lock().order = Some(Order::new(*node)),
     }
     run.note(&format!("{kind} is over"));
 }

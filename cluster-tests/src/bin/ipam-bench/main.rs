@@ -3,6 +3,7 @@
 //! Nothing here is asserted: a machine that is busy with something else would fail it. Nodes are real processes on
 //! loopback with fsync, and share the machine with the load generator. Build it with `--release`.
 
+mod benchmarks;
 mod fill;
 mod latencies;
 mod load;
@@ -10,7 +11,6 @@ mod machine;
 mod peers;
 mod report;
 mod rounds;
-mod rows;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,14 +19,14 @@ use anyhow::{Context, Result, ensure};
 use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
+use benchmarks::{
+    access, batches, claims, compare_builds, endurance, expiry, full, high_latency, leader_kill,
+    overload, pods, reads, search, users, watchers,
+};
 use machine::Processors;
 use peers::Peer;
 use report::{Report, Table, line};
 use rounds::Rounds;
-use rows::{
-    access, against, batches, claims, endurance, expiry, far_apart, full, leader_kill, overload,
-    pods, reads, search, users, watchers,
-};
 
 /// How long the disk has before each benchmark.
 const SETTLES: Duration = Duration::from_secs(3);
@@ -127,7 +127,7 @@ async fn main() -> Result<()> {
         let before = Processors::now()?;
         let tables = match benchmark {
             Benchmark::Claims => match &arguments.against {
-                Some(other) => vec![against::measure(rounds, other).await?],
+                Some(other) => vec![compare_builds::measure(rounds, other).await?],
                 None => claims::measure(rounds, etcd, postgres).await?,
             },
             Benchmark::Users => vec![users::measure(rounds).await?],
@@ -140,7 +140,7 @@ async fn main() -> Result<()> {
             Benchmark::Overload => overload::measure(rounds).await?,
             Benchmark::Expiry => vec![expiry::measure().await?],
             Benchmark::Watchers => vec![watchers::measure().await?],
-            Benchmark::FarApart => vec![far_apart::measure(rounds).await?],
+            Benchmark::FarApart => vec![high_latency::measure(rounds).await?],
             Benchmark::Pods => vec![pods::measure(program(Peer::HostLocal)).await?],
             Benchmark::Access => access::measure(rounds).await?,
         };

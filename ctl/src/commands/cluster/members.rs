@@ -9,7 +9,7 @@ use api::views::{Cluster, Member, MemberRole};
 use client::{Answer, Error};
 use tokio::time::{Instant, sleep};
 
-use crate::args::{DryRun, MemberAdd, MemberReplace, Patience};
+use crate::args::{DryRun, MemberAdd, MemberReplace, WaitFlags};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -82,7 +82,7 @@ async fn join(
     context: &Context,
     id: u64,
     member: &requests::MemberAdd,
-    patience: Patience,
+    patience: WaitFlags,
 ) -> Result<Cluster, Failure> {
     let begun = Instant::now();
     let until = begun + Duration::from_secs(patience.wait);

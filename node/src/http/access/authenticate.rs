@@ -11,7 +11,7 @@ use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
 
 use super::first_token::is_well_formed;
-use super::last_token::Identified;
+use super::token_cache::Identified;
 use super::{Access, Identity, Shown, hash};
 use crate::replica::Consistency;
 
@@ -60,7 +60,7 @@ impl Access {
             Some(token) if token.matches('.').count() == 2 => self.of_issuer(token).await?,
             Some(token) => self.of_token(token).await?,
         };
-        self.uses.add(&identity.passes, self.env.wall_ms());
+        self.uses.add(&identity.credentials, self.env.wall_ms());
         Ok(identity)
     }
 
@@ -74,11 +74,11 @@ impl Access {
             let detail = "The client certificate of this connection, or one of its chain, has expired. Connect again with a new one.";
             return Err(Problem::unauthenticated(detail));
         }
-        let mut passes = self.held(&[Bearer::Certificate(name.into())]).await?;
+        let mut credentials = self.held(&[Bearer::Certificate(name.into())]).await?;
         let unknown = || Problem::unauthenticated("No binding is for your certificate.");
         Ok(Identity {
             actor: format!("certificate:{name}").into(),
-            passes: vec![passes.pop().ok_or_else(unknown)?],
+            credentials: vec![credentials.pop().ok_or_else(unknown)?],
             node: None,
             ends_at_ms,
         })
@@ -90,19 +90,19 @@ impl Access {
             || Problem::unauthenticated("The token is not known, was revoked or has ended.");
         let bearer = [Bearer::Token(hash(token))];
         // Nobody is asked about what cannot be one of ours.
-        let mut passes = if is_well_formed(token) {
+        let mut credentials = if is_well_formed(token) {
             self.held(&bearer).await?
         } else {
             self.held_here(&bearer)
         };
-        let pass = passes.pop().ok_or_else(refused)?;
-        let ends_at_ms = pass.spec.ends_at_ms;
+        let credential = credentials.pop().ok_or_else(refused)?;
+        let ends_at_ms = credential.spec.ends_at_ms;
         if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
             return Err(refused());
         }
         Ok(Identity {
-            actor: format!("token:{}", pass.spec.name).into(),
-            passes: vec![pass],
+            actor: format!("token:{}", credential.spec.name).into(),
+            credentials: vec![credential],
             node: None,
             ends_at_ms,
         })
@@ -111,13 +111,13 @@ impl Access {
     async fn of_issuer(&self, token: &str) -> Result<Identity, Problem> {
         let claims = self.issuers.prove(token).await?;
         let bearers: Vec<Bearer> = claims.bearers().collect();
-        let passes = self.held(&bearers).await?;
-        if passes.is_empty() {
+        let credentials = self.held(&bearers).await?;
+        if credentials.is_empty() {
             return Err(claims.unbound());
         }
         Ok(Identity {
             actor: format!("subject:{}", claims.subject).into(),
-            passes,
+            credentials,
             node: claims.node,
             ends_at_ms: Some(claims.ends_at_ms),
         })
@@ -147,11 +147,13 @@ impl Access {
 
     fn held_here(&self, bearers: &[Bearer]) -> Vec<Held> {
         let applied = self.replica.applied();
-        let passes = |state: &State| {
-            let passes = bearers.iter().filter_map(|bearer| state.pass_of(bearer));
-            passes.collect()
+        let credentials = |state: &State| {
+            let credentials = bearers
+                .iter()
+                .filter_map(|bearer| state.credential_of(bearer));
+            credentials.collect()
         };
-        applied.read(passes)
+        applied.read(credentials)
     }
 }
 

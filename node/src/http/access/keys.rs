@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::issuer::{Issuer, KeySource};
 use super::key_cache::KeyCache;
 use super::key_source::{self, KeysError};
-use crate::causes::with_causes;
+use crate::error_chain::with_causes;
 use crate::metrics::issuers as metrics;
 
 /// How often a file is read, and a failed fetch is retried.

@@ -1,6 +1,6 @@
 //! The warning for a change that leaves the cluster without an administrator.
 
-use allocator::access::{Deed, PassKind, PassSpec, PassView};
+use allocator::access::{CredentialKind, CredentialSpec, CredentialView, Permission};
 use raft_store::AppliedState;
 
 /// Credentials that are read under one hold of the state's lock.
@@ -9,40 +9,44 @@ const STEP: usize = 100;
 /// A warning, if `removed` is the last admin token, or the last admin credential of any kind.
 pub(in crate::http) fn last_admin_warning(
     applied: &AppliedState,
-    removed: &PassView,
+    removed: &CredentialView,
     now_ms: u64,
 ) -> Option<String> {
-    let is_admin = |spec: &PassSpec| {
+    let is_admin = |spec: &CredentialSpec| {
         let mut grants = spec.grants.iter();
-        grants.any(|grant| grant.covers(Deed::Administer, None))
+        grants.any(|grant| grant.covers(Permission::Administer, None))
             && spec.ends_at_ms.is_none_or(|end| end > now_ms)
     };
     let another = |kind| {
         let mut after = None;
         loop {
-            let page = applied.read(|state| state.passes(kind, after.as_ref(), STEP));
+            let page = applied.read(|state| state.credentials(kind, after.as_ref(), STEP));
             // After a dry run, `removed` is still there.
-            let mut others = page.items.into_iter().filter(|pass| pass.id != removed.id);
-            if let Some(pass) = others.find(|pass| is_admin(&pass.spec)) {
-                return Some(pass.spec.name);
+            let mut others = page
+                .items
+                .into_iter()
+                .filter(|credential| credential.id != removed.id);
+            if let Some(credential) = others.find(|credential| is_admin(&credential.spec)) {
+                return Some(credential.spec.name);
             }
             after = Some(page.next?);
         }
     };
-    if !applied.is_closed() || !is_admin(&removed.spec) || another(PassKind::Token).is_some() {
+    if !applied.is_closed() || !is_admin(&removed.spec) || another(CredentialKind::Token).is_some()
+    {
         return None;
     }
-    let left = match (another(PassKind::Binding), removed.spec.bearer.kind()) {
-        (Some(_), PassKind::Binding) => return None,
-        (Some(binding), PassKind::Token) => {
+    let left = match (another(CredentialKind::Binding), removed.spec.bearer.kind()) {
+        (Some(_), CredentialKind::Binding) => return None,
+        (Some(binding), CredentialKind::Token) => {
             format!(
                 "this is the last admin token; only bindings such as {binding} can administer the cluster without it"
             )
         }
-        (None, PassKind::Token) => {
+        (None, CredentialKind::Token) => {
             "this is the last admin token; nobody can administer the cluster without it".to_owned()
         }
-        (None, PassKind::Binding) => {
+        (None, CredentialKind::Binding) => {
             "this is the last admin binding, and there is no admin token".to_owned()
         }
     };

@@ -6,8 +6,8 @@
 //! 3. A write is looked at once more by the state machine, so that one of a revoked pass is done on no node.
 //! 4. No secret stands in a log, an error, a metric or a `Debug`.
 
-mod admitted;
 mod authenticate;
+mod authorization;
 mod first_token;
 mod issuer;
 mod jwt;
@@ -15,18 +15,18 @@ mod key_cache;
 mod key_source;
 mod keys;
 mod last_admin;
-mod last_token;
+mod last_used;
 mod node_reads;
 mod recovery_token;
 mod signature;
-mod standing;
-mod uses;
+mod token_cache;
+mod watch_auth;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::access::{Bearer, Deed, Grant, ShownPass, TokenHash};
+use allocator::access::{Bearer, Grant, Permission, PresentedCredential, TokenHash};
 use allocator::name::Name;
 use allocator::state::Held;
 use api::problem::{Code, Problem};
@@ -36,21 +36,21 @@ use raft_store::env::Env;
 use ring::digest;
 use tokio::sync::{Notify, Semaphore};
 
-pub(super) use self::admitted::Admitted;
-use self::admitted::hidden;
 use self::authenticate::bearer_token;
+pub(super) use self::authorization::Admitted;
+use self::authorization::hidden;
 use self::first_token::{AWAITS_UPGRADE, FirstToken};
 pub use self::first_token::{FirstTokenError, first_token_if_needed};
 pub use self::issuer::{InvalidIssuer, Issuer};
 use self::jwt::Issuers;
 pub(super) use self::last_admin::last_admin_warning;
-pub(super) use self::last_token::LastToken;
+use self::last_used::LastUsed;
 pub(super) use self::node_reads::Question;
-pub(super) use self::standing::Standing;
-use self::uses::Uses;
+pub(super) use self::token_cache::TokenCache;
+pub(super) use self::watch_auth::WatchAuth;
 use crate::metrics::http::anonymous;
 use crate::replica::Replica;
-use crate::replica::crowd::Party;
+use crate::replica::active_tenants::Party;
 use crate::tls::Keys;
 
 /// A token of ours begins so, which scanners for secrets look for: then 64 hex digits follow.
@@ -85,7 +85,7 @@ pub(super) struct Access {
     replica: Replica,
     issuers: Issuers,
     first_token: FirstToken,
-    uses: Uses,
+    uses: LastUsed,
     catching_up: Semaphore,
     data_dir: Option<std::path::PathBuf>,
     certificates: Vec<Arc<Keys>>,
@@ -98,7 +98,7 @@ pub(super) struct Access {
 pub(super) struct Identity {
     /// As history and audit write it.
     pub(super) actor: Box<str>,
-    passes: Vec<Held>,
+    credentials: Vec<Held>,
     /// The machine that his token names.
     node: Option<Name>,
     /// When what he has shown ends, in wall time.
@@ -112,13 +112,15 @@ pub(super) struct Shown<'a> {
     pub(super) certificate_name: Option<&'a str>,
     /// When that certificate expires, in wall time.
     pub(super) certificate_ends_at_ms: Option<u64>,
-    pub(super) last_token: Option<&'a LastToken>,
+    pub(super) last_token: Option<&'a TokenCache>,
 }
 
 impl Identity {
     /// All that he may do.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Grant> {
-        self.passes.iter().flat_map(|pass| &pass.spec.grants)
+        self.credentials
+            .iter()
+            .flat_map(|credential| &credential.spec.grants)
     }
 
     /// The tenants that he sees; `None` for all.
@@ -137,9 +139,9 @@ impl Identity {
         Party::of((&self.actor, self.node.as_ref().map(Name::as_str)))
     }
 
-    fn shown(&self, pass: &Held) -> ShownPass {
-        ShownPass {
-            id: pass.id,
+    fn shown(&self, credential: &Held) -> PresentedCredential {
+        PresentedCredential {
+            id: credential.id,
             node: self.node.clone(),
         }
     }
@@ -154,7 +156,7 @@ impl Access {
             certificates: options.certificates,
             reload: options.reload,
             staleness_ms_max: options.staleness_ms_max,
-            uses: Uses::default(),
+            uses: LastUsed::default(),
             catching_up: Semaphore::new(CATCHING_UP_MAX),
             env,
             replica,
@@ -276,10 +278,10 @@ impl Access {
         }
         let identity = self.known(headers, shown).await?;
         let identity = admitted.identity.insert(identity);
-        if let Needs::Deed(deed) = needs {
-            admitted.pass = Some(self.covering(identity, deed, question)?);
+        if let Needs::Permission(permission) = needs {
+            admitted.credential = Some(self.covering(identity, permission, question)?);
             admitted.tenant.clone_from(&question.tenant);
-            if deed == Deed::Administer || question.operation == "change_list" {
+            if permission == Permission::Administer || question.operation == "change_list" {
                 let general = admitted.staleness_ms_max.unwrap_or(u64::MAX);
                 admitted.staleness_ms_max = Some(general.min(ADMIN_STALENESS_MS_MAX));
             }
@@ -308,7 +310,7 @@ impl Access {
         }
         Ok(Identity {
             actor: "token:bootstrap".into(),
-            passes: Vec::new(),
+            credentials: Vec::new(),
             node: None,
             ends_at_ms: None,
         })
@@ -318,40 +320,41 @@ impl Access {
     fn covering(
         &self,
         identity: &Identity,
-        deed: Deed,
+        permission: Permission,
         question: &Question<'_>,
-    ) -> Result<ShownPass, Problem> {
+    ) -> Result<PresentedCredential, Problem> {
         let tenant = question.tenant.as_ref();
-        let covering = identity.passes.iter().find(|pass| {
-            pass.spec
+        let covering = identity.credentials.iter().find(|credential| {
+            credential
+                .spec
                 .grants
                 .iter()
-                .any(|grant| grant.covers(deed, tenant))
+                .any(|grant| grant.covers(permission, tenant))
         });
-        if let Some(pass) = covering {
-            return Ok(identity.shown(pass));
+        if let Some(credential) = covering {
+            return Ok(identity.shown(credential));
         }
-        let node_pass = identity.passes.iter().find(|pass| {
-            pass.spec.grants.iter().any(|grant| match grant {
+        let node_credential = identity.credentials.iter().find(|credential| {
+            credential.spec.grants.iter().any(|grant| match grant {
                 Grant::Node(grant) => {
                     let node = grant.node.as_ref().or(identity.node.as_ref());
                     tenant == Some(&grant.tenant)
                         && node.is_some_and(|node| {
                             // Of a write the state machine decides.
-                            deed != Deed::Look
+                            permission != Permission::Read
                                 || question.is_of_node(grant, node, self.replica.applied())
                         })
                 }
                 Grant::Role { .. } => false,
             })
         });
-        if let Some(pass) = node_pass {
-            return Ok(identity.shown(pass));
+        if let Some(credential) = node_credential {
+            return Ok(identity.shown(credential));
         }
         if let Some(tenant) = tenant.filter(|tenant| !identity.sees(tenant)) {
             return Err(hidden(tenant, self.replica.applied().at().revision));
         }
-        Err(Problem::forbidden(deed.role(), tenant))
+        Err(Problem::forbidden(permission.role(), tenant))
     }
 
     /// A new token, and what is kept of it.

@@ -84,9 +84,9 @@ async fn recover(replica: &Replica, hash: TokenHash) -> bool {
         return false;
     }
     let bearer = Bearer::Token(hash);
-    if let Some(pass) = replica.applied().read(|state| state.pass_of(&bearer)) {
+    if let Some(credential) = replica.applied().read(|state| state.credential_of(&bearer)) {
         tracing::warn!(
-            name = %pass.spec.name,
+            name = %credential.spec.name,
             "the token in {FILE} is valid now; a lost token stays valid until you revoke it: see `ipamctl token list`"
         );
     } else {

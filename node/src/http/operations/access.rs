@@ -1,6 +1,6 @@
 //! Tokens, bindings, who somebody is, and who did what.
 
-use allocator::access::PassKind;
+use allocator::access::CredentialKind;
 use allocator::answer::Outcome;
 use allocator::command::Command;
 use api::problem::Viewer;
@@ -39,7 +39,7 @@ pub(super) async fn token_create(server: &Server, mut call: Call) -> Answered {
     let command = TokenCreate::parse(&body, hash, server.access().wall_ms())?;
     let written = write(server, &call, command, dry_run).await?;
     match &written.answer.result {
-        Ok(Outcome::PassCreated(view)) if !dry_run => {
+        Ok(Outcome::CredentialCreated(view)) if !dry_run => {
             let document = Token::of(view, Some(&secret));
             Ok(answer::json(
                 StatusCode::CREATED,
@@ -52,11 +52,14 @@ pub(super) async fn token_create(server: &Server, mut call: Call) -> Answered {
 }
 
 pub(super) async fn token_list(server: &Server, call: Call) -> Answered {
-    list(server, &call, PassKind::Token, |view| Token::of(view, None)).await
+    list(server, &call, CredentialKind::Token, |view| {
+        Token::of(view, None)
+    })
+    .await
 }
 
 pub(super) async fn token_revoke(server: &Server, call: Call) -> Answered {
-    delete(server, &call, PassKind::Token).await
+    delete(server, &call, CredentialKind::Token).await
 }
 
 pub(super) async fn binding_create(server: &Server, mut call: Call) -> Answered {
@@ -64,7 +67,7 @@ pub(super) async fn binding_create(server: &Server, mut call: Call) -> Answered 
     let body = call.body(server.limits()).await?;
     let command = BindingCreate::parse(&body)?;
     let warning = match &command {
-        Command::PassCreate(spec) => server.access().binding_warning(&spec.bearer),
+        Command::CredentialCreate(spec) => server.access().binding_warning(&spec.bearer),
         _ => None,
     };
     let written = write(server, &call, command, dry_run).await?;
@@ -72,35 +75,38 @@ pub(super) async fn binding_create(server: &Server, mut call: Call) -> Answered 
 }
 
 pub(super) async fn binding_list(server: &Server, call: Call) -> Answered {
-    list(server, &call, PassKind::Binding, |view| Binding::from(view)).await
+    list(server, &call, CredentialKind::Binding, |view| {
+        Binding::from(view)
+    })
+    .await
 }
 
 pub(super) async fn binding_delete(server: &Server, call: Call) -> Answered {
-    delete(server, &call, PassKind::Binding).await
+    delete(server, &call, CredentialKind::Binding).await
 }
 
 async fn list<T: serde::Serialize>(
     server: &Server,
     call: &Call,
-    kind: PassKind,
-    shown: impl Fn(&allocator::access::PassView) -> T,
+    kind: CredentialKind,
+    shown: impl Fn(&allocator::access::CredentialView) -> T,
 ) -> Answered {
     let list = PassList::parse(call.query(), kind)?;
     let (page, stamp) = read(server, call, list.reading, Viewer::Admin, |state| {
-        Ok(state.passes(kind, list.after.as_ref(), page_size(list.limit)))
+        Ok(state.credentials(kind, list.after.as_ref(), page_size(list.limit)))
     })
     .await?;
     let next = page.next.map(|key| list.next_page_token(&key));
     Ok(answer::list(&page.items, shown, next, stamp))
 }
 
-async fn delete(server: &Server, call: &Call, kind: PassKind) -> Answered {
+async fn delete(server: &Server, call: &Call, kind: CredentialKind) -> Answered {
     let name = call.path_name("name")?;
     let Mutation { dry_run } = Mutation::parse(call.query())?;
-    let command = Command::PassDelete { kind, name };
+    let command = Command::CredentialDelete { kind, name };
     let written = write(server, call, command, dry_run).await?;
     let warning = match &written.answer.result {
-        Ok(Outcome::PassDeleted(removed)) => last_admin_warning(
+        Ok(Outcome::CredentialDeleted(removed)) => last_admin_warning(
             server.replica().applied(),
             removed,
             server.access().wall_ms(),

@@ -8,9 +8,9 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, Answered, Failure};
 use crate::http::call::Call;
+use crate::http::observe::observe;
 use crate::http::read::{STEP_HOLDS, Wanted, read, read_page};
 use crate::http::server::Server;
-use crate::http::tell::tell;
 use crate::http::write::write;
 
 pub(super) async fn allocation_list(server: &Server, call: Call) -> Answered {
@@ -61,7 +61,7 @@ pub(super) async fn allocation_reclaim(server: &Server, mut call: Call) -> Answe
     let command = AllocationReclaim::parse(&body, &tenant)?;
     let written = write(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     written.reply(Viewer::Tenant(&tenant))
 }

@@ -10,7 +10,7 @@ use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, HeaderVa
 use raft_store::backup::BackupStream;
 use tokio::task::spawn_blocking;
 
-use crate::causes::with_causes;
+use crate::error_chain::with_causes;
 use crate::http::answer::{self, Answered, Stamp};
 use crate::http::call::Call;
 use crate::http::read::ready;

@@ -11,8 +11,8 @@ use api::views::BatchResult;
 
 use crate::http::answer::{Answered, Failure};
 use crate::http::call::Call;
+use crate::http::observe::{count_refused, observe, pool_of};
 use crate::http::server::Server;
-use crate::http::tell::{count_refused, pool_of, tell};
 use crate::http::write::{Written, write};
 
 /// The answer to an operation takes about this much memory, however short the request was.
@@ -109,7 +109,7 @@ fn tell_each(server: &Server, call: &Call, written: &Written) {
                 Outcome::ClaimCreated(claim) | Outcome::ClaimReleased(claim) => claim.revision,
                 _ => written.answer.revision,
             };
-            tell(server, call, outcome, revision);
+            observe(server, call, outcome, revision);
         }
     }
 }

@@ -13,9 +13,9 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
+use crate::http::observe::{count_refused, observe, pool_of};
 use crate::http::read::{STEP_HOLDS, Wanted, read, read_page};
 use crate::http::server::Server;
-use crate::http::tell::{count_refused, pool_of, tell};
 use crate::http::write::write;
 
 pub(super) async fn claim_create(server: &Server, mut call: Call) -> Answered {
@@ -44,7 +44,7 @@ pub(super) async fn claim_create(server: &Server, mut call: Call) -> Answered {
         }
     };
     if let Ok(outcome) = &written.answer.result {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     let replied = written.document(Viewer::Tenant(&tenant));
     if let Err(failure) = &replied {
@@ -113,7 +113,7 @@ pub(super) async fn claim_release(server: &Server, call: Call) -> Answered {
     let command = command.if_revision(call.header_revision(IF_REVISION)?);
     let written = write(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     written.reply(Viewer::Tenant(&tenant))
 }

@@ -10,7 +10,7 @@ use api::views::EVENT_STREAM;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 
-use crate::http::access::Standing;
+use crate::http::access::WatchAuth;
 use crate::http::answer::{self, Answered, Stamp};
 use crate::http::call::Call;
 use crate::http::read::ready;
@@ -56,7 +56,7 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
         return Err(Problem::from_rejection(&rejection, revision, Viewer::Tenant(tenant)).into());
     }
     kept.map_err(|compacted| Problem::compacted(after.revision, compacted.oldest))?;
-    let standing = Standing::of(&call.admitted, server.access().wall_ms());
+    let standing = WatchAuth::of(&call.admitted, server.access().wall_ms());
     let events = watch::stream(
         server,
         watch.filter,

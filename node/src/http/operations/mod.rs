@@ -26,7 +26,7 @@ use std::future::ready;
 
 use futures::FutureExt;
 
-use super::edge::{Handler, Kind};
+use super::middleware::{Handler, Kind};
 
 /// Makes `handler` of a table: an operation, what it is, and the function that serves it.
 macro_rules! handlers {

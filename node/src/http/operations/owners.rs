@@ -6,8 +6,8 @@ use api::requests::{OwnerRelease, OwnersReconcile};
 
 use crate::http::answer::Answered;
 use crate::http::call::Call;
+use crate::http::observe::observe;
 use crate::http::server::Server;
-use crate::http::tell::tell;
 use crate::http::write::write;
 
 pub(super) async fn owner_release(server: &Server, mut call: Call) -> Answered {
@@ -17,7 +17,7 @@ pub(super) async fn owner_release(server: &Server, mut call: Call) -> Answered {
     let command = OwnerRelease::parse(&body, &tenant)?;
     let written = write(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     written.reply(Viewer::Tenant(&tenant))
 }
@@ -30,7 +30,7 @@ pub(super) async fn owners_reconcile(server: &Server, mut call: Call) -> Answere
     let dry_run = dry_run || tried;
     let written = write(server, &call, command, dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, dry_run) {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     written.reply(Viewer::Tenant(&tenant))
 }

@@ -11,9 +11,9 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, Answered, Failure};
 use crate::http::call::Call;
+use crate::http::observe::observe;
 use crate::http::read::{STEP_POOLS, Wanted, page_size, read, read_page};
 use crate::http::server::Server;
-use crate::http::tell::tell;
 use crate::http::write::write;
 
 pub(super) async fn pool_create(server: &Server, mut call: Call) -> Answered {
@@ -82,7 +82,7 @@ pub(super) async fn pool_delete(server: &Server, call: Call) -> Answered {
     let command = removal.command(tenant.clone(), pool, if_revision);
     let written = write(server, &call, command, removal.dry_run).await?;
     if let (Ok(outcome), false) = (&written.answer.result, removal.dry_run) {
-        tell(server, &call, outcome, written.answer.revision);
+        observe(server, &call, outcome, written.answer.revision);
     }
     written.reply(Viewer::Tenant(&tenant))
 }

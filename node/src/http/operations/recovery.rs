@@ -32,9 +32,9 @@ pub(super) async fn recovery_end(server: &Server, call: Call) -> Answered {
 pub(super) async fn tenant_recovery_show(server: &Server, call: Call) -> Answered {
     let tenant = call.path_name("tenant")?;
     let reading = Reading::parse(call.query())?;
-    let pass = call.admitted.pass.as_ref();
+    let credential = call.admitted.credential.as_ref();
     let (document, stamp) = read(server, &call, reading, Viewer::Tenant(&tenant), |state| {
-        let reports = state.host_reports(&tenant, pass);
+        let reports = state.host_reports(&tenant, credential);
         let hosts = reports.iter();
         Ok(TenantRecovery {
             active: state.is_recovering(),

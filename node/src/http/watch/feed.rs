@@ -20,7 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::page::{Lens, Page};
+use super::page::{EventScope, Page};
 
 /// Least time between two looks at the state.
 const STEP: Duration = Duration::from_millis(4);
@@ -79,7 +79,7 @@ pub(super) enum Next {
 
 /// A place among those who watch.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct WatchPermit {
     feed: Arc<Feed>,
     number: u64,
     revision: Arc<AtomicU64>,
@@ -123,7 +123,7 @@ impl Feed {
     }
 
     /// A place for one more; `None` when all are taken.
-    pub(super) fn seat(self: &Arc<Self>, after: EventId) -> Option<Seat> {
+    pub(super) fn seat(self: &Arc<Self>, after: EventId) -> Option<WatchPermit> {
         let permit = Arc::clone(&self.seats).try_acquire_owned().ok()?;
         let revision = Arc::new(AtomicU64::new(after.revision));
         let number = {
@@ -134,7 +134,7 @@ impl Feed {
             number
         };
         self.count.send_modify(|count| *count += 1);
-        Some(Seat {
+        Some(WatchPermit {
             feed: Arc::clone(self),
             number,
             revision,
@@ -143,7 +143,7 @@ impl Feed {
     }
 
     /// What comes behind a place, for one who looks through `lens`.
-    pub(super) fn next(&self, after: EventId, lens: &Lens) -> Next {
+    pub(super) fn next(&self, after: EventId, lens: &EventScope) -> Next {
         let page = {
             let window = self.window.lock();
             if after >= window.end {
@@ -234,7 +234,7 @@ impl Window {
     }
 }
 
-impl Seat {
+impl WatchPermit {
     pub(super) fn feed(&self) -> &Feed {
         &self.feed
     }
@@ -262,7 +262,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for WatchPermit {
     fn drop(&mut self) {
         self.feed.positions.lock().revisions.remove(&self.number);
         self.feed.count.send_modify(|count| *count -= 1);

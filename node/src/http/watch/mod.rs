@@ -15,9 +15,9 @@ use allocator::view::EventId;
 use allocator::watch::EventFilter;
 use axum::body::Body;
 
-use self::page::Lens;
+use self::page::EventScope;
 use self::stream::Watcher;
-use super::access::Standing;
+use super::access::WatchAuth;
 use super::server::Server;
 
 /// The stream of what passes a filter behind a place; it begins with a bookmark where `begins_now`. Those of one `identity` are
@@ -28,10 +28,10 @@ pub(super) fn stream(
     identity: String,
     after: EventId,
     begins_now: bool,
-    standing: Standing,
+    standing: WatchAuth,
 ) -> Option<Body> {
     let seat = server.feed().seat(after)?;
-    let lens = Lens {
+    let lens = EventScope {
         filter,
         identity: Arc::from(identity),
     };

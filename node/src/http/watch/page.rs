@@ -14,7 +14,7 @@ const RENDERED_MAX: usize = 64;
 
 /// What one watcher is told, and how.
 #[derive(Debug, Clone)]
-pub(super) struct Lens {
+pub(super) struct EventScope {
     pub(super) filter: EventFilter,
     /// Equal for those who are told the same.
     pub(super) identity: Arc<str>,
@@ -29,7 +29,7 @@ pub(super) struct Page {
     rendered: Mutex<Vec<(Arc<str>, Bytes)>>,
 }
 
-impl Lens {
+impl EventScope {
     /// Events as the bytes of the stream.
     pub(super) fn encode<'a>(&self, events: impl Iterator<Item = &'a WatchedEvent>) -> Bytes {
         let viewer = match &self.filter.tenant {
@@ -61,7 +61,7 @@ impl Page {
     }
 
     /// What of it lies behind a place, for one watcher; empty where nothing concerns it.
-    pub(super) fn tell(&self, lens: &Lens, after: EventId) -> Bytes {
+    pub(super) fn tell(&self, lens: &EventScope, after: EventId) -> Bytes {
         if after > self.after {
             let first = self.events.partition_point(|event| event.id <= after);
             return lens.encode(self.events.iter().skip(first));

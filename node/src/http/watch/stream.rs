@@ -10,9 +10,9 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::feed::{Next, READ_EVENTS, Seat};
-use super::page::Lens;
-use crate::http::access::Standing;
+use super::feed::{Next, READ_EVENTS, WatchPermit};
+use super::page::EventScope;
+use crate::http::access::WatchAuth;
 use crate::replica::Replica;
 
 /// Events of the first page that a watcher reads by itself; each that follows has twice as many, up to [`READ_EVENTS`]. So one
@@ -25,9 +25,9 @@ const COMMENT: &[u8] = b": nothing yet\n\n";
 #[derive(Debug)]
 pub(super) struct Watcher {
     replica: Replica,
-    seat: Seat,
+    seat: WatchPermit,
     reached: watch::Receiver<EventId>,
-    lens: Lens,
+    lens: EventScope,
     /// All up to here has been told.
     after: EventId,
     /// Events of the next page that it reads by itself.
@@ -37,7 +37,7 @@ pub(super) struct Watcher {
     /// Ends then or before: it is not set anew for each event.
     timer: Pin<Box<Sleep>>,
     bookmark_every: Duration,
-    standing: Standing,
+    standing: WatchAuth,
     ended: bool,
 }
 
@@ -45,12 +45,12 @@ impl Watcher {
     /// One that begins behind a place; with a bookmark where `begins_now`.
     pub(super) fn new(
         replica: Replica,
-        seat: Seat,
-        lens: Lens,
+        seat: WatchPermit,
+        lens: EventScope,
         after: EventId,
         begins_now: bool,
         bookmark_every: Duration,
-        standing: Standing,
+        standing: WatchAuth,
     ) -> Self {
         let now = Instant::now();
         let bookmark_at = if begins_now {

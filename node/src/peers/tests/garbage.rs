@@ -6,7 +6,7 @@ use crate::peers::wire::Proposal;
 
 /// The first message to the server of a pair.
 fn hello(client: &Fixed) -> Message {
-    let hello = crate::peers::hello::Hello {
+    let hello = crate::peers::handshake::Hello {
         card: client.card(),
         link: LinkKind::Raft,
         to_node: 1,
@@ -67,7 +67,7 @@ async fn garbage_ends_the_connection_and_nothing_else() {
 #[tokio::test(start_paused = true)]
 async fn a_command_that_does_not_decode_ends_the_connection_and_is_not_handed_on() {
     let tick = Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "".into(),
         command: Command::Tick,

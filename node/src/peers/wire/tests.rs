@@ -24,7 +24,7 @@ fn vote() -> VoteRecord {
 
 fn envelope() -> Envelope {
     Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "192.0.2.1".into(),
         command: Command::Tick,
@@ -123,9 +123,9 @@ fn requests() -> Vec<Request> {
         Request::StateSend,
         Request::StateRebuild,
         Request::MayLeave,
-        Request::Leaves,
+        Request::ShutdownLock,
         Request::Lead { node: 2 },
-        Request::Crowd {
+        Request::ActiveTenants {
             tenants: 7,
             tokens: 1,
         },

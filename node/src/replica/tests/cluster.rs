@@ -451,7 +451,7 @@ fn is_still_held(error: &StartError) -> bool {
 
 pub(super) fn envelope(command: Command) -> Envelope {
     Envelope {
-        pass: None,
+        credential: None,
         actor: "".into(),
         source: "".into(),
         command,

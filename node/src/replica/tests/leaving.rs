@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::cluster::{Cluster, DEADLINE, claim, envelope};
 use crate::peers::Target;
-use crate::peers::hello::LinkKind;
+use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

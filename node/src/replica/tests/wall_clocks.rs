@@ -65,13 +65,13 @@ async fn a_wall_clock_that_is_years_off_ends_nothing_early() {
     let Command::PoolCreate(mut spec) = pool("t", "p", "10.0.0.0/24") else {
         unreachable!("a pool is built")
     };
-    spec.life.grace_seconds = Some(HOUR_S);
+    spec.lifecycle.grace_seconds = Some(HOUR_S);
     cluster.accepted(1, Command::PoolCreate(spec)).await;
     for text in ["leased", "kept"] {
         let Command::ClaimCreate(mut spec) = claim("t", "p", text) else {
             unreachable!("a claim is built")
         };
-        spec.life.ttl_seconds = Some(HOUR_S);
+        spec.lifecycle.ttl_seconds = Some(HOUR_S);
         cluster.accepted(1, Command::ClaimCreate(spec)).await;
     }
     let release = ClaimRelease {

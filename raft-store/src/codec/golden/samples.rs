@@ -177,7 +177,7 @@ impl<'de> Deserializer<'de> for &mut Sampler {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // `allocator::since` marks a versioned field with a newtype such as `+2`.
+        // `allocator::versioned` marks a versioned field with a newtype such as `+2`.
         if !name.starts_with('+') {
             return visitor.visit_newtype_struct(self);
         }

@@ -17,7 +17,7 @@ use self::scan::{Scan, judge};
 use super::entries::Entries;
 use super::format::{GroupBuilder, HeadRecord, Kind, Position, SegmentHeader, VERSION};
 use super::vote_file::VoteFile;
-use super::{Place, WalError, WalOptions, io_error, segment_number};
+use super::{WalError, WalLocation, WalOptions, io_error, segment_number};
 use crate::codec::{self, VoteRecord};
 use crate::env::File;
 use crate::types::{LogId, Vote};
@@ -28,7 +28,7 @@ const FIRST: u64 = 1;
 /// A log as it was found. Nothing has been changed yet.
 #[derive(Debug)]
 pub(crate) struct Examined {
-    place: Place,
+    place: WalLocation,
     entries: Entries,
     vote_file: VoteFile,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
@@ -58,7 +58,7 @@ pub(crate) struct Recovered {
 }
 
 /// Makes an empty log in an empty directory, durably.
-pub(crate) fn create(place: &Place, options: &WalOptions) -> Result<(), WalError> {
+pub(crate) fn create(place: &WalLocation, options: &WalOptions) -> Result<(), WalError> {
     let path = place.segment(FIRST);
     let header = SegmentHeader {
         version: VERSION,
@@ -92,7 +92,7 @@ pub(crate) fn create(place: &Place, options: &WalOptions) -> Result<(), WalError
 }
 
 /// Reads a log and decides where it ends (invariant 4 of the module).
-pub(crate) fn examine(place: &Place, options: &WalOptions) -> Result<Examined, WalError> {
+pub(crate) fn examine(place: &WalLocation, options: &WalOptions) -> Result<Examined, WalError> {
     let numbers = segment_numbers(place)?;
     // A gap is left where segments were deleted in another order than asked for; what stands before
     // it was to be deleted, too, if what stands after it is complete in itself.
@@ -170,7 +170,7 @@ pub(crate) fn examine(place: &Place, options: &WalOptions) -> Result<Examined, W
 }
 
 /// The numbers of the segments, in order.
-fn segment_numbers(place: &Place) -> Result<Vec<u64>, WalError> {
+fn segment_numbers(place: &WalLocation) -> Result<Vec<u64>, WalError> {
     let names = place
         .fs
         .list(&place.dir)
@@ -207,7 +207,7 @@ impl Examined {
     /// Removes what is not part of the log, so that it is never read as part of what is written
     /// next, and makes durable what was read.
     pub(crate) fn settle(self) -> Result<Recovered, WalError> {
-        let Place { fs, dir, .. } = &self.place;
+        let WalLocation { fs, dir, .. } = &self.place;
         for (number, written) in &self.superfluous {
             let path = self.place.segment(*number);
             if *written {
@@ -274,7 +274,11 @@ fn zero(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
 }
 
 /// Reads a file into `bytes`, in place of what they were.
-fn read_whole(place: &Place, path: &Path, bytes: &mut Vec<u8>) -> Result<Arc<dyn File>, WalError> {
+fn read_whole(
+    place: &WalLocation,
+    path: &Path,
+    bytes: &mut Vec<u8>,
+) -> Result<Arc<dyn File>, WalError> {
     let file = place.fs.open(path).map_err(io_error("opening", path))?;
     let size = file.size().map_err(io_error("reading", path))?;
     bytes.resize(usize::try_from(size).unwrap_or(usize::MAX), 0);

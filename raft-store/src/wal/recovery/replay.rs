@@ -7,7 +7,7 @@ use super::super::entries::{Entries, Location};
 use super::super::format::{
     GROUP_HEADER, GroupHeader, HeadRecord, IdRecord, Kind, Position, RECORD_HEADER, record_decode,
 };
-use super::super::{Place, WalError, WalOptions};
+use super::super::{WalError, WalLocation, WalOptions};
 use crate::codec::{self, DecodeError, EntryRecord, Record, VoteRecord};
 use crate::env::File;
 use crate::types::{LogEntry, LogId};
@@ -20,7 +20,7 @@ pub(super) struct Contents {
 
 /// Puts the log's contents together from its records.
 pub(super) struct Replay<'a> {
-    place: &'a Place,
+    place: &'a WalLocation,
     entries: Entries,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     /// The last entry before the first segment.
@@ -32,7 +32,7 @@ pub(super) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    pub(super) fn new(place: &'a Place, options: &WalOptions, first: Option<u64>) -> Self {
+    pub(super) fn new(place: &'a WalLocation, options: &WalOptions, first: Option<u64>) -> Self {
         Self {
             place,
             entries: Entries::new(options.cache_size),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::super::format::{BLOCK, GroupHeader, Position, SegmentHeader, VERSION};
-use super::super::{Owner, Place, WalError};
+use super::super::{Owner, WalError, WalLocation};
 use super::{FIRST, read_whole};
 use crate::env::File;
 
@@ -29,7 +29,7 @@ pub(super) struct Scan {
 impl Scan {
     /// Reads a segment into `bytes`, and shows each of its groups that can be read, up to the first that cannot.
     pub(super) fn of(
-        place: &Place,
+        place: &WalLocation,
         number: u64,
         bytes: &mut Vec<u8>,
         mut show: impl FnMut(Position, GroupHeader, &[u8]),
@@ -89,7 +89,7 @@ impl Scan {
     }
 }
 
-fn check_owner(place: &Place, path: &Path, header: SegmentHeader) -> Result<(), WalError> {
+fn check_owner(place: &WalLocation, path: &Path, header: SegmentHeader) -> Result<(), WalError> {
     let path = path.to_owned();
     if header.version != VERSION {
         return Err(WalError::Format {
@@ -110,7 +110,7 @@ fn check_owner(place: &Place, path: &Path, header: SegmentHeader) -> Result<(), 
 
 /// Decides where the log ends: at the first place that cannot be read, unless it was synced.
 pub(super) fn judge(
-    place: &Place,
+    place: &WalLocation,
     scans: &[Scan],
     synced_to: Position,
 ) -> Result<Position, WalError> {

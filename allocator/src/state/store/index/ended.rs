@@ -7,7 +7,7 @@ use twox_hash::XxHash3_128;
 
 use crate::record::{Ended, EndedHolder, TextId};
 use crate::state::store::tables::Tables;
-use crate::words::{Address, Name, Prefix};
+use crate::types::{Address, Name, Prefix};
 
 /// See the module. An ended holding goes by its number in the ring, so that those of one key are in the
 /// order in which they ended.

@@ -3,39 +3,41 @@
 //! All of it follows from the records; none of it is written, hashed or sent. It changes only with a
 //! record, through the methods here.
 
+pub(crate) mod credentials;
+pub(crate) mod cross_tenant;
 pub(crate) mod ended;
-pub(crate) mod foreign;
-pub(crate) mod held;
-pub(crate) mod life;
+pub(crate) mod lifecycle;
 pub(crate) mod owners;
-pub(crate) mod passes;
 pub(crate) mod policy;
 pub(crate) mod pool;
 pub(crate) mod selectors;
-pub(crate) mod shares;
 pub(crate) mod suspects;
+pub(crate) mod usage;
+pub(crate) mod utilization;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::free::FreeNodes;
-use crate::ordered::Ordered;
-use crate::record::{Claim, Hold, HoldId, Holder, Pool, PoolBlock, PoolId, Tenant, TenantId};
+use crate::ordered_index::OrderedIndex;
+use crate::record::{
+    Allocation, AllocationId, Claim, Holder, Pool, PoolBlock, PoolId, Tenant, TenantId,
+};
 use crate::state::layout;
-use crate::words::{Name, Phase, Prefix, Usage, usage_of};
+use crate::types::{Name, Phase, Prefix, Usage, usage_of};
 
 use super::keys::{claim_key, pool_key, tenant_key};
 use super::tables::{Contradiction, Tables};
+use credentials::CredentialIndex;
+use cross_tenant::CrossTenantIndex;
 use ended::EndedIndex;
-use foreign::ForeignIndex;
-use held::Step;
-use life::LifeIndex;
+use lifecycle::LifecycleIndex;
 use owners::OwnerIndex;
-use passes::PassIndex;
 use pool::PoolIndex;
 use selectors::SelectorIndex;
 use suspects::SuspectIndex;
+use usage::Step;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -46,22 +48,22 @@ pub(crate) struct Index {
     /// By id.
     usages: Vec<Option<Usage>>,
     /// Tenants by name.
-    pub(crate) tenant_names: Ordered,
+    pub(crate) tenant_names: OrderedIndex,
     /// Pools by tenant and name.
-    pub(crate) pool_names: Ordered,
-    /// Claims by tenant and name; of what is kept for one that is gone see `life`.
-    pub(crate) claim_names: Ordered,
+    pub(crate) pool_names: OrderedIndex,
+    /// Claims by tenant and name; of what is kept for one that is gone see `lifecycle`.
+    pub(crate) claim_names: OrderedIndex,
     pub(crate) ended: EndedIndex,
-    pub(crate) life: LifeIndex,
+    pub(crate) lifecycle: LifecycleIndex,
     pub(crate) owners: OwnerIndex,
     pub(crate) suspects: SuspectIndex,
-    pub(crate) passes: PassIndex,
+    pub(crate) credentials: CredentialIndex,
     /// Blocks of root pools.
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
     /// Claims of all tenants.
     pub(crate) claims: u64,
     /// What tenants hold of other tenants' pools.
-    pub(crate) foreign: ForeignIndex,
+    pub(crate) foreign: CrossTenantIndex,
     /// Pools by what selectors ask for.
     pub(crate) selectors: SelectorIndex,
     /// Empty pools that go back to their parents, by when.
@@ -202,7 +204,7 @@ impl Index {
             tables,
             withheld.keys(),
             usize::MAX,
-            Hold::obeys_policy,
+            Allocation::obeys_policy,
         );
         index.policy.withhold(withheld, holders.into_iter());
     }
@@ -242,97 +244,116 @@ impl Index {
             .map(|((_, _, there), pool)| (*there, *pool))
     }
 
-    pub(crate) fn hold_add(
+    pub(crate) fn allocation_add(
         &mut self,
         tables: &Tables,
-        id: HoldId,
-        hold: &Hold,
+        id: AllocationId,
+        allocation: &Allocation,
     ) -> Result<(), Contradiction> {
-        self.space_change(tables, id, hold, Step::Comes)?;
-        self.claim_add(tables, id, hold)
+        self.space_change(tables, id, allocation, Step::Comes)?;
+        self.claim_add(tables, id, allocation)
     }
 
     /// A hold takes its part of the free space and is counted, or gives it back.
     fn space_change(
         &mut self,
         tables: &Tables,
-        id: HoldId,
-        hold: &Hold,
+        id: AllocationId,
+        allocation: &Allocation,
         step: Step,
     ) -> Result<(), Contradiction> {
-        let index = self.pools.get_mut(place(hold.pool));
+        let index = self.pools.get_mut(place(allocation.pool));
         let index = index.and_then(Option::as_deref_mut);
         let index = index.ok_or("a hold has no pool")?;
-        let trie = index.trie_mut(hold.block);
+        let trie = index.trie_mut(allocation.block);
         let trie = trie.ok_or("a hold lies outside of its pool")?;
         let done = match step {
-            Step::Comes => trie.take(&mut self.nodes, hold.block, id).is_ok(),
-            Step::Goes => trie.give(&mut self.nodes, hold.block) == Some(id),
+            Step::Comes => trie.take(&mut self.nodes, allocation.block, id).is_ok(),
+            Step::Goes => trie.give(&mut self.nodes, allocation.block) == Some(id),
         };
         if !done {
             return Err("two holds overlap");
         }
-        index.share_change(hold.block, step);
-        index.held.change(hold, step);
-        if hold.obeys_policy() {
-            index.policy.change(hold.block, step);
+        index.share_change(allocation.block, step);
+        index.held.change(allocation, step);
+        if allocation.obeys_policy() {
+            index.policy.change(allocation.block, step);
         }
-        match &hold.holder {
+        match &allocation.holder {
             Holder::Claim(claim) => {
-                let key = (claim.tenant, hold.block, id);
-                self.foreign.change(tables, hold.pool, key, step);
+                let key = (claim.tenant, allocation.block, id);
+                self.foreign.change(tables, allocation.pool, key, step);
                 let usage = self.usage_mut(claim.tenant);
-                usage_change(usage.ok_or("a claim has no tenant")?, hold.block, step);
-                self.held_below_change(tables, hold, step);
+                usage_change(
+                    usage.ok_or("a claim has no tenant")?,
+                    allocation.block,
+                    step,
+                );
+                self.held_below_change(tables, allocation, step);
             }
             Holder::Child { .. } => {}
             Holder::Reservation { .. } => {
                 match step {
-                    Step::Comes => index.withheld.insert(hold.block, id),
-                    Step::Goes => index.withheld.remove(&hold.block),
+                    Step::Comes => index.withheld.insert(allocation.block, id),
+                    Step::Goes => index.withheld.remove(&allocation.block),
                 };
             }
         }
         Ok(())
     }
 
-    pub(crate) fn hold_remove(&mut self, tables: &Tables, id: HoldId, hold: &Hold) {
-        if let Some(claim) = hold.claim() {
-            self.life_remove(id, hold, claim);
+    pub(crate) fn allocation_remove(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) {
+        if let Some(claim) = allocation.claim() {
+            self.lifecycle_remove(id, allocation, claim);
         }
-        self.space_change(tables, id, hold, Step::Goes)
+        self.space_change(tables, id, allocation, Step::Goes)
             .expect("a hold stands in the trie of its pool");
     }
 
     /// Takes out what is indexed of the life of a claim's hold, which is about to change. The block, the
     /// pool and the tenant stay what they are.
-    pub(crate) fn hold_change_begin(&mut self, id: HoldId, hold: &Hold) {
-        let claim = hold.claim().expect("only a claim's hold has a life");
-        self.life_remove(id, hold, claim);
-        if let Some(index) = self.pool_mut(hold.pool) {
-            index.held.change(hold, Step::Goes);
+    pub(crate) fn allocation_change_begin(&mut self, id: AllocationId, allocation: &Allocation) {
+        let claim = allocation.claim().expect("only a claim's hold has a life");
+        self.lifecycle_remove(id, allocation, claim);
+        if let Some(index) = self.pool_mut(allocation.pool) {
+            index.held.change(allocation, Step::Goes);
         }
     }
 
     /// Indexes the life of a claim's hold as it is now.
-    pub(crate) fn hold_change_end(&mut self, tables: &Tables, id: HoldId, hold: &Hold) {
-        self.claim_add(tables, id, hold)
+    pub(crate) fn allocation_change_end(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) {
+        self.claim_add(tables, id, allocation)
             .expect("a plan only makes what contradicts nothing");
-        if let Some(index) = self.pool_mut(hold.pool) {
-            index.held.change(hold, Step::Comes);
+        if let Some(index) = self.pool_mut(allocation.pool) {
+            index.held.change(allocation, Step::Comes);
         }
     }
 
     /// Where a claim's hold is found: by its name, its owner and its life. Nothing else of the index is read
     /// or changed.
-    fn claim_add(&mut self, tables: &Tables, id: HoldId, hold: &Hold) -> Result<(), Contradiction> {
-        let Some(claim) = hold.claim() else {
+    fn claim_add(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) -> Result<(), Contradiction> {
+        let Some(claim) = allocation.claim() else {
             return Ok(());
         };
-        if (hold.phase == Phase::Released) != hold.kept().is_some() {
+        if (allocation.phase == Phase::Released) != allocation.kept().is_some() {
             return Err("what is released is not what is kept");
         }
-        if hold.phase != Phase::Released {
+        if allocation.phase != Phase::Released {
             if !self
                 .claim_names
                 .insert(claim_key(claim), id, tables.claim_keys())
@@ -341,26 +362,26 @@ impl Index {
             }
             self.claims = self.claims.saturating_add(1);
         }
-        self.owners.hold_add(tables, id, hold)?;
-        self.life.add(tables, id, hold)
+        self.owners.allocation_add(tables, id, allocation)?;
+        self.lifecycle.add(tables, id, allocation)
     }
 
-    fn life_remove(&mut self, id: HoldId, hold: &Hold, claim: &Claim) {
-        if hold.phase != Phase::Released {
+    fn lifecycle_remove(&mut self, id: AllocationId, allocation: &Allocation, claim: &Claim) {
+        if allocation.phase != Phase::Released {
             let removed = self.claim_names.remove(claim_key(claim), id);
             assert!(removed, "a claim is indexed by its name");
             self.claims = self.claims.saturating_sub(1);
         }
-        self.owners.hold_remove(id, hold);
-        self.life.remove(id, hold);
+        self.owners.allocation_remove(id, allocation);
+        self.lifecycle.remove(id, allocation);
     }
 
     /// Changes what claims hold below a pool, in it and in those above it; a pool is at most 16 deep.
-    fn held_below_change(&mut self, tables: &Tables, hold: &Hold, step: Step) {
-        let mut next = Some(hold.pool);
+    fn held_below_change(&mut self, tables: &Tables, allocation: &Allocation, step: Step) {
+        let mut next = Some(allocation.pool);
         while let Some(id) = next {
             if let Some(index) = self.pool_mut(id) {
-                step.addresses(&mut index.held_below, hold.block.size());
+                step.addresses(&mut index.held_below, allocation.block.size());
             }
             next = tables
                 .pools

@@ -3,10 +3,10 @@
 use alloc::boxed::Box;
 use alloc::format;
 
-use crate::ordered::{Key, Ordered};
-use crate::record::{Hold, HoldId, Pool, PoolId, TenantId};
+use crate::ordered_index::{Key, OrderedIndex};
+use crate::record::{Allocation, AllocationId, Pool, PoolId, TenantId};
 use crate::state::store::tables::{Contradiction, Tables};
-use crate::words::{Owner, OwnerMatch};
+use crate::types::{Owner, OwnerMatch};
 
 /// What has an owner. What has none is in no part of it.
 #[derive(Debug)]
@@ -22,19 +22,19 @@ pub(crate) struct OwnerIndex {
 /// Ids by tenant of the owner, owner and id.
 #[derive(Debug)]
 pub(crate) struct Owned {
-    pub(crate) ids: Ordered,
+    pub(crate) ids: OrderedIndex,
     key_of: fn(&Tables, u32) -> Key<'_>,
 }
 
 impl Default for OwnerIndex {
     fn default() -> Self {
         let empty = |key_of| Owned {
-            ids: Ordered::default(),
+            ids: OrderedIndex::default(),
             key_of,
         };
         Self {
-            held: empty(hold_key_of),
-            kept: empty(hold_key_of),
+            held: empty(allocation_key_of),
+            kept: empty(allocation_key_of),
             pools: empty(pool_key_of),
         }
     }
@@ -48,8 +48,8 @@ fn key(tenant: TenantId, owner: &Owner, id: u32) -> Key<'_> {
     }
 }
 
-fn hold_key(id: HoldId, hold: &Hold) -> Option<Key<'_>> {
-    let claim = hold.claim()?;
+fn allocation_key(id: AllocationId, allocation: &Allocation) -> Option<Key<'_>> {
+    let claim = allocation.claim()?;
     claim.owner().map(|owner| key(claim.tenant, owner, id))
 }
 
@@ -58,8 +58,8 @@ fn pool_key(id: PoolId, pool: &Pool) -> Option<Key<'_>> {
     owner.map(|owner| key(pool.tenant, owner, id))
 }
 
-fn hold_key_of(tables: &Tables, id: u32) -> Key<'_> {
-    hold_key(id, tables.hold(id)).expect("the index of owners leads to what has one")
+fn allocation_key_of(tables: &Tables, id: u32) -> Key<'_> {
+    allocation_key(id, tables.allocation(id)).expect("the index of owners leads to what has one")
 }
 
 fn pool_key_of(tables: &Tables, id: u32) -> Key<'_> {
@@ -67,21 +67,23 @@ fn pool_key_of(tables: &Tables, id: u32) -> Key<'_> {
 }
 
 impl OwnerIndex {
-    pub(crate) fn hold_add(
+    pub(crate) fn allocation_add(
         &mut self,
         tables: &Tables,
-        id: HoldId,
-        hold: &Hold,
+        id: AllocationId,
+        allocation: &Allocation,
     ) -> Result<(), Contradiction> {
-        self.part_of(hold).add(tables, id, hold_key(id, hold))
+        self.part_of(allocation)
+            .add(tables, id, allocation_key(id, allocation))
     }
 
-    pub(crate) fn hold_remove(&mut self, id: HoldId, hold: &Hold) {
-        self.part_of(hold).remove(id, hold_key(id, hold));
+    pub(crate) fn allocation_remove(&mut self, id: AllocationId, allocation: &Allocation) {
+        self.part_of(allocation)
+            .remove(id, allocation_key(id, allocation));
     }
 
-    fn part_of(&mut self, hold: &Hold) -> &mut Owned {
-        if hold.kept().is_some() {
+    fn part_of(&mut self, allocation: &Allocation) -> &mut Owned {
+        if allocation.kept().is_some() {
             &mut self.kept
         } else {
             &mut self.held

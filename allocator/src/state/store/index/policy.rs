@@ -4,9 +4,9 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::ops::Bound;
 
-use crate::words::Prefix;
+use crate::types::Prefix;
 
-use super::held::Step;
+use super::usage::Step;
 
 /// Counts of claims and child pools, so that a change of the pool's bounds is told from them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, FreeNodes};
-use crate::record::{Hold, HoldId, Pool};
+use crate::record::{Allocation, AllocationId, Pool};
 use crate::state::layout;
 use crate::state::store::tables::Tables;
-use crate::words::{Count, Prefix, Strategy, minus, plus};
+use crate::types::{Count, Prefix, Strategy, minus, plus};
 
-use super::held::{Held, Step};
 use super::policy::Policy;
-use super::shares::Shares;
+use super::usage::{Held, Step};
+use super::utilization::Shares;
 
 /// What is kept of one pool.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(crate) struct PoolIndex {
     pub(crate) shares: Option<Shares>,
     pub(crate) policy: Policy,
     /// What is withheld by the pool's own policy.
-    pub(crate) withheld: BTreeMap<Prefix, HoldId>,
+    pub(crate) withheld: BTreeMap<Prefix, AllocationId>,
 }
 
 impl PoolIndex {
@@ -170,7 +170,7 @@ impl PoolIndex {
         tables: &Tables,
         blocks: impl Iterator<Item = &'a Prefix>,
         most: usize,
-        wanted: impl Fn(&Hold) -> bool,
+        wanted: impl Fn(&Allocation) -> bool,
     ) -> BTreeSet<Prefix> {
         let mut holders = BTreeSet::new();
         for block in blocks {
@@ -178,21 +178,21 @@ impl PoolIndex {
                 continue;
             };
             if let Some(id) = trie.covering(nodes, *block) {
-                let hold = tables.hold(id);
-                if wanted(hold) {
-                    holders.insert(hold.block);
+                let allocation = tables.allocation(id);
+                if wanted(allocation) {
+                    holders.insert(allocation.block);
                 }
                 continue;
             }
             let room = most.saturating_sub(holders.len());
             let mut found = Vec::new();
-            let _end = trie.holds_from(nodes, Some(block.first()), &mut |id| {
-                let hold = tables.hold(id);
-                if hold.block.first() > block.last() || found.len() > room {
+            let _end = trie.allocations_from(nodes, Some(block.first()), &mut |id| {
+                let allocation = tables.allocation(id);
+                if allocation.block.first() > block.last() || found.len() > room {
                     return ControlFlow::Break(());
                 }
-                if wanted(hold) {
-                    found.push(hold.block);
+                if wanted(allocation) {
+                    found.push(allocation.block);
                 }
                 ControlFlow::Continue(())
             });

@@ -4,16 +4,16 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{Pool, PoolId, TenantId};
-use crate::words::{LabelRequirement, Name, PoolSelector};
+use crate::types::{LabelRequirement, Name, PoolSelector};
 
 /// The order in which pools are tried.
-type Place = (u16, Name, PoolId);
+type PoolRank = (u16, Name, PoolId);
 
 /// Pools by what selectors ask for.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct SelectorIndex {
-    all: BTreeMap<TenantId, BTreeSet<Place>>,
-    labelled: BTreeMap<(TenantId, Box<str>, Box<str>), BTreeSet<Place>>,
+    all: BTreeMap<TenantId, BTreeSet<PoolRank>>,
+    labelled: BTreeMap<(TenantId, Box<str>, Box<str>), BTreeSet<PoolRank>>,
 }
 
 impl SelectorIndex {
@@ -40,7 +40,7 @@ impl SelectorIndex {
         &self,
         tenant: TenantId,
         selector: &PoolSelector,
-    ) -> Option<&BTreeSet<Place>> {
+    ) -> Option<&BTreeSet<PoolRank>> {
         let mut least = self.all.get(&tenant)?;
         for requirement in &selector.labels.requirements {
             if let LabelRequirement::In(key, values) = requirement
@@ -56,11 +56,11 @@ impl SelectorIndex {
     }
 }
 
-fn place(id: PoolId, pool: &Pool) -> Place {
+fn place(id: PoolId, pool: &Pool) -> PoolRank {
     (pool.spec.priority, pool.spec.name.clone(), id)
 }
 
-fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<Place>>, key: &K, place: &Place) {
+fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<PoolRank>>, key: &K, place: &PoolRank) {
     if let Some(set) = sets.get_mut(key) {
         set.remove(place);
         if set.is_empty() {

@@ -4,19 +4,19 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 
-use crate::ordered::{Key, Ordered};
+use crate::ordered_index::{Key, OrderedIndex};
 use crate::record::{ScopeId, ScopeRecord, Suspect, SuspectId, TenantId};
 use crate::state::store::keys::{holder_key, scope_key, suspect_key};
 use crate::state::store::tables::{Contradiction, Tables};
-use crate::words::{Scope, SuspectHolder};
+use crate::types::{Scope, SuspectHolder};
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct SuspectIndex {
     /// Scopes by tenant and form.
-    pub(crate) scopes: Ordered,
+    pub(crate) scopes: OrderedIndex,
     /// Suspects by scope, kind and key.
-    pub(crate) suspects: Ordered,
+    pub(crate) suspects: OrderedIndex,
     /// Scopes by when they were named last.
     pub(crate) seen: BTreeSet<(u64, ScopeId)>,
     /// How many suspects there are.

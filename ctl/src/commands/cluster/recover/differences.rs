@@ -8,8 +8,8 @@ use api::requests::{ClaimCreate, PoolCreate};
 use serde::Serialize;
 
 use super::inventory::{Held, Inventory};
+use crate::import::{RowRef, is_name_of_row};
 use crate::output::{Column, Row, columns, shown};
-use crate::transfer::{Place, is_name_of_row};
 
 /// How the files differ from the restored state at one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -116,7 +116,7 @@ impl<'a> Differences<'a> {
     }
 
     /// Takes a row that describes a pool.
-    pub(super) fn pool(&mut self, place: &Place, pool: PoolCreate) {
+    pub(super) fn pool(&mut self, place: &RowRef, pool: PoolCreate) {
         let block = pool.cidr.as_ref().and_then(|cidr| cidr.parse().ok());
         let in_the_way = match (&pool.parent, block) {
             (Some(parent), Some(block)) => self.inventory.overlapping(&parent.to_string(), block),
@@ -155,7 +155,7 @@ impl<'a> Differences<'a> {
     }
 
     /// Takes a row that describes a claim.
-    pub(super) fn claim(&mut self, place: &Place, mut claim: ClaimCreate) {
+    pub(super) fn claim(&mut self, place: &RowRef, mut claim: ClaimCreate) {
         let name = claim.name.clone().unwrap_or_default();
         let Some(block) = claim.cidr.as_ref().and_then(|cidr| cidr.parse().ok()) else {
             return self.conflict(&claim, format!("{} names no block", place.at()));
@@ -261,7 +261,7 @@ impl<'a> Differences<'a> {
     /// Records a row. If an earlier one has its block or its name: whether the two agree.
     fn earlier_row(
         &mut self,
-        place: &Place,
+        place: &RowRef,
         pool: &str,
         name: &str,
         block: Prefix,

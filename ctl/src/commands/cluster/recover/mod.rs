@@ -23,8 +23,8 @@ use self::inventory::{Held, Inventory};
 use crate::args::{Format, Import};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::import::{Plan, Step};
 use crate::output;
-use crate::transfer::{Plan, Step};
 
 /// Most operations in a batch. A claim with many labels is large, and a request has at most 1 MiB.
 const BATCH_OPERATIONS_MAX: usize = 500;

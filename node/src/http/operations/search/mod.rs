@@ -1,14 +1,14 @@
 //! Search: a copy of the state that shares its pages is looked through on a thread of its own, one search at a time and with
 //! rests, while claims go on.
 
-mod words;
+mod matcher;
 
 use std::collections::BinaryHeap;
 use std::thread;
 use std::time::Duration;
 
 use allocator::name::Name;
-use allocator::search::{Found, SearchPlace, Searched};
+use allocator::search::{Found, SearchCursor, Searched};
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Search, SearchKey};
 use api::views::SearchHit;
@@ -19,7 +19,7 @@ use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
 use crate::http::read::{STEP_HOLDS, page_size, read};
 use crate::http::server::Server;
-use words::Words;
+use matcher::Matcher;
 
 /// Records that are looked at in one go, and the longer rest after them. A claim that finds its core taken waits for one slice,
 /// 0.1 to 0.4 ms; the rests of a million records add up to half a second.
@@ -38,7 +38,7 @@ pub(super) async fn object_search_all(server: &Server, call: Call) -> Answered {
 }
 
 async fn search(server: &Server, call: &Call, tenant: Option<&Name>, asked: Search) -> Answered {
-    let mut words = Words::new(&asked.filter);
+    let mut words = Matcher::new(&asked.filter);
     let limit = page_size(asked.limit);
     let viewer = tenant.map_or(Viewer::Admin, Viewer::Tenant);
     let (searched, stamp) = read(server, call, asked.reading, viewer, |state| {
@@ -79,7 +79,7 @@ async fn search(server: &Server, call: &Call, tenant: Option<&Name>, asked: Sear
 /// The first `count` hits from one on, in their order. `None` once nobody waits for them.
 fn look_through(
     searched: &Searched,
-    mut words: Words,
+    mut words: Matcher,
     from: SearchKey,
     count: usize,
     is_awaited: impl Fn() -> bool,
@@ -89,7 +89,7 @@ fn look_through(
     let mut next = Some(if in_order {
         from.place
     } else {
-        SearchPlace::default()
+        SearchCursor::default()
     });
     let mut hits = BinaryHeap::new();
     while let Some(place) = next {

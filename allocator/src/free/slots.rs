@@ -1,0 +1,178 @@
+//! Sets of the 64 places of a node, as bits.
+
+use core::iter;
+
+/// How many bits of an address tell the place.
+pub(super) const PLACE_BITS: u8 = 6;
+
+/// Holes of all sizes, as [`Slots::hole_sizes`] tells them.
+const ALL_SIZES: u8 = 63;
+
+/// Some of the places 0 to 63. The lowest place is the lowest bit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Slots(u64);
+
+/// For each size of a hole, by its power of two: the places at which one of twice that size may start.
+const EVEN: [u64; 6] = [
+    0x5555_5555_5555_5555,
+    0x1111_1111_1111_1111,
+    0x0101_0101_0101_0101,
+    0x0001_0001_0001_0001,
+    0x0000_0001_0000_0001,
+    0x0000_0000_0000_0001,
+];
+
+impl Slots {
+    pub(super) const NONE: Self = Self(0);
+
+    /// The aligned run of 2^`power` places, up to all 64, that contains a place.
+    #[inline]
+    pub(super) fn around(place: u8, power: u8) -> Self {
+        let size = 1_u32.wrapping_shl(u32::from(power));
+        let first = u32::from(place) & !size.wrapping_sub(1);
+        Self((u64::MAX.wrapping_shr(64_u32.wrapping_sub(size))).wrapping_shl(first))
+    }
+
+    #[inline]
+    pub(super) fn has(self, place: u8) -> bool {
+        self.0.wrapping_shr(u32::from(place)) & 1 != 0
+    }
+
+    #[inline]
+    pub(super) fn with(self, place: u8) -> Self {
+        Self(self.0 | 1_u64.wrapping_shl(u32::from(place)))
+    }
+
+    #[inline]
+    pub(super) fn without(self, place: u8) -> Self {
+        Self(self.0 & !1_u64.wrapping_shl(u32::from(place)))
+    }
+
+    /// Those that are in either.
+    #[inline]
+    pub(super) fn or(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    /// Those that are in both.
+    #[inline]
+    pub(super) fn within(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+
+    /// Those that are not in the other.
+    #[inline]
+    pub(super) fn outside(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    /// Those below a place.
+    #[inline]
+    pub(super) fn below(self, place: u8) -> Self {
+        let lower = 1_u64.wrapping_shl(u32::from(place)).wrapping_sub(1);
+        Self(self.0 & lower)
+    }
+
+    /// The highest that is no higher than a place.
+    #[inline]
+    pub(super) fn highest_to(self, place: u8) -> Option<u8> {
+        let lower = u64::MAX.wrapping_shr(63_u32.wrapping_sub(u32::from(place)));
+        let highest = (self.0 & lower).checked_ilog2()?;
+        u8::try_from(highest).ok()
+    }
+
+    #[inline]
+    pub(super) fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// There is exactly one.
+    #[inline]
+    pub(super) fn is_one(self) -> bool {
+        self.0.is_power_of_two()
+    }
+
+    /// How many there are.
+    #[inline]
+    pub(super) fn count(self) -> u32 {
+        self.0.count_ones()
+    }
+
+    #[inline]
+    pub(super) fn lowest(self) -> Option<u8> {
+        let place = u8::try_from(self.0.trailing_zeros()).ok();
+        place.filter(|_| self.0 != 0)
+    }
+
+    /// How many there are side by side right after a place.
+    #[inline]
+    pub(super) fn count_after(self, place: u8) -> u32 {
+        let after = self.0.wrapping_shr(u32::from(place)).wrapping_shr(1);
+        after.trailing_ones()
+    }
+
+    /// Each of them, the lowest first.
+    #[inline]
+    pub(super) fn each(self) -> impl Iterator<Item = u8> {
+        let mut left = self;
+        iter::from_fn(move || {
+            let place = left.lowest()?;
+            left = left.without(place);
+            Some(place)
+        })
+    }
+
+    /// Where some place is used: the power of two of the maximal hole that contains a free place.
+    #[inline]
+    pub(super) fn hole_around(self, place: u8) -> u8 {
+        let mut power = 0_u8;
+        while power < PLACE_BITS {
+            let twice = power.wrapping_add(1);
+            if !self.within(Self::around(place, twice)).is_empty() {
+                break;
+            }
+            power = twice;
+        }
+        power
+    }
+
+    /// Where some place is used: the first places of the maximal holes, for one size after the other.
+    #[inline]
+    fn holes(self) -> impl Iterator<Item = u64> {
+        let (mut free, mut size) = (!self.0, 1_u32);
+        EVEN.into_iter().map_while(move |even| {
+            let there = free != 0;
+            let twice = free & free.wrapping_shr(size) & even;
+            let starts = free & !(twice | twice.wrapping_shl(size));
+            (free, size) = (twice, size.wrapping_shl(1));
+            there.then_some(starts)
+        })
+    }
+
+    /// Where some place is used: the sizes of the maximal holes. Bit *n* stands for 2^*n* places.
+    #[inline]
+    pub(super) fn hole_sizes(self) -> u8 {
+        let holes = self.holes().zip(0_u32..);
+        holes.fold(0, |sizes, (starts, power)| {
+            sizes | u8::from(starts != 0).wrapping_shl(power)
+        })
+    }
+
+    /// Where some place is used: the first places of the maximal holes of some sizes.
+    #[inline]
+    pub(super) fn hole_starts(self, sizes: u8) -> Self {
+        let holes = self.holes().zip(0_u32..);
+        let wanted = holes.filter(|(_, power)| sizes.wrapping_shr(*power) & 1 != 0);
+        Self(wanted.fold(0, |all, (starts, _)| all | starts))
+    }
+
+    /// The lowest of them.
+    #[inline]
+    pub(super) fn lowest_hole(self, sizes: u8) -> Option<u8> {
+        if sizes == ALL_SIZES || self.0 == u64::MAX {
+            Self(!self.0).lowest()
+        } else {
+            self.hole_starts(sizes).lowest()
+        }
+    }
+}

@@ -1,0 +1,375 @@
+//! An index of keys in order, that does not store them.
+//!
+//! A crit-bit tree: a branch says at which bit two groups of keys part, a leaf is the id of a record
+//! whose key is asked for when it is needed. Twelve bytes a key, one text compared for each search,
+//! and no key is stored twice. Search, insertion and removal cost O(bits of the key).
+//!
+//! Invariants: the positions of branches grow from the top down; keys are unique; the order of the
+//! leaves is the order of the keys.
+
+use alloc::vec::Vec;
+
+use crate::free::Arena;
+
+/// A key: ordered by `head`, then `text`, then `tail`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key<'a> {
+    pub(crate) head: u64,
+    pub(crate) text: &'a [u8],
+    pub(crate) tail: u64,
+}
+
+impl<'a> Key<'a> {
+    pub(crate) fn text(head: u64, text: &'a str) -> Self {
+        Self {
+            head,
+            text: text.as_bytes(),
+            tail: 0,
+        }
+    }
+
+    pub(crate) fn number(number: u64) -> Self {
+        Self {
+            head: number,
+            text: &[],
+            tail: 0,
+        }
+    }
+
+    /// A key as a string of 16-bit symbols: the bytes of the head, those of the text (marked, so
+    /// that every byte is above the end), the end, the bytes of the tail.
+    fn symbol(&self, place: usize) -> u16 {
+        let Some(text) = place.checked_sub(HEAD) else {
+            return byte_of(self.head, place);
+        };
+        if let Some(byte) = self.text.get(text) {
+            return u16::from(*byte) | MARK;
+        }
+        match text.checked_sub(self.text.len()) {
+            None | Some(0) => 0,
+            Some(past) => byte_of(self.tail, past.saturating_sub(1)),
+        }
+    }
+
+    fn bit(&self, position: u32) -> bool {
+        let place = usize::try_from(position >> SYMBOL_SHIFT).unwrap_or(usize::MAX);
+        // The shift takes the low bits of the position: the place in the symbol.
+        self.symbol(place).wrapping_shl(position) & SYMBOL_TOP != 0
+    }
+
+    /// The first bit in which the two differ.
+    fn differs_at(&self, other: &Self) -> Option<u32> {
+        if self == other {
+            return None;
+        }
+        let place = if self.head == other.head {
+            let both = self.text.iter().zip(other.text);
+            let same = both.take_while(|(one, other)| one == other).count();
+            let ends = same == self.text.len() && same == other.text.len();
+            // Equal texts: the tails differ, at the first byte that does.
+            let tail = if ends {
+                same_bytes(self.tail, other.tail).saturating_add(1)
+            } else {
+                0
+            };
+            HEAD.saturating_add(same).saturating_add(tail)
+        } else {
+            same_bytes(self.head, other.head)
+        };
+        let bit = (self.symbol(place) ^ other.symbol(place)).leading_zeros();
+        let place = u32::try_from(place).expect("keys are shorter than 2^28 bytes");
+        Some(place.wrapping_shl(SYMBOL_SHIFT) | bit)
+    }
+}
+
+/// Symbols of the head.
+const HEAD: usize = 8;
+const MARK: u16 = 0x100;
+const SYMBOL_SHIFT: u32 = 4;
+const SYMBOL_TOP: u16 = 1 << 15;
+
+fn byte_of(number: u64, place: usize) -> u16 {
+    number
+        .to_be_bytes()
+        .get(place)
+        .copied()
+        .map_or(0, u16::from)
+}
+
+/// How many leading bytes two numbers share.
+fn same_bytes(one: u64, other: u64) -> usize {
+    usize::try_from((one ^ other).leading_zeros() >> 3_u32).unwrap_or(usize::MAX)
+}
+
+/// A branch: keys below `low` have a zero at `position`, those below `high` a one.
+#[derive(Debug, Clone, Copy)]
+struct Branch {
+    position: u32,
+    low: Link,
+    high: Link,
+}
+
+impl Branch {
+    fn side(&self, high: bool) -> Link {
+        if high { self.high } else { self.low }
+    }
+
+    fn side_mut(&mut self, high: bool) -> &mut Link {
+        if high { &mut self.high } else { &mut self.low }
+    }
+}
+
+/// Leads to a branch, or to a record (highest bit set).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Link(u32);
+
+const LEAF: u32 = 1 << 31;
+
+impl Link {
+    fn leaf(id: u32) -> Self {
+        assert!(id & LEAF == 0, "ids are below 2^31");
+        Self(id | LEAF)
+    }
+
+    fn as_leaf(self) -> Option<u32> {
+        (self.0 & LEAF != 0).then_some(self.0 & !LEAF)
+    }
+}
+
+/// The index. Every method is given `key_of`, which tells the key of a record that is in it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct OrderedIndex {
+    branches: Arena<Branch>,
+    top: Option<Link>,
+}
+
+impl OrderedIndex {
+    /// The record that a search for the key ends at: the only one that may have it.
+    fn nearest(&self, key: &Key<'_>) -> Option<u32> {
+        let mut link = self.top?;
+        loop {
+            if let Some(id) = link.as_leaf() {
+                return Some(id);
+            }
+            let branch = self.branches.get(link.0);
+            link = branch.side(key.bit(branch.position));
+        }
+    }
+
+    /// The record with that key.
+    pub(crate) fn get<'a>(&self, key: Key<'_>, key_of: impl Fn(u32) -> Key<'a>) -> Option<u32> {
+        self.nearest(&key).filter(|id| key_of(*id) == key)
+    }
+
+    /// Adds a record; `false`, and nothing has changed, where its key is there already.
+    pub(crate) fn insert<'a>(
+        &mut self,
+        key: Key<'_>,
+        id: u32,
+        key_of: impl Fn(u32) -> Key<'a>,
+    ) -> bool {
+        let leaf = Link::leaf(id);
+        let Some(nearest) = self.nearest(&key) else {
+            self.top = Some(leaf);
+            return true;
+        };
+        let Some(position) = key.differs_at(&key_of(nearest)) else {
+            return false;
+        };
+        let (parent, below) = self.above(&key, position);
+        let high = key.bit(position);
+        let (low_link, high_link) = if high { (below, leaf) } else { (leaf, below) };
+        let branch = Branch {
+            position,
+            low: low_link,
+            high: high_link,
+        };
+        let branch = Link(self.branches.insert(branch));
+        self.relink(parent, branch);
+        true
+    }
+
+    /// Where a branch of `position` belongs: the last branch before it on the way of `key` with the side
+    /// taken, and what hangs there.
+    fn above(&self, key: &Key<'_>, position: u32) -> (Option<(u32, bool)>, Link) {
+        let mut parent = None;
+        let mut link = self.top.expect("the index is not empty here");
+        while link.as_leaf().is_none() {
+            let branch = self.branches.get(link.0);
+            if branch.position > position {
+                break;
+            }
+            let high = key.bit(branch.position);
+            parent = Some((link.0, high));
+            link = branch.side(high);
+        }
+        (parent, link)
+    }
+
+    fn relink(&mut self, parent: Option<(u32, bool)>, to: Link) {
+        match parent {
+            None => self.top = Some(to),
+            Some((number, high)) => *self.branches.get_mut(number).side_mut(high) = to,
+        }
+    }
+
+    /// Takes a record with its key out; `false`, and nothing has changed, where it is not there.
+    pub(crate) fn remove(&mut self, key: Key<'_>, id: u32) -> bool {
+        let (mut grandparent, mut parent) = (None, None);
+        let Some(mut link) = self.top else {
+            return false;
+        };
+        while link.as_leaf().is_none() {
+            let branch = self.branches.get(link.0);
+            let high = key.bit(branch.position);
+            grandparent = parent;
+            parent = Some((link.0, high));
+            link = branch.side(high);
+        }
+        if link != Link::leaf(id) {
+            return false;
+        }
+        match parent {
+            None => self.top = None,
+            Some((number, high)) => {
+                let other = self.branches.get(number).side(!high);
+                self.branches.remove(number);
+                self.relink(grandparent, other);
+            }
+        }
+        true
+    }
+
+    /// The records after a key, in order of their keys. The first costs O(bits), each next one too.
+    pub(crate) fn after<'a>(&self, key: Key<'_>, key_of: impl Fn(u32) -> Key<'a>) -> After<'_> {
+        let mut open = Vec::new();
+        let (Some(top), Some(nearest)) = (self.top, self.nearest(&key)) else {
+            return After { index: self, open };
+        };
+        let parts_at = key.differs_at(&key_of(nearest));
+        let mut link = top;
+        while link.as_leaf().is_none() {
+            let branch = self.branches.get(link.0);
+            if parts_at.is_some_and(|position| branch.position > position) {
+                break;
+            }
+            let high = key.bit(branch.position);
+            if !high {
+                open.push(branch.high);
+            }
+            link = branch.side(high);
+        }
+        // What is left shares the key up to where they part, and lies on one side of it.
+        if parts_at.is_some_and(|position| !key.bit(position)) {
+            open.push(link);
+        }
+        After { index: self, open }
+    }
+
+    /// Nothing is indexed.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.top.is_none()
+    }
+
+    /// How many branches there are: one less than records.
+    #[cfg(test)]
+    pub(crate) fn branches(&self) -> usize {
+        self.branches.len()
+    }
+}
+
+/// See [`OrderedIndex::after`].
+#[derive(Debug)]
+pub(crate) struct After<'i> {
+    index: &'i OrderedIndex,
+    open: Vec<Link>,
+}
+
+impl Iterator for After<'_> {
+    type Item = u32;
+
+    fn next(&mut self) -> Option<u32> {
+        let mut link = self.open.pop()?;
+        loop {
+            if let Some(id) = link.as_leaf() {
+                return Some(id);
+            }
+            let branch = self.index.branches.get(link.0);
+            self.open.push(branch.high);
+            link = branch.low;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeSet;
+    use alloc::vec;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    type Owned = (u64, Vec<u8>, u64);
+
+    fn key(owned: &Owned) -> Key<'_> {
+        Key {
+            head: owned.0,
+            text: &owned.1,
+            tail: owned.2,
+        }
+    }
+
+    fn owned_key() -> impl Strategy<Value = Owned> {
+        (
+            0_u64..3,
+            prop::collection::vec(prop::sample::select(vec![0_u8, 1, b'a', b'b', 255]), 0..5),
+            0_u64..3,
+        )
+    }
+
+    #[test]
+    fn a_key_that_is_the_beginning_of_another_comes_first() {
+        let keys: Vec<Owned> = vec![
+            (1, b"a".to_vec(), 9),
+            (1, b"ab".to_vec(), 0),
+            (1, b"a".to_vec(), 10),
+        ];
+        let mut index = OrderedIndex::default();
+        for (id, one) in keys.iter().enumerate() {
+            index.insert(key(one), u32::try_from(id).unwrap(), |id| {
+                key(&keys[id as usize])
+            });
+        }
+        let order: Vec<u32> = index
+            .after(Key::number(0), |id| key(&keys[id as usize]))
+            .collect();
+        assert_eq!(order, [0, 2, 1]);
+    }
+
+    proptest! {
+        #[test]
+        fn an_index_is_a_sorted_set(steps in prop::collection::vec((any::<bool>(), owned_key()), 0..120), probe in owned_key()) {
+            let mut keys: Vec<Owned> = Vec::new();
+            let mut model: BTreeSet<Owned> = BTreeSet::new();
+            let mut index = OrderedIndex::default();
+            for (add, one) in steps {
+                if add {
+                    keys.push(one.clone());
+                    let id = u32::try_from(keys.len() - 1).unwrap();
+                    let added = index.insert(key(&one), id, |id| key(&keys[id as usize]));
+                    prop_assert_eq!(added, model.insert(one.clone()));
+                } else {
+                    let there = index.get(key(&one), |id| key(&keys[id as usize]));
+                    let removed = there.is_some_and(|id| index.remove(key(&one), id));
+                    prop_assert_eq!(removed, model.remove(&one));
+                }
+                prop_assert_eq!(index.get(key(&one), |id| key(&keys[id as usize])).is_some(), model.contains(&one));
+                prop_assert_eq!(index.branches(), model.len().saturating_sub(1));
+            }
+            let found: Vec<&Owned> = index.after(key(&probe), |id| key(&keys[id as usize])).map(|id| &keys[id as usize]).collect();
+            let expected: Vec<&Owned> = model.iter().filter(|one| **one > probe).collect();
+            prop_assert_eq!(found, expected);
+        }
+    }
+}

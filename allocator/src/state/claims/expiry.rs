@@ -1,0 +1,332 @@
+//! What is due by the log's clock: leases and graces that are over, and operators that do not wait.
+//!
+//! Nothing is done before its time, and what is due and not done yet is held as before.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::iter;
+
+use crate::planted_bugs::{Bug, planted};
+use crate::record::{AllocationId, Closure, Holder, Lease, PoolId, ms};
+use crate::state::State;
+use crate::state::store::Actor;
+use crate::types::{
+    AllocationReclaim, ClaimSpec, ComingFree, EXPIRE_HOLDS_MAX, EventKind, Name, Outcome, Prefix,
+    Rejection,
+};
+
+/// Holds of a full pool that a claim ends before it is refused.
+const SWEEP_HOLDS_MAX: usize = 64;
+/// Holds whose time has come among which those are looked for: the end of a lease frees nothing where a
+/// grace follows.
+const SWEEP_EXAMINED_MAX: usize = 1_000;
+/// Holds that the attempts of one command may end and take back in vain.
+const SWEEP_WASTED_MAX: usize = 256;
+
+/// The least by which a closed pool postpones the end of a lease or a grace period.
+const POSTPONED_MS: u64 = 10_000;
+
+/// On whose behalf the clock does what is due.
+const CLOCK: Actor<'static> = Actor {
+    actor: "",
+    source: "clock",
+};
+
+impl State {
+    /// When, by the log's clock, something is to be done next; `None` while nothing waits for it.
+    pub fn next_due_ms(&self) -> Option<u64> {
+        let allocation = self.index.lifecycle.first_due(&self.tables);
+        let allocation = allocation.and_then(|id| self.tables.allocation(id).due_ms());
+        let pool = self.index.empty.first().map(|(due_ms, _)| *due_ms);
+        [allocation, pool].into_iter().flatten().min()
+    }
+
+    /// Does what is due, the earliest first and at most so much.
+    pub(crate) fn expire(&mut self, holds_max: u32) -> Outcome {
+        for _ in 0..holds_max.min(EXPIRE_HOLDS_MAX) {
+            if let Some(id) = self.first_due_now() {
+                self.due_do(id);
+            } else if let Some(id) = self.first_empty_now() {
+                self.pool_delete_commit(CLOCK, id);
+            } else {
+                break;
+            }
+        }
+        self.swept.more = self.first_due_now().is_some() || self.first_empty_now().is_some();
+        Outcome::Expired(self.swept)
+    }
+
+    fn first_due_now(&self) -> Option<AllocationId> {
+        let id = self.index.lifecycle.first_due(&self.tables)?;
+        let due_ms = self.tables.allocation(id).due_ms();
+        due_ms
+            .is_some_and(|due_ms| self.is_time(due_ms))
+            .then_some(id)
+    }
+
+    /// The child pool that has been empty for longest and goes back now.
+    fn first_empty_now(&self) -> Option<PoolId> {
+        let (due_ms, id) = self.index.empty.first()?;
+        self.is_time(*due_ms).then_some(*id)
+    }
+
+    /// Whether a time by the log's clock is over. Stamps are cut to whole milliseconds, so what was given at a
+    /// millisecond may have been given at its end: the millisecond in which it ends has to pass, too.
+    fn is_time(&self, at_ms: u64) -> bool {
+        let early_ms = u64::from(planted(Bug::EndedATickEarly));
+        at_ms < self.meta.clock.now_ms().saturating_add(early_ms)
+    }
+
+    /// The holds of a pool whose end is due and frees their blocks, those that ended first before the
+    /// others.
+    fn freeable(&self, pool: PoolId) -> impl Iterator<Item = AllocationId> {
+        self.index
+            .lifecycle
+            .ends_of(&self.tables, pool)
+            .take_while(|id| self.is_over(*id))
+            .take(SWEEP_EXAMINED_MAX)
+            .filter(|id| self.is_freed_by_its_end(*id))
+            .take(SWEEP_HOLDS_MAX)
+    }
+
+    /// What a pool without room for a block of some length will have again by itself.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn coming_free(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        length: u8,
+    ) -> Result<ComingFree, Rejection> {
+        let pool = self.pool_get(tenant, pool)?;
+        let end_ms = self.room_ms(pool, length);
+        Ok(ComingFree {
+            kept: self.pool_view(pool).claims.released,
+            at_ms: end_ms.map(|end_ms| self.meta.clock.wall_at(end_ms)),
+        })
+    }
+
+    /// When, by the log's clock, the next block of a length is free, which several smaller ones may make up.
+    fn room_ms(&self, pool: PoolId, length: u8) -> Option<u64> {
+        let ends = self.index.lifecycle.ends_of(&self.tables, pool);
+        let ends = ends.take(SWEEP_EXAMINED_MAX);
+        // Blocks of that length, with how many ends they wait for and the last of these.
+        let mut rooms: BTreeMap<Prefix, (usize, u64)> = BTreeMap::new();
+        for id in ends.filter(|id| self.is_freed_by_its_end(*id)) {
+            let allocation = self.tables.allocation(id);
+            let is_enough = allocation.block.length() <= length;
+            let room = if is_enough {
+                Some(allocation.block)
+            } else {
+                Prefix::around(allocation.block.first(), length)
+            };
+            if let (Some(room), Some(end_ms)) = (room, allocation.end_ms()) {
+                let (ends, last_ms) = rooms.entry(room).or_default();
+                *ends = ends.saturating_add(1);
+                *last_ms = end_ms.max(*last_ms);
+            }
+            // Those behind it end later.
+            if is_enough {
+                break;
+            }
+        }
+        let index = self.pool_index(pool);
+        let is_whole = |room: &Prefix, ends: usize| {
+            let (nodes, tables) = (&self.index.nodes, &self.tables);
+            let holders = index.holders_in(nodes, tables, iter::once(room), ends, |_| true);
+            holders.len() == ends
+        };
+        let whole = rooms
+            .iter()
+            .filter(|(room, (ends, _))| is_whole(room, *ends));
+        whole.map(|(_, (_, last_ms))| *last_ms).min()
+    }
+
+    fn is_over(&self, id: AllocationId) -> bool {
+        let end_ms = self.tables.allocation(id).end_ms();
+        end_ms.is_some_and(|end_ms| self.is_time(end_ms))
+    }
+
+    /// Does what is due with one hold. The coming end of a lease that is over already is not told.
+    fn due_do(&mut self, id: AllocationId) {
+        if let Some(end_ms) = self.postponed_end_ms(id) {
+            self.postpone(id, end_ms);
+        } else if !self.is_over(id) {
+            let wall_ms = self.meta.clock.wall_ms();
+            self.lifecycle_change(CLOCK, id, EventKind::Expiring, |_, lifecycle| {
+                if let Some(lease) = &mut lifecycle.lease {
+                    lease.told_at_ms = Some(wall_ms);
+                }
+            });
+            self.swept.expiring = self.swept.expiring.saturating_add(1);
+        } else if self.tables.allocation(id).kept().is_some() {
+            self.end_commit(CLOCK, id, EventKind::Reclaimed);
+            self.swept.reclaimed = self.swept.reclaimed.saturating_add(1);
+        } else {
+            self.release_commit(CLOCK, id, EventKind::Expired);
+            self.swept.expired = self.swept.expired.saturating_add(1);
+        }
+    }
+
+    /// The later end of a due lease or grace period, if a restore postpones it. Nothing ends in a closed pool. Holders could not
+    /// renew meanwhile, so each lease lasts at least its full length from the opening.
+    fn postponed_end_ms(&self, id: AllocationId) -> Option<u64> {
+        let allocation = self.tables.allocation(id);
+        let ttl_ms = allocation.lease().map(|lease| ms(lease.ttl_seconds));
+        match self.tables.pool(allocation.pool).closure {
+            Closure::Never => None,
+            Closure::Closed { .. } => {
+                let wait_ms = ttl_ms.unwrap_or(0).max(POSTPONED_MS);
+                Some(self.meta.clock.now_ms().saturating_add(wait_ms))
+            }
+            Closure::Reopened { at_ms } => {
+                let end_ms = at_ms.saturating_add(ttl_ms?);
+                (Some(end_ms) > allocation.end_ms()).then_some(end_ms)
+            }
+        }
+    }
+
+    /// Moves the end of a lease or grace period. This is no event, and the allocation keeps its revision.
+    fn postpone(&mut self, id: AllocationId, end_ms: u64) {
+        self.revision_open();
+        let mut allocation = self.tables.allocation(id).clone();
+        if let Holder::Claim(claim) = &mut allocation.holder
+            && let Some(lifecycle) = claim.lifecycle.as_mut().map(Arc::make_mut)
+        {
+            lifecycle.lease = lifecycle.lease.map(|lease| Lease {
+                expires_ms: end_ms,
+                told_at_ms: None,
+                ..lease
+            });
+            if let Some(kept) = &mut lifecycle.kept {
+                kept.reclaim_ms = Some(end_ms);
+            }
+        }
+        self.allocation_replace(id, allocation);
+    }
+
+    /// Attempts what a pool without room refuses: there, holds of it whose time has come are ended
+    /// first. Where that does not help, they stay, and the refusal changes nothing.
+    pub(crate) fn with_sweep(
+        &mut self,
+        attempt: impl Fn(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let refused = match attempt(self) {
+            Err(refused @ Rejection::PoolExhausted { .. }) => refused,
+            other => return other,
+        };
+        let pool = match &refused {
+            Rejection::PoolExhausted { tenant, pool, .. } => self.pool_get(tenant, pool).ok(),
+            _ => None,
+        };
+        self.sweep_and_retry(pool, refused, &attempt)
+    }
+
+    /// The same for a claim, which may have tried several pools: they are swept one after the other,
+    /// in the order in which they were tried, until one has room.
+    pub(crate) fn claim_with_sweep(
+        &mut self,
+        spec: &ClaimSpec,
+        attempt: impl Fn(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let refused = match attempt(self) {
+            Err(refused @ Rejection::PoolExhausted { .. }) => refused,
+            other => return other,
+        };
+        let pools = self.claim_pools(spec)?;
+        self.sweep_and_retry(pools, refused, &attempt)
+    }
+
+    /// Ends what is over in one pool after the other, in the order of their ends and no more than it takes;
+    /// what ended at one moment goes together.
+    fn sweep_and_retry(
+        &mut self,
+        pools: impl IntoIterator<Item = PoolId>,
+        refused: Rejection,
+        attempt: &impl Fn(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        for pool in pools {
+            let room = SWEEP_WASTED_MAX.saturating_sub(self.swept_in_vain);
+            let allocations: Vec<AllocationId> = self.freeable(pool).take(room).collect();
+            if allocations.is_empty() {
+                continue;
+            }
+            let savepoint = self.savepoint();
+            let end_ms = |id: &AllocationId| self.tables.allocation(*id).end_ms();
+            let moments: Vec<&[AllocationId]> = allocations
+                .chunk_by(|one, next| end_ms(one) == end_ms(next))
+                .collect();
+            for moment in moments {
+                for id in moment {
+                    self.due_do(*id);
+                }
+                if let Ok(outcome) = attempt(self) {
+                    self.savepoint_keep(&savepoint);
+                    return Ok(outcome);
+                }
+            }
+            self.savepoint_restore(&savepoint);
+            self.swept_in_vain = self.swept_in_vain.saturating_add(allocations.len());
+        }
+        Err(refused)
+    }
+
+    pub(crate) fn allocation_reclaim(
+        &mut self,
+        who: Actor<'_>,
+        reclaim: &AllocationReclaim,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.reclaim_plan(reclaim)?;
+        let view = self.allocation_view(id);
+        self.end_commit(who, id, EventKind::Reclaimed);
+        Ok(Outcome::AllocationReclaimed(Box::new(view)))
+    }
+
+    /// A block may be held on several levels: the generation tells which is meant.
+    fn reclaim_plan(&self, reclaim: &AllocationReclaim) -> Result<AllocationId, Rejection> {
+        let tenant = self.tenant_find(&reclaim.tenant)?;
+        let mut exact = self
+            .chains(tenant, &reclaim.space, reclaim.cidr)
+            .flat_map(|(_, allocations)| allocations.into_iter().rev())
+            // It is the pool's operator who reclaims.
+            .filter(|id| {
+                let allocation = self.tables.allocation(*id);
+                allocation.block == reclaim.cidr
+                    && self.tables.pool(allocation.pool).tenant == tenant
+            })
+            .peekable();
+        let Some(innermost) = exact.peek().copied() else {
+            return Err(Rejection::AllocationNotFound {
+                tenant: reclaim.tenant.clone(),
+                space: reclaim.space.clone(),
+                cidr: reclaim.cidr,
+            });
+        };
+        let meant = exact.find(|id| self.tables.allocation(*id).generation == reclaim.generation);
+        let Some(id) = meant else {
+            return Err(Rejection::GenerationStale {
+                given: reclaim.generation,
+                current: Some(self.tables.allocation(innermost).generation),
+            });
+        };
+        if self.tables.allocation(id).kept().is_none() {
+            return Err(Rejection::NotReleased {
+                held: Box::new(self.allocation_view(id)),
+            });
+        }
+        Ok(id)
+    }
+
+    pub(crate) fn clock_advance(&mut self, ms: u64) -> Outcome {
+        if ms > 0 {
+            self.revision_open();
+            self.meta.clock.advance_by(ms);
+        }
+        Outcome::ClockAdvanced {
+            advanced_ms: self.meta.clock.advanced_ms(),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Whether a claim that is asked for is the one that is there: its name is the key, and the rest must not contradict.
+
+use crate::record::{Allocation, AllocationId, Claim, PoolId};
+use crate::rules::Rule;
+use crate::state::State;
+use crate::state::pools::constraints;
+use crate::state::pools::difference::same_pool;
+use crate::state::validation;
+use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, PoolSelector};
+
+/// Whether each field agrees, by name.
+type Compared = [(&'static str, bool); 10];
+
+impl State {
+    /// The first field, in the order of the contract, in which a claim differs from what is asked.
+    pub(crate) fn claim_difference(
+        &self,
+        id: AllocationId,
+        spec: &ClaimSpec,
+    ) -> Option<&'static str> {
+        let allocation = self.tables.allocation(id);
+        let claim = allocation.claim().expect("a claim's name leads to a claim");
+        let fields = if self.follows(Rule::OpenFieldsMatch) {
+            self.compared_as_stated(allocation, claim, spec)
+        } else {
+            self.compared_as_asked(allocation, claim, spec)
+        };
+        validation::difference(fields)
+    }
+
+    /// What the request states, with what the claim has. Only the owner is compared where it is left open, too: a name
+    /// that is somebody's answers nobody else.
+    fn compared_as_stated(
+        &self,
+        allocation: &Allocation,
+        claim: &Claim,
+        spec: &ClaimSpec,
+    ) -> Compared {
+        let (same_pool, same_selector) = match &spec.from {
+            ClaimFrom::Pool(asked) => {
+                let same = match &spec.node_block {
+                    None => self.is_held_in(allocation.pool, asked, &spec.tenant),
+                    Some(node) => self.is_held_on(allocation.pool, asked, &node.node, &spec.tenant),
+                };
+                (same, true)
+            }
+            ClaimFrom::Selector(asked) => {
+                let same = claim.selector() == Some(&**asked)
+                    || self.is_selected(allocation, asked, &spec.tenant);
+                (true, same)
+            }
+        };
+        let (asked, pool) = (
+            claim.lifecycle_asked(),
+            &self.tables.pool(allocation.pool).spec.lifecycle,
+        );
+        let grace = asked.grace_seconds.unwrap_or_else(|| pool.grace());
+        let policy = asked.reclaim_policy.unwrap_or_else(|| pool.policy());
+        let is_reservation = claim.asked.reservation;
+        let contradicts =
+            (spec.reservation && !is_reservation) || (spec.ordinary && is_reservation);
+        [
+            ("pool", same_pool),
+            ("poolSelector", same_selector),
+            ("purpose", !contradicts),
+            (
+                "prefixLength",
+                is_or_open(spec.prefix_length, allocation.block.length()),
+            ),
+            ("cidr", is_or_open(spec.cidr, allocation.block)),
+            (
+                "within",
+                spec.within.is_empty() || constraints::covers(&spec.within, allocation.block),
+            ),
+            ("family", is_or_open(spec.family, allocation.block.family())),
+            ("owner", claim.owner() == spec.owner.as_ref()),
+            (
+                "graceSeconds",
+                is_or_open(spec.lifecycle.grace_seconds, grace),
+            ),
+            (
+                "reclaimPolicy",
+                is_or_open(spec.lifecycle.reclaim_policy, policy),
+            ),
+        ]
+    }
+
+    /// All fields, with those of the first request.
+    fn compared_as_asked(
+        &self,
+        allocation: &Allocation,
+        claim: &Claim,
+        spec: &ClaimSpec,
+    ) -> Compared {
+        let selector = claim.selector();
+        let (same_pool, same_selector) = match &spec.from {
+            ClaimFrom::Pool(asked) => (
+                selector.is_none() && self.is_held_in(allocation.pool, asked, &spec.tenant),
+                true,
+            ),
+            ClaimFrom::Selector(asked) => (selector.is_some(), selector == Some(&**asked)),
+        };
+        let family = claim.asked.family.then_some(allocation.block.family());
+        let asked = claim.lifecycle_asked();
+        [
+            ("pool", same_pool),
+            ("poolSelector", same_selector),
+            ("purpose", claim.asked.reservation == spec.reservation),
+            (
+                "prefixLength",
+                claim.asked.prefix_length == spec.prefix_length,
+            ),
+            (
+                "cidr",
+                claim.asked.cidr.then_some(allocation.block) == spec.cidr,
+            ),
+            ("within", constraints::same(claim.within(), &spec.within)),
+            ("family", family == spec.family),
+            ("owner", claim.owner() == spec.owner.as_ref()),
+            (
+                "graceSeconds",
+                asked.grace_seconds == spec.lifecycle.grace_seconds,
+            ),
+            (
+                "reclaimPolicy",
+                asked.reclaim_policy == spec.lifecycle.reclaim_policy,
+            ),
+        ]
+    }
+
+    /// The pool is one that a machine has of the pool that a caller of that tenant means.
+    fn is_held_on(&self, pool: PoolId, asked: &PoolRef, node: &Name, caller: &Name) -> bool {
+        let pool = self.tables.pool(pool);
+        let owner = pool.spec.owner.as_ref();
+        owner.is_some_and(|owner| owner.as_str() == node.as_str())
+            && pool
+                .parent
+                .is_some_and(|(parent, _)| self.is_held_in(parent, asked, caller))
+    }
+
+    /// It is the pool that a caller of that tenant means.
+    fn is_held_in(&self, pool: PoolId, asked: &PoolRef, caller: &Name) -> bool {
+        let pool = &self.tables.pool(pool).spec;
+        let there = PoolRef {
+            tenant: Some(pool.tenant.clone()),
+            name: pool.name.clone(),
+        };
+        same_pool(asked, &there, caller)
+    }
+
+    /// The pool in which the block is held is one that the selector means.
+    fn is_selected(&self, allocation: &Allocation, selector: &PoolSelector, caller: &Name) -> bool {
+        let pool = self.tables.pool(allocation.pool);
+        let owner = selector.tenant.as_ref().unwrap_or(caller);
+        pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
+    }
+}
+
+fn is_or_open<T: PartialEq + Copy>(stated: Option<T>, there: T) -> bool {
+    stated.is_none_or(|stated| stated == there)
+}

@@ -1,0 +1,317 @@
+//! What a holder does with its block while it has it, and how it gets it back: confirm, renew, return.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+
+use crate::record::{
+    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, Past, PoolId, TenantId,
+};
+use crate::state::State;
+use crate::state::pools::closing::open_check;
+use crate::state::store::Actor;
+use crate::state::store::index::lifecycle::LifecycleIndex;
+use crate::state::store::keys::Holding;
+use crate::state::validation::invalid;
+use crate::types::{
+    ClaimConfirm, ClaimLifecycle, ClaimRenew, ClaimSpec, EventKind, Name, Outcome, Owner, Phase,
+    PoolLifecycle, Prefix, ReclaimPolicy, Rejection, address_number,
+};
+
+use super::plan::Wanted;
+
+impl State {
+    pub(crate) fn claim_confirm(
+        &mut self,
+        who: Actor<'_>,
+        confirm: &ClaimConfirm,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.held_by(
+            &confirm.tenant,
+            &confirm.name,
+            confirm.owner.as_ref(),
+            confirm.generation,
+        )?;
+        if self.tables.allocation(id).phase != Phase::InUse {
+            let (wall_ms, revision) = (self.meta.clock.wall_ms(), self.revision_open());
+            self.lifecycle_change(who, id, EventKind::Confirmed, |phase, lifecycle| {
+                *phase = Phase::InUse;
+                (lifecycle.in_use_at_ms, lifecycle.in_use_revision) =
+                    (Some(wall_ms), Some(revision));
+            });
+        }
+        Ok(Outcome::ClaimConfirmed(Box::new(self.claim_view_of(id))))
+    }
+
+    pub(crate) fn claim_renew(
+        &mut self,
+        who: Actor<'_>,
+        renew: &ClaimRenew,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.held_by(
+            &renew.tenant,
+            &renew.name,
+            renew.owner.as_ref(),
+            renew.generation,
+        )?;
+        let allocation = self.tables.allocation(id);
+        let longest = self
+            .tables
+            .pool(allocation.pool)
+            .spec
+            .lifecycle
+            .max_ttl_seconds;
+        ttl_check(renew.ttl_seconds, longest)?;
+        let required = longest.filter(|_| allocation.obeys_policy());
+        let present = allocation.lease().map(|lease| match longest {
+            Some(longest) => lease.ttl_seconds.min(longest),
+            None => lease.ttl_seconds,
+        });
+        let Some(ttl_seconds) = renew.ttl_seconds.or(present).or(required) else {
+            return Err(invalid(
+                "ttlSeconds",
+                "the claim has no lease to renew",
+                format!("1 to {}", u32::MAX),
+            ));
+        };
+        let lease = Lease::new(ttl_seconds, self.meta.clock.now_ms());
+        self.lifecycle_change(who, id, EventKind::Renewed, |_, lifecycle| {
+            lifecycle.lease = Some(lease);
+            if renew.ttl_seconds.is_some() {
+                lifecycle.asked.ttl_seconds = renew.ttl_seconds;
+            }
+        });
+        Ok(Outcome::ClaimRenewed(Box::new(self.claim_view_of(id))))
+    }
+
+    /// The claim that its holder means, if it is the holder.
+    fn held_by(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        owner: Option<&Owner>,
+        generation: Option<u64>,
+    ) -> Result<AllocationId, Rejection> {
+        let tenant = self.tenant_find(tenant)?;
+        let id = self
+            .claim_find(tenant, name)
+            .ok_or_else(|| self.claim_not_found(tenant, name))?;
+        let allocation = self.tables.allocation(id);
+        open_check(self.tables.pool(allocation.pool))?;
+        if allocation.claim().and_then(Claim::owner) != owner {
+            return Err(Rejection::NotTheHolder {
+                claim: name.clone(),
+            });
+        }
+        match generation {
+            Some(given) if given != allocation.generation => Err(Rejection::GenerationStale {
+                given,
+                current: Some(allocation.generation),
+            }),
+            Some(_) | None => Ok(id),
+        }
+    }
+
+    /// Changes the life of a claim's hold, and tells it.
+    pub(crate) fn lifecycle_change(
+        &mut self,
+        who: Actor<'_>,
+        id: AllocationId,
+        kind: EventKind,
+        change: impl FnOnce(&mut Phase, &mut Lifecycle),
+    ) {
+        let revision = self.revision_open();
+        let mut allocation = self.tables.allocation(id).clone();
+        let mut lifecycle = allocation.lifecycle_to_change();
+        let pool = allocation.pool;
+        let Holder::Claim(claim) = &mut allocation.holder else {
+            return;
+        };
+        change(&mut allocation.phase, &mut lifecycle);
+        claim.lifecycle = Some(Arc::new(lifecycle));
+        allocation.revision = revision;
+        self.allocation_replace(id, allocation);
+        self.content_touch(pool);
+        self.event_push(who, self.happened(kind, id, false));
+    }
+
+    /// What is kept of a claim's life when its holding begins; `None` where there is nothing.
+    pub(crate) fn lifecycle_begin(
+        &self,
+        spec: &ClaimSpec,
+        pool: &PoolLifecycle,
+        past: Option<Past>,
+    ) -> Option<Arc<Lifecycle>> {
+        let required = pool.max_ttl_seconds.filter(|_| !spec.reservation);
+        let ttl_seconds = spec.lifecycle.ttl_seconds.or(required);
+        let lifecycle = Lifecycle {
+            asked: spec.lifecycle,
+            lease: ttl_seconds.map(|ttl| Lease::new(ttl, self.meta.clock.now_ms())),
+            returned: past,
+            ..Lifecycle::default()
+        };
+        (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle))
+    }
+
+    /// What is kept of a claim's life once it says otherwise of it: another time limit begins now.
+    pub(crate) fn lifecycle_edited(
+        &self,
+        allocation: &Allocation,
+        asked: &ClaimLifecycle,
+    ) -> Arc<Lifecycle> {
+        let mut lifecycle = allocation.lifecycle_to_change();
+        if lifecycle.asked.ttl_seconds != asked.ttl_seconds {
+            let longest = self
+                .tables
+                .pool(allocation.pool)
+                .spec
+                .lifecycle
+                .max_ttl_seconds;
+            let required = longest.filter(|_| allocation.obeys_policy());
+            let ttl_seconds = asked.ttl_seconds.or(required);
+            lifecycle.lease = ttl_seconds.map(|ttl| Lease::new(ttl, self.meta.clock.now_ms()));
+        }
+        lifecycle.asked = *asked;
+        Arc::new(lifecycle)
+    }
+
+    /// The kept block that a claim gets back: of its holder and length, the one released last that
+    /// lies in what it allows, or exactly the one that it names. What the pool withholds by now does
+    /// not go back.
+    pub(crate) fn returning(
+        &self,
+        tenant: TenantId,
+        pool: PoolId,
+        spec: &ClaimSpec,
+        wanted: &Wanted,
+    ) -> Option<AllocationId> {
+        // Nothing is kept for who withholds.
+        if spec.reservation {
+            return None;
+        }
+        let index = self.pool_index(pool);
+        let will_do = |block: Prefix| {
+            let (first, last) = (address_number(block.first()), address_number(block.last()));
+            wanted
+                .spans
+                .iter()
+                .any(|span| span.first <= first && last <= span.last)
+                && !index.policy.withholds(block)
+        };
+        let holding = Holding {
+            tenant,
+            pool,
+            owned: spec.owner.is_some(),
+            text: spec
+                .owner
+                .as_ref()
+                .map_or_else(|| spec.name.as_str(), Owner::as_str),
+        };
+        let Some(cidr) = spec.cidr else {
+            return self
+                .index
+                .lifecycle
+                .kept_for(&self.tables, &holding, wanted.length, will_do);
+        };
+        let trie = index.trie(cidr)?;
+        let id = trie.overlapping(&self.index.nodes, cidr)?;
+        let allocation = self.tables.allocation(id);
+        (allocation.block == cidr
+            && will_do(cidr)
+            && LifecycleIndex::is_kept_for(allocation, &holding))
+        .then_some(id)
+    }
+
+    /// Gives a kept block back to its holder, as a holding of its own.
+    pub(crate) fn return_commit(
+        &mut self,
+        who: Actor<'_>,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+        id: AllocationId,
+    ) -> AllocationId {
+        let revision = self.revision_open();
+        let generation = self.generation_next();
+        let kept = self.tables.allocation(id);
+        let pool = kept.pool;
+        let claim = kept.claim().expect("only a claim's block is kept");
+        let before = claim
+            .lifecycle
+            .as_ref()
+            .and_then(|lifecycle| lifecycle.returned);
+        let past = Past {
+            first_allocated_at_ms: before
+                .map_or(kept.allocated_at_ms, |past| past.first_allocated_at_ms),
+            released_at_ms: kept
+                .kept()
+                .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
+        };
+        let allocation = Allocation {
+            phase: Phase::Allocated,
+            returned: true,
+            generation,
+            revision,
+            allocated_at_ms: self.meta.clock.wall_ms(),
+            holder: Holder::Claim(self.claim_record(tenant, pool, spec, Some(past))),
+            ..kept.clone()
+        };
+        let ended = self.ended_of(id, EventKind::Returned);
+        self.ended_push(ended);
+        self.allocation_replace(id, allocation);
+        self.content_touch(pool);
+        self.event_push(who, self.happened(EventKind::Returned, id, true));
+        id
+    }
+}
+
+/// What a claim states of its life is within what the pool allows.
+pub(crate) fn claim_lifecycle_check(
+    reservation: bool,
+    asked: &ClaimLifecycle,
+    pool: &PoolLifecycle,
+) -> Result<(), Rejection> {
+    let kept = [
+        ("graceSeconds", asked.grace_seconds.is_some()),
+        ("reclaimPolicy", asked.reclaim_policy.is_some()),
+    ];
+    if let Some((field, _)) = kept.iter().find(|(_, stated)| reservation && *stated) {
+        return Err(invalid(
+            field,
+            "a reservation is not kept for anybody",
+            String::from("absent beside purpose Reservation"),
+        ));
+    }
+    ttl_check(asked.ttl_seconds, pool.max_ttl_seconds)?;
+    if asked
+        .grace_seconds
+        .is_some_and(|grace| grace > pool.grace_max())
+    {
+        return Err(invalid(
+            "graceSeconds",
+            "it is above the pool's bound",
+            format!("0 to {}", pool.grace_max()),
+        ));
+    }
+    if asked.reclaim_policy == Some(ReclaimPolicy::Retain) && !pool.retain_allowed() {
+        return Err(invalid(
+            "reclaimPolicy",
+            "the pool does not allow Retain",
+            String::from("Delete or absent"),
+        ));
+    }
+    Ok(())
+}
+
+/// A stated lease lasts, and no longer than the pool allows.
+fn ttl_check(asked: Option<u32>, longest: Option<u32>) -> Result<(), Rejection> {
+    let longest = longest.unwrap_or(u32::MAX);
+    match asked {
+        Some(ttl) if ttl == 0 || ttl > longest => Err(invalid(
+            "ttlSeconds",
+            "it is outside of what the pool allows",
+            format!("1 to {longest}"),
+        )),
+        Some(_) | None => Ok(()),
+    }
+}

@@ -1,0 +1,486 @@
+//! The past, from the records of ended holdings and the events that tell when each began.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::ops::ControlFlow;
+
+use crate::record::{
+    Allocation, AllocationId, Claim, Ended, EndedHolder, Event, Extras, Holder, PoolId, TenantId,
+    low_half,
+};
+use crate::state::State;
+use crate::state::find::LIST_ROWS_MAX;
+use crate::state::reads::list::{Pager, passes};
+use crate::types::{
+    Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
+    HoldingEnd, HoldingView, Labels, Moment, Name, Page, PastError, Phase, Prefix, Purpose,
+};
+
+type HistoryPager = Pager<HoldingView, HistoryKey>;
+
+impl State {
+    /// Holdings of claims and child pools: those that have ended, in the order in which their blocks were
+    /// free again, then those that are held or kept. Examines at most 2,000 rows.
+    pub fn history(
+        &self,
+        filter: &HistoryFilter,
+        after: Option<&HistoryKey>,
+        limit: usize,
+    ) -> Page<HoldingView, HistoryKey> {
+        let mut pager = Pager::new(limit);
+        let flow = match after {
+            None => self.history_ended(filter, self.tables.ended.first(), &mut pager),
+            Some(HistoryKey::Ended(number)) => {
+                self.history_ended(filter, number.saturating_add(1), &mut pager)
+            }
+            Some(HistoryKey::Held { .. }) => ControlFlow::Continue(()),
+        };
+        let held_after = match after {
+            Some(HistoryKey::Held { tenant, pool, cidr }) => Some((tenant, pool, *cidr)),
+            _ => None,
+        };
+        let flow = match flow {
+            ControlFlow::Continue(()) => self.history_held(filter, held_after, &mut pager),
+            ControlFlow::Break(()) => flow,
+        };
+        pager.page(flow.is_break())
+    }
+
+    /// The place in the history behind all holdings that were gone before a revision.
+    pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
+        let first = self.tables.ended.first_after(|ended| ended.gone < revision);
+        first.checked_sub(1).map(HistoryKey::Ended)
+    }
+
+    fn history_ended(
+        &self,
+        filter: &HistoryFilter,
+        first: u64,
+        pager: &mut HistoryPager,
+    ) -> ControlFlow<()> {
+        let ring = &self.tables.ended;
+        for number in first.max(ring.first())..ring.end() {
+            let Some(ended) = ring.get(number) else {
+                break;
+            };
+            if pager.is_full() {
+                return ControlFlow::Break(());
+            }
+            let item = self
+                .ended_passes(ended, filter)
+                .then(|| self.ended_holding(ended));
+            pager.row(HistoryKey::Ended(number), item);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn ended_passes(&self, ended: &Ended, filter: &HistoryFilter) -> bool {
+        let is = |id, name: &Name| self.tables.text(id) == name.as_str();
+        // Another tenant's names and owners lead to nothing.
+        let seen = passes(filter.tenant.as_ref(), |name| is(ended.tenant, name));
+        let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
+        let owner = ended.extras().and_then(|extras| extras.owner.as_ref());
+        let owner = owner.filter(|_| seen);
+        passes(filter.tenant.as_ref(), |name| {
+            is(ended.tenant, name) || is(ended.pool_tenant, name)
+        }) && passes(filter.space.as_ref(), |name| is(ended.space, name))
+            && passes(filter.cidr, |cidr| cidr.overlaps(ended.block))
+            && passes(filter.claim.as_ref(), |name| {
+                of_claim && ended.name() == name
+            })
+            && passes(filter.pool.as_ref(), |name| is(ended.pool, name))
+            && passes(filter.owner.as_ref(), |wanted| owner == Some(wanted))
+    }
+
+    fn history_held(
+        &self,
+        filter: &HistoryFilter,
+        after: Option<(&Name, &Name, Prefix)>,
+        pager: &mut HistoryPager,
+    ) -> ControlFlow<()> {
+        let own = match &filter.tenant {
+            Some(tenant) => match self.tenant_find(tenant) {
+                Ok(tenant) => Some(tenant),
+                Err(_) => return ControlFlow::Continue(()),
+            },
+            None => None,
+        };
+        // Behind its own pools comes what a tenant holds of others': its keys are of another tenant.
+        let elsewhere = own.and_then(|own| {
+            let (tenant, _, cidr) = after?;
+            (tenant != self.tenant_name(own)).then_some((own, cidr))
+        });
+        if let Some((own, cidr)) = elsewhere {
+            return self.history_elsewhere(own, Some(cidr), filter, pager);
+        }
+        let at = after
+            .and_then(|(tenant, pool, cidr)| Some((self.tenant_find(tenant).ok()?, pool, cidr)));
+        let begun =
+            at.and_then(|(tenant, pool, cidr)| Some((self.pool_find(tenant, pool)?, Some(cidr))));
+        let tenant_begun = match after {
+            Some((tenant, pool, _)) => {
+                let id = self.tenant_find(tenant).ok();
+                id.map(|id| (id, Some(pool)))
+            }
+            None => own.map(|tenant| (tenant, None)),
+        };
+        let rest = tenant_begun
+            .into_iter()
+            .flat_map(|(tenant, pool)| self.pools_after(tenant, pool));
+        let others = own.is_none().then(|| {
+            let tenants = self.tenants_after(after.map(|(tenant, ..)| tenant));
+            tenants.flat_map(|tenant| self.pools_after(tenant, None))
+        });
+        let pools = rest
+            .chain(others.into_iter().flatten())
+            .map(|pool| (pool, None));
+        for (pool, from) in begun.into_iter().chain(pools) {
+            self.history_of_pool(pool, from, filter, pager)?;
+        }
+        match own {
+            Some(own) => self.history_elsewhere(own, None, filter, pager),
+            None => ControlFlow::Continue(()),
+        }
+    }
+
+    /// Adds what a tenant holds of other tenants' pools, after a block; breaks off when the page is
+    /// full, but not between two holdings of one block.
+    fn history_elsewhere(
+        &self,
+        tenant: TenantId,
+        after: Option<Prefix>,
+        filter: &HistoryFilter,
+        pager: &mut HistoryPager,
+    ) -> ControlFlow<()> {
+        let after = after.map(|cidr| (cidr, AllocationId::MAX));
+        let mut last = None;
+        for (cidr, id) in self.index.foreign.after(tenant, after) {
+            if pager.is_full() && last != Some(cidr) {
+                return ControlFlow::Break(());
+            }
+            last = Some(cidr);
+            let allocation = self.tables.allocation(id);
+            let pool = self.tables.pool(allocation.pool);
+            let passes = passes(filter.space.as_ref(), |space| pool.space == *space)
+                && passes(filter.pool.as_ref(), |name| pool.spec.name == *name)
+                && self.held_passes(allocation, filter);
+            let item = passes.then(|| self.held_holding(allocation)).flatten();
+            let key = HistoryKey::Held {
+                tenant: pool.spec.tenant.clone(),
+                pool: pool.spec.name.clone(),
+                cidr,
+            };
+            pager.row(key, item);
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Adds what is held from one pool, after a block; breaks off when the page is full.
+    fn history_of_pool(
+        &self,
+        id: PoolId,
+        after: Option<Prefix>,
+        filter: &HistoryFilter,
+        pager: &mut HistoryPager,
+    ) -> ControlFlow<()> {
+        let pool = self.tables.pool(id);
+        let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
+        let key = |cidr| HistoryKey::Held {
+            tenant: tenant.clone(),
+            pool: name.clone(),
+            cidr,
+        };
+        let may_hold = passes(filter.space.as_ref(), |space| pool.space == *space)
+            && passes(filter.pool.as_ref(), |wanted| name == wanted);
+        let tries = &self.pool_index(id).tries;
+        for trie in tries {
+            let block = trie.cidr();
+            if !may_hold || !passes(filter.cidr, |cidr| cidr.overlaps(block)) {
+                continue;
+            }
+            let nodes = &self.index.nodes;
+            let mut visit = |id: AllocationId| {
+                let allocation = self.tables.allocation(id);
+                if after.is_some_and(|after| allocation.block <= after) {
+                    return ControlFlow::Continue(());
+                }
+                if pager.is_full() {
+                    return ControlFlow::Break(());
+                }
+                let passes = self.held_passes(allocation, filter);
+                let item = passes.then(|| self.held_holding(allocation)).flatten();
+                pager.row(key(allocation.block), item);
+                ControlFlow::Continue(())
+            };
+            let inside = filter.cidr.filter(|cidr| block.contains(*cidr));
+            let around = inside.and_then(|cidr| trie.covering(nodes, cidr));
+            if let Some(id) = around {
+                visit(id)?;
+                continue;
+            }
+            let first = filter.cidr.map(|cidr| block.first().max(cidr.first()));
+            let first = first.max(after.map(Prefix::first));
+            let mut beyond = false;
+            let flow = trie.allocations_from(nodes, first, &mut |id| {
+                let begins = self.tables.allocation(id).block.first();
+                beyond = filter.cidr.is_some_and(|cidr| begins > cidr.last());
+                if beyond {
+                    return ControlFlow::Break(());
+                }
+                visit(id)
+            });
+            if !beyond {
+                flow?;
+            }
+        }
+        if pager.is_full() {
+            return ControlFlow::Break(());
+        }
+        // The pool is a row, too: its key stands behind all that it holds.
+        let last = Prefix::single(Address::from([u8::MAX; 16]));
+        pager.row(key(last), None);
+        ControlFlow::Continue(())
+    }
+
+    fn held_passes(&self, allocation: &Allocation, filter: &HistoryFilter) -> bool {
+        // Another tenant's names and owners lead to nothing.
+        let seen = |tenant: &Name| passes(filter.tenant.as_ref(), |name| name == tenant);
+        let claim = allocation
+            .claim()
+            .filter(|claim| seen(self.tenant_name(claim.tenant)));
+        let owner = match &allocation.holder {
+            Holder::Claim(_) => claim.and_then(Claim::owner),
+            Holder::Child { pool } => {
+                let spec = &self.tables.pool(*pool).spec;
+                spec.owner.as_ref().filter(|_| seen(&spec.tenant))
+            }
+            Holder::Reservation { .. } => None,
+        };
+        passes(filter.cidr, |cidr| cidr.overlaps(allocation.block))
+            && passes(filter.claim.as_ref(), |name| {
+                claim.is_some_and(|claim| claim.name == *name)
+            })
+            && passes(filter.owner.as_ref(), |wanted| owner == Some(wanted))
+    }
+
+    /// A holding that goes on, or whose block is kept; `None` for a reservation.
+    pub(super) fn held_holding(&self, allocation: &Allocation) -> Option<HoldingView> {
+        let pool = self.tables.pool(allocation.pool);
+        let (holder, owner, labels, description) = match &allocation.holder {
+            Holder::Claim(claim) => (
+                (self.tenant_name(claim.tenant).clone(), claim.name.clone()),
+                claim.owner().cloned(),
+                labels_of(claim.extras.as_deref()),
+                description_of(claim.extras.as_deref()),
+            ),
+            Holder::Child { pool } => {
+                let spec = &self.tables.pool(*pool).spec;
+                (
+                    self.pool_names(*pool),
+                    spec.owner.clone(),
+                    spec.labels.clone(),
+                    spec.description.clone(),
+                )
+            }
+            Holder::Reservation { .. } => return None,
+        };
+        Some(HoldingView {
+            cidr: allocation.block,
+            space: pool.space.clone(),
+            tenant: pool.spec.tenant.clone(),
+            pool: pool.spec.name.clone(),
+            purpose: allocation.purpose(),
+            holder,
+            owner,
+            labels,
+            description,
+            generation: allocation.generation,
+            phase: allocation.phase,
+            from_ms: allocation.allocated_at_ms,
+            from_revision: self.began(allocation.generation),
+            from_by: self.begun_by(allocation.generation),
+            end: allocation.kept().map(|kept| HoldingEnd {
+                at_ms: kept.released_at_ms,
+                revision: allocation.revision,
+                reason: if kept.expired {
+                    EndReason::Expired
+                } else {
+                    EndReason::Released
+                },
+                gone_revision: None,
+                freed: None,
+                by: self.end_asked_by(allocation.revision, allocation.generation),
+            }),
+        })
+    }
+
+    pub(crate) fn ended_holding(&self, ended: &Ended) -> HoldingView {
+        let purpose = match &ended.holder {
+            EndedHolder::Claim { asked, .. } if asked.reservation => Purpose::Reservation,
+            EndedHolder::Claim { .. } => Purpose::Claim,
+            EndedHolder::Child { .. } => Purpose::Child,
+        };
+        HoldingView {
+            cidr: ended.block,
+            space: self.text_name(ended.space),
+            tenant: self.text_name(ended.pool_tenant),
+            pool: self.text_name(ended.pool),
+            purpose,
+            holder: (self.text_name(ended.tenant), ended.name().clone()),
+            owner: ended.extras().and_then(|extras| extras.owner.clone()),
+            labels: labels_of(ended.extras()),
+            description: description_of(ended.extras()),
+            generation: ended.generation,
+            phase: Phase::Released,
+            from_ms: ended.allocated_at_ms,
+            from_revision: self.began(ended.generation),
+            from_by: self.begun_by(ended.generation),
+            end: Some(HoldingEnd {
+                at_ms: ended.until_ms,
+                revision: ended.revision,
+                reason: ended.reason,
+                gone_revision: Some(ended.gone),
+                freed: ended.freed,
+                by: self.end_asked_by(ended.revision, ended.generation),
+            }),
+        }
+    }
+
+    /// Revision at which a holding of a claim or child pool began; `None` where that is before the
+    /// events.
+    pub(crate) fn began(&self, generation: u64) -> Option<u64> {
+        Some(self.beginning(generation)?.revision)
+    }
+
+    /// Who asked for a holding.
+    pub(crate) fn begun_by(&self, generation: u64) -> Option<Asker> {
+        self.beginning(generation).map(|event| self.asker(event))
+    }
+
+    /// Who asked for the end of a holding, which came with a revision.
+    fn end_asked_by(&self, revision: u64, generation: u64) -> Option<Asker> {
+        let ring = &self.tables.events;
+        let first = ring.first_after(|event| event.revision < revision);
+        let of_revision = (first..ring.end())
+            .take(LIST_ROWS_MAX)
+            .filter_map(|number| ring.get(number))
+            .take_while(|event| event.revision == revision);
+        let mut ends = of_revision.filter(|event| event.generation == generation);
+        let event = ends.next()?;
+        (event.kind != EventKind::Expired).then(|| self.asker(event))
+    }
+
+    /// The event with which a holding began.
+    fn beginning(&self, generation: u64) -> Option<&Event> {
+        let ring = &self.tables.events;
+        let number = self
+            .tables
+            .events
+            .first_after(|event| self.given_by(event) < generation);
+        let event = ring.get(number)?;
+        let gives = matches!(
+            event.kind,
+            EventKind::Allocated | EventKind::Returned | EventKind::PoolCreated
+        );
+        (gives && event.generation == generation).then_some(event)
+    }
+
+    /// The hold of a generation, where the event that gave it is kept and it is held or kept still.
+    pub(crate) fn held_by_generation(&self, generation: u64) -> Option<&Allocation> {
+        let number = self
+            .tables
+            .events
+            .first_after(|event| self.given_by(event) < generation);
+        let event = self.tables.events.get(number)?;
+        let allocation = self.tables.allocations.get(event.allocation)?;
+        (event.generation == generation && allocation.generation == generation)
+            .then_some(allocation)
+    }
+
+    /// The last generation that was given when an event happened: it has the low half of it. The counter skips at a restore, so
+    /// the high half of an earlier event follows from the backup's last generation.
+    fn given_by(&self, event: &Event) -> u64 {
+        let mut restores = self.meta.restores.iter();
+        let next = restores.find(|restore| event.revision < restore.revision);
+        let now = next.map_or(self.meta.generation, |restore| restore.backup_generation);
+        now.saturating_sub(u64::from(low_half(now).wrapping_sub(event.given)))
+    }
+
+    /// The revision at a moment, and the wall time then.
+    pub(crate) fn moment(&self, moment: Moment) -> Result<(u64, u64), PastError> {
+        let gone = |dropped: EventId| {
+            let oldest = dropped.revision.saturating_add(1);
+            PastError::Compacted(Compacted { oldest })
+        };
+        let lost_by = match moment {
+            Moment::Revision(revision) => self.restore_that_lost(revision),
+            Moment::Time(at_ms) => self.restore_that_lost_time(at_ms),
+        };
+        if let Some(restore) = lost_by {
+            return Err(PastError::Compacted(self.lost_with(restore)));
+        }
+        let ring = &self.tables.events;
+        let last_before = |number: u64| ring.get(number.checked_sub(1)?);
+        match moment {
+            Moment::Revision(revision) if revision > self.meta.revision => {
+                Err(PastError::NotReached(self.meta.revision))
+            }
+            Moment::Revision(revision) => {
+                let end = EventId::end_of(revision);
+                self.events_reach(end).map_err(PastError::Compacted)?;
+                let last = last_before(self.tables.events.first_after(|event| event.id() <= end));
+                let at_ms = last.map_or(self.meta.dropped_at_ms, |event| event.at_ms);
+                Ok((revision, at_ms))
+            }
+            Moment::Time(at_ms) => {
+                let next = self.tables.events.first_after(|event| event.at_ms <= at_ms);
+                let revision = match (last_before(next), self.meta.dropped) {
+                    (Some(_), _) if next == ring.end() => self.meta.revision,
+                    (Some(event), _) => event.revision,
+                    (None, Some(dropped)) if at_ms < self.meta.dropped_at_ms => {
+                        return Err(gone(dropped));
+                    }
+                    (None, Some(dropped)) => dropped.revision,
+                    (None, None) => 0,
+                };
+                Ok((revision, at_ms))
+            }
+        }
+    }
+
+    /// The ended holdings of exactly a block whose end came after a revision, at most so many: of the
+    /// tenant's own pools, and of what it had of other tenants' pools.
+    pub(crate) fn ended_after(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        block: Prefix,
+        revision: u64,
+    ) -> Vec<&Ended> {
+        let text = |name: &Name| self.texts.find(&self.tables, name.as_str());
+        let (Some(tenant), Some(space)) = (text(tenant), text(space)) else {
+            return Vec::new();
+        };
+        let (tenant, space) = (Some(tenant), Some(space));
+        let first = self
+            .tables
+            .ended
+            .first_after(|ended| ended.gone <= revision);
+        let index = &self.index.ended;
+        let own = index.of_block((tenant, space), block, first);
+        let elsewhere = index.elsewhere(tenant, block, first);
+        own.take(LIST_ROWS_MAX)
+            .chain(elsewhere.take(LIST_ROWS_MAX))
+            .filter_map(|number| self.tables.ended.get(number))
+            .filter(|ended| ended.space == space)
+            .collect()
+    }
+}
+
+fn description_of(extras: Option<&Extras>) -> Box<str> {
+    extras.map_or_else(Box::default, |extras| extras.description.clone())
+}
+
+fn labels_of(extras: Option<&Extras>) -> Labels {
+    extras.map_or_else(Labels::new, |extras| extras.labels.to_labels())
+}

@@ -1,0 +1,70 @@
+//! Who did what, as far back as the events reach.
+
+use alloc::boxed::Box;
+
+use crate::record::Event;
+use crate::state::State;
+use crate::state::find::LIST_ROWS_MAX;
+use crate::state::reads::list::{Pager, passes};
+use crate::types::{Asker, ChangeFilter, ChangeView, EventId, Name, Page};
+
+use super::events::Holding;
+
+impl State {
+    /// Changes after one, or from the oldest on. Examines at most 2,000 events.
+    pub fn changes(
+        &self,
+        filter: &ChangeFilter,
+        after: Option<&EventId>,
+        limit: usize,
+    ) -> Page<ChangeView, EventId> {
+        let ring = &self.tables.events;
+        let first = ring.first_after(|event| {
+            after.is_some_and(|after| event.id() <= *after)
+                || filter.since_ms.is_some_and(|since| event.at_ms < since)
+        });
+        let mut pager = Pager::new(limit.min(LIST_ROWS_MAX));
+        let mut more = false;
+        for number in first..ring.end() {
+            let Some(event) = ring.get(number) else {
+                break;
+            };
+            if pager.is_full() {
+                more = true;
+                break;
+            }
+            let text = |id| self.tables.text(id);
+            let is_wanted =
+                passes(filter.tenant.as_ref(), |name| {
+                    text(event.tenant) == name.as_str()
+                }) && passes(filter.actor.as_ref(), |actor| text(event.actor) == &**actor);
+            pager.row(event.id(), is_wanted.then(|| self.change_view(event)));
+        }
+        pager.page(more)
+    }
+
+    pub(super) fn change_view(&self, event: &Event) -> ChangeView {
+        let name = |id| Name::new(self.tables.text(id)).ok();
+        let claim = self.holding_record(event).map(|holding| match holding {
+            Holding::Held(allocation, claim) => (claim.name.clone(), allocation.block),
+            Holding::Ended(ended) => (ended.name().clone(), ended.block),
+        });
+        ChangeView {
+            id: event.id(),
+            kind: event.kind,
+            at_ms: event.at_ms,
+            by: self.asker(event),
+            tenant: name(event.tenant),
+            name: name(event.pool),
+            claim,
+            generation: (event.generation != 0).then_some(event.generation),
+        }
+    }
+
+    pub(crate) fn asker(&self, event: &Event) -> Asker {
+        Asker {
+            actor: Box::from(self.tables.text(event.actor)),
+            source: Box::from(self.tables.text(event.source)),
+        }
+    }
+}

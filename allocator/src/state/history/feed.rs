@@ -1,0 +1,78 @@
+//! Events for an archive: every event of every tenant, each with the allocation that it concerns.
+
+use crate::record::{Closure, Event};
+use crate::state::State;
+use crate::types::{EventId, EventKind, FeedEvent, HoldingView, Page, Phase};
+
+impl State {
+    /// The events that are kept after a place, at most `limit` of them.
+    pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
+        let ring = &self.tables.events;
+        let mut numbers = ring.first_after(|event| event.id() <= after)..ring.end();
+        let events = numbers.by_ref().take(limit);
+        let events = events.filter_map(|number| ring.get(number));
+        let items: alloc::vec::Vec<_> = events.map(|event| self.feed_event(event)).collect();
+        let last = items.last().map(|event| event.change.id);
+        Page {
+            next: last.filter(|_| !numbers.is_empty()),
+            items,
+        }
+    }
+
+    fn feed_event(&self, event: &Event) -> FeedEvent {
+        let allocation = self.allocation_as_of(event);
+        let in_recovery = allocation.as_ref().is_some_and(|view| {
+            let pool = self.pool_get(&view.tenant, &view.pool).ok();
+            let closure = pool.map(|id| self.tables.pool(id).closure);
+            let restore = self.meta.restores.last();
+            restore.is_some_and(|restore| event.revision >= restore.revision)
+                && match closure {
+                    None => self.meta.recovering,
+                    Some(Closure::Never) => false,
+                    Some(Closure::Closed { .. }) => true,
+                    Some(Closure::Reopened { at_ms }) => event.now_ms <= at_ms,
+                }
+        });
+        FeedEvent {
+            change: self.change_view(event),
+            clock_ms: event.now_ms,
+            frees: allocation.is_some() && event.ends && event.kind != EventKind::Returned,
+            allocation,
+            in_recovery,
+        }
+    }
+
+    fn allocation_as_of(&self, event: &Event) -> Option<HoldingView> {
+        if event.generation == 0 {
+            return None;
+        }
+        let live = self.tables.allocations.get(event.allocation);
+        let mut view = if let Some(allocation) =
+            live.filter(|allocation| allocation.generation == event.generation)
+        {
+            self.held_holding(allocation)?
+        } else {
+            let ended = self
+                .index
+                .ended
+                .of_generation(&self.tables, event.generation);
+            self.ended_holding(ended?)
+        };
+        let has_begun_to_end = matches!(
+            event.kind,
+            EventKind::Released
+                | EventKind::Expired
+                | EventKind::Reclaimed
+                | EventKind::PoolDeleted
+        );
+        view.end = view.end.filter(|_| has_begun_to_end);
+        let is_in_use = self.holding_record(event);
+        let is_in_use = is_in_use.is_some_and(|record| record.used_by(event.revision));
+        view.phase = match (has_begun_to_end, is_in_use) {
+            (true, _) => Phase::Released,
+            (false, true) => Phase::InUse,
+            (false, false) => Phase::Allocated,
+        };
+        Some(view)
+    }
+}

@@ -1,0 +1,33 @@
+//! How far back the history reaches.
+
+use crate::state::State;
+use crate::types::Reach;
+
+impl State {
+    /// How far back the history reaches.
+    pub fn history_reach(&self) -> Reach {
+        let (meta, ring) = (&self.meta, &self.tables.events);
+        let wall_ms = meta.clock.wall_ms();
+        let oldest = ring.get(ring.first());
+        let Some(dropped) = meta.dropped else {
+            return Reach {
+                since_ms: oldest.map_or(wall_ms, |event| event.at_ms),
+                dropped: None,
+                shortfall_ms: 0,
+            };
+        };
+        // The newest dropped event is at least as old as the oldest one that is kept, by either clock.
+        let by_wall = wall_ms.saturating_sub(meta.dropped_at_ms);
+        let by_log = oldest.map_or(0, |event| meta.clock.now_ms().saturating_sub(event.now_ms));
+        let shortfall_ms = meta.bounds.age_ms.saturating_sub(by_wall.max(by_log));
+        // After a limit was raised, the history grows again and nothing cuts it.
+        let is_near = |used: u64, limit: u64| used >= limit.saturating_sub(limit >> 3_u32);
+        let is_full = is_near(ring.len(), meta.bounds.count)
+            || is_near(self.events_bytes(), self.events_bytes_max());
+        Reach {
+            since_ms: meta.dropped_at_ms,
+            dropped: Some(dropped),
+            shortfall_ms: if is_full { shortfall_ms } else { 0 },
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Closing and opening pools.
+//!
+//! A restore closes every pool, because any of its blocks may have changed hands after the backup. A closed pool accepts only
+//! recovery claims and releases, and nothing in it expires.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::record::{Closure, Pool, PoolId};
+use crate::state::State;
+use crate::state::store::{Actor, Happened};
+use crate::types::{EventKind, Name, Outcome, PoolSpec, Rejection};
+
+/// The label on pools that the CNI plugin creates on first use.
+const CNI_NETWORK_LABEL: &str = "cni.network";
+
+/// Refuses a closed pool.
+pub(crate) fn open_check(pool: &Pool) -> Result<(), Rejection> {
+    if !pool.is_closed() {
+        return Ok(());
+    }
+    Err(Rejection::PoolClosed {
+        tenant: pool.spec.tenant.clone(),
+        pool: pool.spec.name.clone(),
+    })
+}
+
+impl State {
+    pub(crate) fn pool_open(
+        &mut self,
+        who: Actor<'_>,
+        tenant: &Name,
+        pool: &Name,
+    ) -> Result<Outcome, Rejection> {
+        let id = self.pool_get(tenant, pool)?;
+        self.pool_open_commit(who, id);
+        Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
+    }
+
+    /// Opens a closed pool, and the blocks that hosts have of it.
+    pub(crate) fn pool_open_commit(&mut self, who: Actor<'_>, id: PoolId) {
+        if !self.tables.pool(id).is_closed() {
+            return;
+        }
+        let children = self.pool_index(id).held.children.iter().map(|(_, id)| *id);
+        let blocks = children.filter(|child| self.tables.pool(*child).is_host_block());
+        let pools: Vec<PoolId> = blocks.chain([id]).collect();
+        self.pools_open(who, pools);
+    }
+
+    /// Opens all pools. From now on new pools start open.
+    pub(crate) fn recovery_end(&mut self, who: Actor<'_>) -> Outcome {
+        if self.meta.recovering {
+            self.revision_open();
+            self.meta.recovering = false;
+            let pools = self.tables.pools.iter().map(|(id, _)| id).collect();
+            self.pools_open(who, pools);
+        }
+        Outcome::RecoveryEnded(self.recovery())
+    }
+
+    fn pools_open(&mut self, who: Actor<'_>, pools: Vec<PoolId>) {
+        let at_ms = self.meta.clock.now_ms();
+        for id in pools {
+            if self.tables.pool(id).is_closed() {
+                self.closure_set(who, id, Closure::Reopened { at_ms });
+            }
+        }
+    }
+
+    pub(crate) fn closure_set(&mut self, who: Actor<'_>, id: PoolId, closure: Closure) {
+        let pool = Pool {
+            closure,
+            revision: self.revision_open(),
+            updated_at_ms: self.meta.clock.wall_ms(),
+            ..self.tables.pool(id).clone()
+        };
+        let tenant = self.tables.tenant(pool.tenant).text;
+        let happened = Happened::of(EventKind::PoolChanged, tenant, pool.text);
+        self.pool_replace(id, pool);
+        self.event_push(who, happened);
+    }
+
+    /// Whether a new pool starts closed. The lost cluster may have had it, with addresses that are still in use.
+    pub(super) fn closure_of_new(
+        &self,
+        spec: &PoolSpec,
+        parent: Option<PoolId>,
+        origin: Origin,
+    ) -> Closure {
+        let is_closed = match parent.map(|id| self.tables.pool(id)) {
+            Some(parent) if parent.is_closed() => true,
+            // A late host's block in a pool that is open again.
+            Some(_) if spec.keep_empty_seconds.is_some() => false,
+            Some(_) | None => {
+                self.meta.recovering
+                    && (origin == Origin::Recovery || spec.labels.contains_key(CNI_NETWORK_LABEL))
+            }
+        };
+        if is_closed {
+            let since_ms = self.meta.clock.wall_ms();
+            Closure::Closed { since_ms }
+        } else {
+            Closure::Never
+        }
+    }
+}
+
+/// Why a pool is created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// It is new.
+    Request,
+    /// It is in use already, and the backup lacks it.
+    Recovery,
+}

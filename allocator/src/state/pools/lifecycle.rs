@@ -1,0 +1,51 @@
+//! What a pool says of grace and leases: what is allowed, and when it is the same.
+
+use crate::state::validation;
+use crate::state::validation::Problems;
+use crate::types::{PoolLifecycle, ReclaimPolicy};
+
+/// What is said of grace and leases does not contradict itself.
+pub(crate) fn check_lifecycle(lifecycle: &PoolLifecycle, problems: &mut Problems) {
+    if lifecycle.grace_max() < lifecycle.grace() {
+        problems.add(
+            &"graceSeconds",
+            "it is above the pool's own bound",
+            &format_args!("0 to {}", lifecycle.grace_max()),
+        );
+    }
+    if lifecycle.policy() == ReclaimPolicy::Retain && !lifecycle.retain_allowed() {
+        problems.add(
+            &"reclaimPolicy",
+            "the pool does not allow Retain",
+            &"Delete, or allowRetain true or absent",
+        );
+    }
+    if lifecycle.max_ttl_seconds == Some(0) {
+        problems.add(
+            &"maxTtlSeconds",
+            "a lease of no time holds nothing",
+            &format_args!("1 to {}, or absent", u32::MAX),
+        );
+    }
+}
+
+/// The first field in which what is said of grace and leases differs.
+pub(crate) fn lifecycle_difference(
+    there: &PoolLifecycle,
+    asked: &PoolLifecycle,
+) -> Option<&'static str> {
+    let fields = [
+        ("graceSeconds", there.grace() == asked.grace()),
+        ("reclaimPolicy", there.policy() == asked.policy()),
+        ("maxGraceSeconds", there.grace_max() == asked.grace_max()),
+        (
+            "allowRetain",
+            there.retain_allowed() == asked.retain_allowed(),
+        ),
+        (
+            "maxTtlSeconds",
+            there.max_ttl_seconds == asked.max_ttl_seconds,
+        ),
+    ];
+    validation::difference(fields)
+}

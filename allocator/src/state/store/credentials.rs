@@ -1,0 +1,42 @@
+//! The writes of passes.
+
+use crate::record::{Credential, CredentialId, table};
+use crate::state::State;
+
+use super::journal::Undo;
+
+impl State {
+    pub(crate) fn credential_insert(&mut self, credential: Credential) -> CredentialId {
+        let id = self.tables.credentials.next_id();
+        self.credential_put(id, credential);
+        self.note(Undo::CredentialInserted(id));
+        id
+    }
+
+    pub(crate) fn credential_put(&mut self, id: CredentialId, credential: Credential) {
+        self.index
+            .credentials
+            .add(id, &credential)
+            .expect("a plan only makes what contradicts nothing");
+        self.digest_add(table::PASSES, u64::from(id), &credential);
+        self.tables
+            .credentials
+            .insert_at(id, credential, self.epoch);
+    }
+
+    pub(crate) fn credential_remove(&mut self, id: CredentialId) {
+        self.access_lost = self.access_lost.saturating_add(1);
+        let credential = self.tables.credentials.remove(id, self.epoch);
+        self.index.credentials.remove(id, &credential);
+        self.digest_subtract(table::PASSES, u64::from(id), &credential);
+        self.note(Undo::CredentialRemoved(id, credential));
+    }
+
+    /// Puts a pass in its place that differs only in when it was used.
+    pub(crate) fn credential_replace(&mut self, id: CredentialId, credential: Credential) {
+        self.digest_add(table::PASSES, u64::from(id), &credential);
+        let before = self.tables.credentials.replace(id, credential, self.epoch);
+        self.digest_subtract(table::PASSES, u64::from(id), &before);
+        self.note(Undo::CredentialReplaced(id, before));
+    }
+}

@@ -1,0 +1,52 @@
+//! Where passes are found.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::record::{Credential, CredentialId};
+use crate::state::store::tables::Contradiction;
+use crate::types::{Bearer, CredentialKind, Name};
+
+/// See the module.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct CredentialIndex {
+    pub(crate) names: BTreeMap<(CredentialKind, Name), CredentialId>,
+    pub(crate) bearers: BTreeMap<Bearer, CredentialId>,
+    pub(crate) serials: BTreeMap<u64, CredentialId>,
+    /// By when they end.
+    pub(crate) ends: BTreeSet<(u64, CredentialId)>,
+}
+
+impl CredentialIndex {
+    pub(crate) fn add(
+        &mut self,
+        id: CredentialId,
+        credential: &Credential,
+    ) -> Result<(), Contradiction> {
+        let spec = &credential.spec;
+        let name = (spec.bearer.kind(), spec.name.clone());
+        let there = [
+            self.names.insert(name, id),
+            self.bearers.insert(spec.bearer.clone(), id),
+            self.serials.insert(credential.serial, id),
+        ];
+        self.ends.extend(spec.ends_at_ms.map(|end| (end, id)));
+        if there == [None; 3] {
+            Ok(())
+        } else {
+            Err("two passes have one name, bearer or number")
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: CredentialId, credential: &Credential) {
+        let spec = &credential.spec;
+        let removed = [
+            self.names.remove(&(spec.bearer.kind(), spec.name.clone())),
+            self.bearers.remove(&spec.bearer),
+            self.serials.remove(&credential.serial),
+        ];
+        assert!(removed == [Some(id); 3], "a pass is indexed");
+        if let Some(end) = spec.ends_at_ms {
+            self.ends.remove(&(end, id));
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Where a tenant finds what it holds of other tenants' pools.
+
+use alloc::collections::BTreeSet;
+use core::ops::Bound::{Excluded, Included, Unbounded};
+
+use crate::record::{AllocationId, Pool, PoolId, TenantId};
+use crate::state::store::tables::Tables;
+use crate::types::{Address, Prefix};
+
+use super::usage::Step;
+
+/// Holds of claims and child pools whose tenant is not that of the pool, by holder and block.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct CrossTenantIndex {
+    allocations: BTreeSet<(TenantId, Prefix, AllocationId)>,
+}
+
+impl CrossTenantIndex {
+    /// What a tenant holds of a pool comes or goes.
+    pub(crate) fn change(
+        &mut self,
+        tables: &Tables,
+        pool: PoolId,
+        allocation: (TenantId, Prefix, AllocationId),
+        step: Step,
+    ) {
+        match step {
+            Step::Comes if tables.pool(pool).tenant == allocation.0 => false,
+            Step::Comes => self.allocations.insert(allocation),
+            Step::Goes => self.allocations.remove(&allocation),
+        };
+    }
+
+    /// A child pool comes or goes, and with it that it holds its block.
+    pub(crate) fn child_change(&mut self, tables: &Tables, pool: &Pool, step: Step) {
+        if let (Some((parent, allocation)), Some(block)) = (pool.parent, pool.blocks.first()) {
+            self.change(tables, parent, (pool.tenant, block.cidr, allocation), step);
+        }
+    }
+
+    /// Those of a tenant after one of them, by address.
+    pub(crate) fn after(
+        &self,
+        tenant: TenantId,
+        after: Option<(Prefix, AllocationId)>,
+    ) -> impl Iterator<Item = (Prefix, AllocationId)> {
+        let lowest = Prefix::around(Address::from([0; 4]), 0).expect("IPv4 as a whole is a block");
+        let start = match after {
+            None => Included((tenant, lowest, 0)),
+            Some((block, id)) => Excluded((tenant, block, id)),
+        };
+        self.allocations
+            .range((start, Unbounded))
+            .take_while(move |(holder, ..)| *holder == tenant)
+            .map(|(_, block, id)| (*block, *id))
+    }
+
+    /// Those of a tenant that lie in a block, by address.
+    pub(crate) fn inside(
+        &self,
+        tenant: TenantId,
+        block: Prefix,
+    ) -> impl Iterator<Item = AllocationId> {
+        let last = (tenant, Prefix::single(block.last()), AllocationId::MAX);
+        self.allocations
+            .range((tenant, block, 0)..=last)
+            .map(|(.., id)| *id)
+    }
+
+    /// Those of a tenant that contain a block, the widest first: one look for each length.
+    pub(crate) fn around(
+        &self,
+        tenant: TenantId,
+        block: Prefix,
+    ) -> impl Iterator<Item = AllocationId> {
+        (0..=block.length())
+            .filter_map(move |length| Prefix::around(block.first(), length))
+            .flat_map(move |wider| {
+                self.allocations
+                    .range((tenant, wider, 0)..=(tenant, wider, AllocationId::MAX))
+                    .map(|(.., id)| *id)
+            })
+    }
+}

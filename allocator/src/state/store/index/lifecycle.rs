@@ -1,0 +1,145 @@
+//! Where holds are found by their life: what is kept, for whom and since when, and what is due.
+
+use alloc::collections::BTreeMap;
+
+use crate::ordered_index::{Key, OrderedIndex};
+use crate::record::{Allocation, AllocationId, PoolId, TenantId};
+use crate::state::store::keys::{Holding, SERIAL_BITS, due_key, end_key, kept_key, kept_name_key};
+use crate::state::store::tables::{Contradiction, Tables};
+use crate::types::{Name, Prefix};
+
+/// See the module. Each of these has only the holds that it concerns: a claim that has no lease and is
+/// not kept is in none.
+#[derive(Debug, Default)]
+pub(crate) struct LifecycleIndex {
+    /// Kept blocks by (tenant, pool), holder and length, the one released last first.
+    pub(crate) kept: OrderedIndex,
+    /// Kept blocks by tenant and name of the claim, the one released last first.
+    pub(crate) names: OrderedIndex,
+    /// Kept blocks by generation.
+    pub(crate) generations: BTreeMap<u64, AllocationId>,
+    /// Holds that the clock will do something to, by when.
+    pub(crate) due: OrderedIndex,
+    /// Holds that will end, by pool and when.
+    pub(crate) ends: OrderedIndex,
+}
+/// How many of a holder's kept blocks a claim of it looks at, the last released first.
+const LOOKED_AT_MAX: usize = 64;
+
+impl LifecycleIndex {
+    pub(crate) fn add(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) -> Result<(), Contradiction> {
+        if allocation.kept().is_some() {
+            let added = self
+                .kept
+                .insert(kept_key(allocation), id, tables.kept_keys())
+                && self
+                    .names
+                    .insert(kept_name_key(allocation), id, tables.kept_name_keys());
+            if !added {
+                return Err("two releases have one number");
+            }
+            self.generations.insert(allocation.generation, id);
+        }
+        if allocation.due_ms().is_some() {
+            let added = self
+                .due
+                .insert(due_key(id, allocation), id, tables.due_keys())
+                && self
+                    .ends
+                    .insert(end_key(id, allocation), id, tables.end_keys());
+            if !added {
+                return Err("a hold is due twice");
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove(&mut self, id: AllocationId, allocation: &Allocation) {
+        if allocation.kept().is_some() {
+            let removed = [
+                self.kept.remove(kept_key(allocation), id),
+                self.names.remove(kept_name_key(allocation), id),
+                self.generations.remove(&allocation.generation) == Some(id),
+            ];
+            assert!(
+                removed == [true; 3],
+                "a kept block is indexed by its holder, its claim and its generation"
+            );
+        }
+        if allocation.due_ms().is_some() {
+            let removed = [
+                self.due.remove(due_key(id, allocation), id),
+                self.ends.remove(end_key(id, allocation), id),
+            ];
+            assert!(removed == [true; 2], "what is due is indexed by its time");
+        }
+    }
+
+    /// The block of a length that the holder released last, of those that will do.
+    pub(crate) fn kept_for(
+        &self,
+        tables: &Tables,
+        holding: &Holding<'_>,
+        length: u8,
+        will_do: impl Fn(Prefix) -> bool,
+    ) -> Option<AllocationId> {
+        if self.kept.is_empty() {
+            return None;
+        }
+        let first = holding.key(u64::from(length) << SERIAL_BITS);
+        let of_holder = |id: &AllocationId| {
+            let found = kept_key(tables.allocation(*id));
+            (found.head, found.text) == (first.head, first.text)
+                && found.tail >> SERIAL_BITS == u64::from(length)
+        };
+        self.kept
+            .after(first, tables.kept_keys())
+            .take(LOOKED_AT_MAX)
+            .take_while(of_holder)
+            .find(|id| will_do(tables.allocation(*id).block))
+    }
+
+    /// The block is kept for that holder.
+    pub(crate) fn is_kept_for(allocation: &Allocation, holding: &Holding<'_>) -> bool {
+        let wanted = holding.key(0);
+        allocation.kept().is_some() && {
+            let found = kept_key(allocation);
+            (found.head, found.text) == (wanted.head, wanted.text)
+        }
+    }
+
+    /// The block of a claim's name that was released last.
+    pub(crate) fn kept_of_name(
+        &self,
+        tables: &Tables,
+        tenant: TenantId,
+        name: &Name,
+    ) -> Option<AllocationId> {
+        let first = Key::text(u64::from(tenant), name.as_str());
+        let id = self.names.after(first, tables.kept_name_keys()).next()?;
+        let found = kept_name_key(tables.allocation(id));
+        ((found.head, found.text) == (first.head, first.text)).then_some(id)
+    }
+
+    /// The hold that the clock will do something to next.
+    pub(crate) fn first_due(&self, tables: &Tables) -> Option<AllocationId> {
+        self.due.after(Key::number(0), tables.due_keys()).next()
+    }
+
+    /// The holds of a pool that have an end, the first before the others.
+    pub(crate) fn ends_of(
+        &self,
+        tables: &Tables,
+        pool: PoolId,
+    ) -> impl Iterator<Item = AllocationId> {
+        let first = Key::number(u64::from(pool) << 32_u32);
+        self.ends
+            .after(first, tables.end_keys())
+            .take_while(move |id| tables.allocation(*id).pool == pool)
+    }
+}

@@ -1,0 +1,76 @@
+//! What a hold adds to the counts of its pool, and takes from them.
+
+use alloc::collections::BTreeSet;
+
+use crate::record::{Allocation, Holder, PoolId};
+use crate::types::{ClaimCounts, Count, Phase, Prefix, minus, plus};
+
+/// What is counted comes or goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Step {
+    Comes,
+    Goes,
+}
+
+impl Step {
+    pub(crate) fn addresses(self, sum: &mut Count, part: Count) {
+        *sum = match self {
+            Self::Comes => plus(*sum, part),
+            Self::Goes => minus(*sum, part),
+        };
+    }
+
+    pub(crate) fn number(self, sum: &mut u64, part: u64) {
+        *sum = match self {
+            Self::Comes => sum.saturating_add(part),
+            Self::Goes => sum.saturating_sub(part),
+        };
+    }
+}
+
+/// What is held of a pool.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Held {
+    /// By claims and child pools.
+    pub(crate) allocated: Count,
+    pub(crate) in_use: Count,
+    pub(crate) released: Count,
+    pub(crate) reserved: Count,
+    pub(crate) claims: ClaimCounts,
+    /// Child pools by address.
+    pub(crate) children: BTreeSet<(Prefix, PoolId)>,
+}
+
+impl Held {
+    pub(crate) fn change(&mut self, allocation: &Allocation, step: Step) {
+        let size = allocation.block.size();
+        let (addresses, claims) = match (&allocation.holder, allocation.phase) {
+            (Holder::Reservation { .. }, _) => (&mut self.reserved, None),
+            (Holder::Child { pool }, _) => {
+                let child = (allocation.block, *pool);
+                match step {
+                    Step::Comes => self.children.insert(child),
+                    Step::Goes => self.children.remove(&child),
+                };
+                (&mut self.allocated, None)
+            }
+            (Holder::Claim(claim), _) if claim.asked.reservation => {
+                (&mut self.reserved, Some(&mut self.claims.allocated))
+            }
+            (Holder::Claim(_), Phase::Released) => {
+                (&mut self.released, Some(&mut self.claims.released))
+            }
+            (Holder::Claim(_), phase @ (Phase::Allocated | Phase::InUse)) => {
+                if phase == Phase::InUse {
+                    step.addresses(&mut self.in_use, size);
+                    step.number(&mut self.claims.in_use, 1);
+                }
+                (&mut self.allocated, Some(&mut self.claims.allocated))
+            }
+        };
+        step.addresses(addresses, size);
+        if let Some(claims) = claims {
+            step.number(claims, 1);
+        }
+    }
+}

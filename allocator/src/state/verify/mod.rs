@@ -1,0 +1,426 @@
+//! Recomputing everything the slow way.
+
+mod lifecycle;
+mod owners;
+mod pools;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use crate::ordered_index::{Key, OrderedIndex};
+use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
+use crate::snapshot::{LoadError, Snapshot};
+use crate::state::store::index::credentials::CredentialIndex;
+use crate::state::store::index::ended::EndedIndex;
+use crate::state::store::index::usage::{Held, Step};
+use crate::state::store::index::usage_change;
+use crate::state::store::interner::{TextIndex, id_of};
+use crate::state::store::memory::MemoryCounts;
+use crate::state::store::persistence::index_past;
+use crate::types::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, count, plus};
+
+use super::State;
+
+/// An invariant that does not hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VerifyFailure {
+    /// Its number in the list at the top of the module [`crate::state`].
+    pub invariant: u8,
+    /// What was found.
+    pub detail: String,
+}
+
+impl fmt::Display for VerifyFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "invariant {} does not hold: {}",
+            self.invariant, self.detail
+        )
+    }
+}
+
+impl core::error::Error for VerifyFailure {}
+
+pub(crate) fn check(
+    allocations: bool,
+    invariant: u8,
+    detail: impl FnOnce() -> String,
+) -> Result<(), VerifyFailure> {
+    if allocations {
+        Ok(())
+    } else {
+        Err(VerifyFailure {
+            invariant,
+            detail: detail(),
+        })
+    }
+}
+
+/// The holds of each pool.
+pub(crate) type AllocationsByPool<'a> = BTreeMap<PoolId, Vec<(AllocationId, &'a Allocation)>>;
+
+impl State {
+    /// Recomputes everything from the records and compares. Costs far more than any command: for
+    /// tests, and for a state made of a cut.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify(&self) -> Result<(), VerifyFailure> {
+        let allocations = self.verify_allocations()?;
+        self.verify_roots()?;
+        self.verify_children()?;
+        self.verify_sums(&allocations)?;
+        self.verify_strategies(&allocations)?;
+        self.verify_withheld(&allocations)?;
+        self.verify_network_configs()?;
+        self.verify_usage()?;
+        self.verify_indexes()?;
+        self.verify_pool_indexes()?;
+        self.verify_lifecycle()?;
+        self.verify_owners()?;
+        self.verify_suspects()?;
+        self.verify_events()?;
+        self.verify_texts()?;
+        check(self.memory == MemoryCounts::of(&self.tables), 18, || {
+            String::from("the memory counts are not the sums over the records")
+        })?;
+        let sum = self.as_it_is().sum_of_records();
+        check(self.sum == sum, 11, || {
+            String::from("the digest is not the sum over the records")
+        })
+    }
+
+    /// The audit of a cut, and that its pages make the same state.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
+        let loaded =
+            Self::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
+                invariant: 12,
+                detail: format!("{error}"),
+            })?;
+        check(loaded.digest() == snapshot.digest(), 12, || {
+            String::from("the pages of the cut make another state")
+        })?;
+        loaded.verify()
+    }
+
+    /// Invariants 1, 5 and 8. The holds of each pool, by address.
+    fn verify_allocations(&self) -> Result<AllocationsByPool<'_>, VerifyFailure> {
+        let mut pools = AllocationsByPool::new();
+        let mut generations = BTreeSet::new();
+        for (id, allocation) in self.tables.allocations.iter() {
+            let unique = generations.insert(allocation.generation)
+                && allocation.generation <= self.meta.generation;
+            check(unique, 8, || {
+                format!(
+                    "{} has generation {}",
+                    allocation.block, allocation.generation
+                )
+            })?;
+            check(allocation.revision <= self.meta.revision, 8, || {
+                format!(
+                    "{} is of revision {}",
+                    allocation.block, allocation.revision
+                )
+            })?;
+            pools
+                .entry(allocation.pool)
+                .or_default()
+                .push((id, allocation));
+        }
+        for (pool, allocations) in &mut pools {
+            allocations.sort_by_key(|(_, allocation)| allocation.block);
+            let record = self.tables.pools.get(*pool);
+            for (_, allocation) in allocations.iter() {
+                let inside =
+                    record.is_some_and(|record| record.block_of(allocation.block).is_some());
+                check(inside, 1, || {
+                    format!("{} does not lie in pool {pool}", allocation.block)
+                })?;
+            }
+            for ((_, one), (_, other)) in allocations.iter().zip(allocations.iter().skip(1)) {
+                check(!one.block.overlaps(other.block), 1, || {
+                    format!("{} and {} overlap", one.block, other.block)
+                })?;
+            }
+        }
+        for (id, pool) in self.tables.pools.iter() {
+            let index = self.index.pool(id);
+            let tries = index.map_or(&[][..], |index| &index.tries);
+            check(tries.len() == pool.blocks.len(), 5, || {
+                format!("pool {id} has {} tries", tries.len())
+            })?;
+            for trie in tries {
+                trie.verify(&self.index.nodes)
+                    .map_err(|broken| VerifyFailure {
+                        invariant: 5,
+                        detail: format!("{}: trie invariant {broken}", trie.cidr()),
+                    })?;
+            }
+            for (allocation_id, allocation) in pools.get(&id).into_iter().flatten() {
+                let found = index.and_then(|index| {
+                    index
+                        .trie(allocation.block)?
+                        .covering(&self.index.nodes, allocation.block)
+                });
+                check(found == Some(*allocation_id), 5, || {
+                    format!("the trie does not lead to {}", allocation.block)
+                })?;
+            }
+        }
+        Ok(pools)
+    }
+
+    /// Invariant 2.
+    fn verify_roots(&self) -> Result<(), VerifyFailure> {
+        let mut roots: BTreeMap<(TenantId, &Name), Vec<(Prefix, PoolId)>> = BTreeMap::new();
+        let mut blocks = 0_usize;
+        for (id, pool) in self
+            .tables
+            .pools
+            .iter()
+            .filter(|(_, pool)| pool.parent.is_none())
+        {
+            let domain = roots.entry((pool.tenant, &pool.space)).or_default();
+            domain.extend(pool.blocks.iter().map(|block| (block.cidr, id)));
+            blocks = blocks.saturating_add(pool.blocks.len());
+        }
+        for ((tenant, space), domain) in &mut roots {
+            domain.sort_unstable();
+            for (one, other) in domain.iter().zip(domain.iter().skip(1)) {
+                check(!one.0.overlaps(other.0), 2, || {
+                    format!("{} and {} overlap", one.0, other.0)
+                })?;
+            }
+            for (cidr, id) in domain.iter() {
+                let key = (*tenant, (*space).clone(), *cidr);
+                check(self.index.roots.get(&key) == Some(id), 7, || {
+                    format!("root {cidr} is not indexed")
+                })?;
+            }
+        }
+        check(self.index.roots.len() == blocks, 7, || {
+            String::from("more roots are indexed than there are")
+        })
+    }
+
+    /// Invariant 3.
+    fn verify_children(&self) -> Result<(), VerifyFailure> {
+        for (id, pool) in self.tables.pools.iter() {
+            let sound = match pool.parent {
+                None => pool.depth == 1,
+                Some((parent, allocation)) => self.child_is_sound(id, pool, parent, allocation),
+            };
+            check(sound, 3, || format!("pool {}", pool.spec.name))?;
+            let revisions =
+                pool.created_revision <= pool.revision && pool.revision <= self.meta.revision;
+            check(revisions, 8, || {
+                format!("revision of pool {}", pool.spec.name)
+            })?;
+        }
+        for (id, allocation) in self.tables.allocations.iter() {
+            if let Holder::Child { pool } = allocation.holder {
+                let child = self.tables.pools.get(pool);
+                check(
+                    child.is_some_and(|child| child.parent == Some((allocation.pool, id))),
+                    3,
+                    || format!("{}", allocation.block),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    fn child_is_sound(
+        &self,
+        id: PoolId,
+        pool: &Pool,
+        parent: PoolId,
+        allocation: AllocationId,
+    ) -> bool {
+        let (Some(parent), Some(allocation)) = (
+            self.tables.pools.get(parent),
+            self.tables.allocations.get(allocation),
+        ) else {
+            return false;
+        };
+        let blocks: Vec<Prefix> = pool.blocks.iter().map(|block| block.cidr).collect();
+        allocation.holder == Holder::Child { pool: id }
+            && blocks == [allocation.block]
+            && pool.family == parent.family
+            && pool.space == parent.space
+            && Some(pool.depth) == parent.depth.checked_add(1)
+    }
+
+    /// Invariant 4.
+    fn verify_sums(&self, allocations: &AllocationsByPool<'_>) -> Result<(), VerifyFailure> {
+        let mut below: BTreeMap<PoolId, Count> = BTreeMap::new();
+        for (_, allocation) in allocations.values().flatten() {
+            let mut next = allocation.claim().map(|_| allocation.pool);
+            while let Some(id) = next {
+                Step::Comes.addresses(below.entry(id).or_default(), allocation.block.size());
+                let above = self.tables.pools.get(id).and_then(|pool| pool.parent);
+                next = above.map(|(parent, _)| parent);
+            }
+        }
+        for (id, pool) in self.tables.pools.iter() {
+            let mut held = Held::default();
+            for (_, allocation) in allocations.get(&id).into_iter().flatten() {
+                held.change(allocation, Step::Comes);
+            }
+            let sizes = pool.blocks.iter().map(|block| block.cidr.size());
+            let same = self.index.pool(id).is_some_and(|index| {
+                index.held == held
+                    && index.held_below == below.get(&id).copied().unwrap_or_default()
+                    && index.total == sizes.fold(Count::ZERO, plus)
+                    && index.available() == index.blocks_available(pool.family.bits())
+            });
+            check(same, 4, || format!("counts of pool {}", pool.spec.name))?;
+        }
+        Ok(())
+    }
+
+    /// Invariant 6.
+    fn verify_usage(&self) -> Result<(), VerifyFailure> {
+        let mut usages: BTreeMap<TenantId, Usage> = self
+            .tables
+            .tenants
+            .iter()
+            .map(|(id, _)| (id, Usage::default()))
+            .collect();
+        for (_, pool) in self.tables.pools.iter() {
+            if let Some(usage) = usages.get_mut(&pool.tenant) {
+                usage.pools = usage.pools.saturating_add(1);
+            }
+        }
+        for (_, allocation) in self.tables.allocations.iter() {
+            let usage = allocation
+                .claim()
+                .and_then(|claim| usages.get_mut(&claim.tenant));
+            if let Some(usage) = usage {
+                usage_change(usage, allocation.block, Step::Comes);
+            }
+        }
+        for (id, usage) in &usages {
+            check(self.index.usage(*id) == Some(usage), 6, || {
+                format!("usage of tenant {id}")
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Invariant 7: as many entries as records, in order, each leading to a record of its own.
+    fn verify_indexes(&self) -> Result<(), VerifyFailure> {
+        let (index, tables) = (&self.index, &self.tables);
+        let of_claims = tables
+            .allocations
+            .iter()
+            .filter(|(_, allocation)| {
+                allocation.claim().is_some() && allocation.phase != Phase::Released
+            })
+            .map(|(id, _)| id)
+            .collect();
+        verify_index(
+            "tenants",
+            &index.tenant_names,
+            tables.tenant_keys(),
+            &tables.tenants.iter().map(|(id, _)| id).collect(),
+        )?;
+        verify_index(
+            "pools",
+            &index.pool_names,
+            tables.pool_keys(),
+            &tables.pools.iter().map(|(id, _)| id).collect(),
+        )?;
+        verify_index(
+            "claims",
+            &index.claim_names,
+            tables.claim_keys(),
+            &of_claims,
+        )?;
+        let mut credentials = CredentialIndex::default();
+        for (id, credential) in tables.credentials.iter() {
+            let added = credentials.add(id, credential);
+            check(added.is_ok(), 7, || format!("{added:?}"))?;
+        }
+        check(credentials == index.credentials, 7, || {
+            String::from("the passes")
+        })?;
+        check(index.claims == count(of_claims.len()), 7, || {
+            String::from("the number of claims")
+        })
+    }
+
+    /// Invariant 9.
+    fn verify_events(&self) -> Result<(), VerifyFailure> {
+        let mut before: Option<EventId> = self.meta.dropped;
+        let mut ended = self.tables.ended.iter();
+        for (number, event) in self.tables.events.iter() {
+            let ordered = before.is_none_or(|before| before < event.id())
+                && event.revision <= self.meta.revision;
+            check(ordered, 9, || format!("event {number} is out of order"))?;
+            before = Some(event.id());
+            if event.ends {
+                // With a return the holding before it is gone.
+                let told = ended.next().is_some_and(|(_, ended)| {
+                    (event.kind == EventKind::Returned && ended.generation < event.generation)
+                        || ended.generation == event.generation
+                });
+                check(told, 9, || format!("event {number} ends another holding"))?;
+            }
+        }
+        check(ended.next().is_none(), 9, || {
+            String::from("an ended holding has no event")
+        })
+    }
+
+    /// Invariant 10, and 7 for what has ended.
+    fn verify_texts(&self) -> Result<(), VerifyFailure> {
+        let (mut texts, mut ended) = (TextIndex::default(), EndedIndex::default());
+        index_past(&self.tables, &mut texts, &mut ended).map_err(|what| VerifyFailure {
+            invariant: 10,
+            detail: String::from(what),
+        })?;
+        check(ended == self.index.ended, 7, || {
+            String::from("what has ended")
+        })?;
+        for (place, text) in self.tables.texts.iter() {
+            let id = id_of(place);
+            let counts = |texts: &TextIndex| (texts.references(id), texts.past_tenants(id));
+            check(counts(&self.texts) == counts(&texts), 10, || {
+                format!("what refers to {text:?}")
+            })?;
+            check(self.texts.find(&self.tables, text) == id, 10, || {
+                format!("{text:?} is not interned once")
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// The entries of an index are in order and lead to these records.
+pub(crate) fn verify_index<'a>(
+    name: &str,
+    index: &OrderedIndex,
+    key_of: impl Fn(u32) -> Key<'a>,
+    records: &BTreeSet<u32>,
+) -> Result<(), VerifyFailure> {
+    let entries: Vec<u32> = index.after(Key::number(0), &key_of).collect();
+    let ordered = entries
+        .iter()
+        .zip(entries.iter().skip(1))
+        .all(|(one, other)| key_of(*one) < key_of(*other));
+    check(ordered, 7, || {
+        format!("the index of {name} is out of order")
+    })?;
+    let same = entries.len() == records.len() && entries.iter().all(|id| records.contains(id));
+    check(same, 7, || {
+        format!("the index of {name} leads to other records")
+    })
+}

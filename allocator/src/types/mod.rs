@@ -1,0 +1,32 @@
+//! What the machine is asked and what it answers, as plain types. Nothing here names anything but words.
+
+pub mod access;
+pub mod answer;
+pub mod cascade;
+pub(crate) mod claim;
+pub mod command;
+pub mod count;
+pub mod edit;
+pub mod filter;
+pub mod history;
+pub mod lifecycle;
+pub mod memory;
+pub mod name;
+pub mod network_config;
+pub mod owners;
+mod permission;
+pub(crate) mod pool;
+pub mod prefix;
+pub mod reconcile;
+pub mod recovery;
+pub(crate) mod selector;
+pub mod settings;
+pub(crate) mod tenant;
+pub mod view;
+pub mod watch;
+
+pub(crate) use self::{
+    access::*, answer::*, cascade::*, claim::*, command::*, count::*, edit::*, filter::*,
+    history::*, lifecycle::*, memory::*, name::*, network_config::*, owners::*, pool::*, prefix::*,
+    reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
+};

@@ -1,0 +1,93 @@
+//! What it is to send a command: which deed, and in which tenant.
+
+use super::access::Permission;
+use super::command::{Command, Conditional};
+use super::name::Name;
+
+impl Command {
+    /// What it is to do this; `None` for what nodes do by themselves, for which nobody shows a pass.
+    pub fn permission(&self) -> Option<Permission> {
+        Some(match self {
+            Self::Tick
+            | Self::Form { .. }
+            | Self::ActivateVersion { .. }
+            | Self::Expire { .. }
+            | Self::AccessBegin { .. }
+            | Self::AccessRecover { .. }
+            | Self::MemoryBudget { .. }
+            | Self::CredentialsUsed { .. } => return None,
+            Self::ClaimCreate(_)
+            | Self::ClaimEdit(_)
+            | Self::ClaimRelease(_)
+            | Self::ClaimConfirm(_)
+            | Self::ClaimRenew(_)
+            | Self::OwnerRelease(_)
+            | Self::OwnersReconcile(_)
+            | Self::RecoveryReport(_)
+            | Self::Batch { .. } => Permission::Claim,
+            Self::PoolCreate(_)
+            | Self::PoolDelete { .. }
+            | Self::PoolCascade(_)
+            | Self::PoolEdit(_)
+            | Self::PoolRecover(_)
+            | Self::PoolOpen { .. }
+            | Self::AllocationReclaim(_) => Permission::Manage,
+            Self::TenantCreate(_)
+            | Self::TenantDelete { .. }
+            | Self::TenantEdit(_)
+            | Self::ClockAdvance { .. }
+            | Self::SettingsEdit(_)
+            | Self::TimeCorrect
+            | Self::RecoveryEnd
+            | Self::CredentialCreate(_)
+            | Self::CredentialDelete { .. } => Permission::Administer,
+            Self::IfRevision { change, .. } => match change {
+                Conditional::TenantEdit(_) | Conditional::TenantDelete(_) => Permission::Administer,
+                Conditional::ClaimEdit(_) | Conditional::ClaimRelease(_) => Permission::Claim,
+            },
+        })
+    }
+
+    /// The tenant in which it does something; `None` where it concerns all.
+    pub fn tenant(&self) -> Option<&Name> {
+        match self {
+            Self::Tick
+            | Self::Form { .. }
+            | Self::ActivateVersion { .. }
+            | Self::Expire { .. }
+            | Self::AccessBegin { .. }
+            | Self::AccessRecover { .. }
+            | Self::CredentialsUsed { .. }
+            | Self::MemoryBudget { .. }
+            | Self::TenantCreate(_)
+            | Self::TenantDelete { .. }
+            | Self::TenantEdit(_)
+            | Self::ClockAdvance { .. }
+            | Self::SettingsEdit(_)
+            | Self::TimeCorrect
+            | Self::RecoveryEnd
+            | Self::CredentialCreate(_)
+            | Self::CredentialDelete { .. } => None,
+            Self::ClaimCreate(spec) => Some(&spec.tenant),
+            Self::ClaimEdit(edit) => Some(&edit.tenant),
+            Self::ClaimRelease(release) => Some(&release.tenant),
+            Self::ClaimConfirm(confirm) => Some(&confirm.tenant),
+            Self::ClaimRenew(renew) => Some(&renew.tenant),
+            Self::OwnerRelease(release) => Some(&release.tenant),
+            Self::OwnersReconcile(reconcile) => Some(&reconcile.tenant),
+            Self::Batch { tenant, .. }
+            | Self::PoolDelete { tenant, .. }
+            | Self::PoolOpen { tenant, .. } => Some(tenant),
+            Self::PoolCreate(spec) | Self::PoolRecover(spec) => Some(&spec.tenant),
+            Self::RecoveryReport(report) => Some(&report.tenant),
+            Self::PoolCascade(cascade) => Some(&cascade.tenant),
+            Self::PoolEdit(edit) => Some(&edit.tenant),
+            Self::AllocationReclaim(reclaim) => Some(&reclaim.tenant),
+            Self::IfRevision { change, .. } => match change {
+                Conditional::TenantEdit(_) | Conditional::TenantDelete(_) => None,
+                Conditional::ClaimEdit(edit) => Some(&edit.tenant),
+                Conditional::ClaimRelease(release) => Some(&release.tenant),
+            },
+        }
+    }
+}

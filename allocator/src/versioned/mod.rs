@@ -1,0 +1,135 @@
+//! Fields that came after the first version of a form.
+//!
+//! Commands, records and answers are encoded field after field, without names, so that a new field would change the
+//! bytes of all that is there. One that came with version 2 is marked for it:
+//!
+//! ```text
+//! #[serde(with = "crate::versioned::v2")]
+//! pub ordinary: bool,
+//! ```
+//!
+//! A form is then written by [`Writing`] and read by [`Reading`], each for one version.
+//!
+//! Invariants:
+//! 1. While a new field has its default, the bytes and the digest are those from before there was such a field.
+//! 2. [`Writing`] never leaves out what was stated: it fails, and says which version has a place for it.
+//! 3. [`Reading`] gives a field its default where the version has none.
+//!
+//! A serializer that knows nothing of this writes each such field as an `Option`, which is how the newest version has it.
+
+mod read;
+mod write;
+
+use core::fmt;
+use core::marker::PhantomData;
+
+use serde::de::{self, Deserialize, Deserializer, Visitor};
+use serde::ser::{Serialize, Serializer};
+
+pub use read::{Reading, Seed};
+pub use write::{Writing, Written};
+
+/// What stands in the place of a field, told by the name of a newtype: serde has no other way to say it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Mark {
+    /// The first version that has the field.
+    pub(crate) since: u8,
+    /// It has another value than its default.
+    pub(crate) is_stated: bool,
+}
+
+impl Mark {
+    /// The mark that a newtype's name is; no other newtype begins with `+` or `-`.
+    pub(crate) fn of(name: &str) -> Option<Self> {
+        match name.as_bytes() {
+            [sign @ (b'+' | b'-'), digit] => Some(Self {
+                since: digit.saturating_sub(b'0'),
+                is_stated: *sign == b'+',
+            }),
+            _ => None,
+        }
+    }
+}
+
+/// Names of a version's marks: of a field that is stated, and of one that is not.
+struct Names(&'static str, &'static str);
+
+macro_rules! versions {
+    ($($module:ident: $stated:literal $default:literal),* $(,)?) => {
+        $(
+            #[doc = concat!("For fields that came with version ", stringify!($module), ".")]
+            pub mod $module {
+                use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+                use super::{Names, field_read, field_write};
+
+                const NAMES: Names = Names($stated, $default);
+
+                /// Writes the field.
+                ///
+                /// # Errors
+                /// The serializer's.
+                pub fn serialize<T, S>(value: &T, serializer: S) -> Result<S::Ok, S::Error>
+                where
+                    T: Serialize + Default + PartialEq,
+                    S: Serializer,
+                {
+                    field_write(&NAMES, value, serializer)
+                }
+
+                /// Reads the field.
+                ///
+                /// # Errors
+                /// The deserializer's.
+                pub fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
+                where
+                    T: Deserialize<'de> + Default,
+                    D: Deserializer<'de>,
+                {
+                    field_read(&NAMES, deserializer)
+                }
+            }
+        )*
+    };
+}
+
+versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4" }
+
+fn field_write<T, S>(names: &Names, value: &T, serializer: S) -> Result<S::Ok, S::Error>
+where
+    T: Serialize + Default + PartialEq,
+    S: Serializer,
+{
+    if *value == T::default() {
+        serializer.serialize_newtype_struct(names.1, &None::<&T>)
+    } else {
+        serializer.serialize_newtype_struct(names.0, &Some(value))
+    }
+}
+
+fn field_read<'de, T, D>(names: &Names, deserializer: D) -> Result<T, D::Error>
+where
+    T: Deserialize<'de> + Default,
+    D: Deserializer<'de>,
+{
+    deserializer.deserialize_newtype_struct(names.0, Field(PhantomData))
+}
+
+/// Reads a field, or gives the default where there is none.
+struct Field<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de> + Default> Visitor<'de> for Field<T> {
+    type Value = T;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a field of a later version, or nothing")
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<T, D::Error> {
+        Option::<T>::deserialize(from).map(Option::unwrap_or_default)
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<T, E> {
+        Ok(T::default())
+    }
+}

@@ -1,0 +1,203 @@
+//! A claim that is asked for again, by the rules of each version.
+
+use crate::prelude::*;
+
+type Change = fn(&mut ClaimSpec);
+
+fn selector(zone: &str) -> ClaimFrom {
+    ClaimFrom::Selector(Box::new(PoolSelector {
+        tenant: None,
+        family: None,
+        labels: LabelSelector {
+            requirements: vec![LabelRequirement::In(
+                Box::from("zone"),
+                vec![Box::from(zone)],
+            )],
+        },
+    }))
+}
+
+/// Two pools, and in the first a claim, a reservation and one that somebody owns: all by their exact blocks, as an import
+/// makes them.
+fn imported(mut harness: Harness) -> Harness {
+    let mut pool = living(root("g", "10.0.0.0/24"), grace(300));
+    pool.labels = labels(&[("zone", "a")]);
+    harness.pool(pool);
+    harness.pool(root("h", "10.1.0.0/24"));
+    harness.claim(claim("app1", "g", "10.0.0.16/28"));
+    harness.claim(ClaimSpec {
+        reservation: true,
+        ..claim("gate", "g", "10.0.0.1/32")
+    });
+    harness.claim(ClaimSpec {
+        owner: Some(owner("node-1")),
+        ..claim("pod", "g", "10.0.0.2/32")
+    });
+    harness
+}
+
+fn repeated(harness: &mut Harness, text: &str, change: Change) -> Result<String, String> {
+    let mut spec = claim(text, "g", "");
+    change(&mut spec);
+    match harness.answer(spec).result {
+        Ok(Outcome::ClaimRepeated(view)) => Ok(view.block.to_string()),
+        Err(Rejection::ClaimMismatch { field, .. }) => Err(field),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn what_a_request_leaves_open_is_not_compared() {
+    let mut harness = imported(Harness::newest());
+    let same: [(&str, Change); 13] = rows![
+        "nothing" => |_| {},
+        "length" => |spec| spec.prefix_length = Some(28),
+        "block" => |spec| spec.cidr = Some(block("10.0.0.16/28")),
+        "family" => |spec| spec.family = Some(Family::IPv4),
+        "pool of a tenant" => |spec| spec.from = from_pool("acme/g"),
+        "a selector that means the pool" => |spec| spec.from = selector("a"),
+        "within" => |spec| *spec = within(spec.clone(), "10.0.0.0/24"),
+        "within two halves" => |spec| *spec = within(spec.clone(), "10.0.0.24-10.0.0.40 10.0.0.0-10.0.0.23"),
+        "grace of the pool" => |spec| spec.lifecycle.grace_seconds = Some(300),
+        "policy of the pool" => |spec| spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Delete),
+        "ordinary" => |spec| spec.ordinary = true,
+        "labels" => |spec| spec.labels = labels(&[("a", "b")]),
+        "a lease" => |spec| spec.lifecycle.ttl_seconds = Some(9),
+    ];
+    for (what, change) in same {
+        let block = repeated(&mut harness, "app1", change);
+        assert_eq!(block, Ok("10.0.0.16/28".to_owned()), "{what}");
+    }
+}
+
+#[test]
+fn what_a_request_states_must_be_what_the_claim_has() {
+    let mut harness = imported(Harness::newest());
+    let others: [(&str, Change); 11] = [
+        ("pool", |spec| spec.from = from_pool("h")),
+        ("pool", |spec| spec.from = from_pool("nothing")),
+        ("poolSelector", |spec| spec.from = selector("b")),
+        ("purpose", |spec| spec.reservation = true),
+        ("prefixLength", |spec| spec.prefix_length = Some(27)),
+        ("cidr", |spec| spec.cidr = Some(block("10.0.0.32/28"))),
+        ("within", |spec| {
+            *spec = within(spec.clone(), "10.0.0.0/28 10.0.0.24/29");
+        }),
+        ("family", |spec| spec.family = Some(Family::IPv6)),
+        ("owner", |spec| spec.owner = Some(owner("node-1"))),
+        ("graceSeconds", |spec| {
+            spec.lifecycle.grace_seconds = Some(1)
+        }),
+        ("reclaimPolicy", |spec| {
+            spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
+        }),
+    ];
+    for (field, change) in others {
+        assert_eq!(
+            repeated(&mut harness, "app1", change),
+            Err(field.to_owned())
+        );
+    }
+}
+
+#[test]
+fn an_owner_is_compared_though_it_is_left_open_and_a_purpose_is_not() {
+    let mut harness = imported(Harness::newest());
+    assert_eq!(
+        repeated(&mut harness, "pod", |_| {}),
+        Err("owner".to_owned())
+    );
+    let by_it: Change = |spec| spec.owner = Some(owner("node-1"));
+    assert_eq!(
+        repeated(&mut harness, "pod", by_it),
+        Ok("10.0.0.2/32".to_owned())
+    );
+    assert_eq!(
+        repeated(&mut harness, "gate", |_| {}),
+        Ok("10.0.0.1/32".to_owned())
+    );
+    let ordinary: Change = |spec| spec.ordinary = true;
+    assert_eq!(
+        repeated(&mut harness, "gate", ordinary),
+        Err("purpose".to_owned())
+    );
+}
+
+#[test]
+fn before_version_2_an_open_field_is_a_difference() {
+    let mut harness = imported(Harness::new());
+    assert_eq!(
+        repeated(&mut harness, "app1", |_| {}),
+        Err("cidr".to_owned())
+    );
+    let exact: Change = |spec| spec.cidr = Some(block("10.0.0.16/28"));
+    assert_eq!(
+        repeated(&mut harness, "app1", exact),
+        Ok("10.0.0.16/28".to_owned())
+    );
+}
+
+/// The commands of a log in which the rule changes half way.
+fn log() -> Vec<Command> {
+    let asked = || Command::ClaimCreate(Box::new(claim("app1", "g", "")));
+    vec![
+        Command::TenantCreate(Box::new(tenant(TENANT))),
+        Command::PoolCreate(Box::new(root("g", "10.0.0.0/24"))),
+        Command::ClaimCreate(Box::new(claim("app1", "g", "10.0.0.16/28"))),
+        asked(),
+        Command::ActivateVersion { version: 2 },
+        asked(),
+        Command::ClaimCreate(Box::new(claim("app2", "g", "28"))),
+        Command::TenantDelete {
+            tenant: name("nobody"),
+        },
+    ]
+}
+
+fn apply(state: &mut State, log: &[Command], from: usize) -> Vec<bool> {
+    let entries = log.iter().enumerate().skip(from);
+    let answers = entries.map(|(index, command)| {
+        let index = u64::try_from(index).unwrap();
+        let at = Position {
+            term: 1,
+            node: 1,
+            index,
+        };
+        let answers = state.apply(at, &entry(index * 10, vec![command.clone()]));
+        answers[0].result.is_ok()
+    });
+    answers.collect()
+}
+
+#[test]
+fn a_log_in_which_the_rule_changes_is_decided_alike_from_wherever_it_is_applied() {
+    let log = log();
+    let mut whole = State::new();
+    let answers = apply(&mut whole, &log, 0);
+    let expected = [true, true, true, false, true, true, true, false];
+    assert_eq!(
+        answers, expected,
+        "the same claim is refused before the change and answered after it"
+    );
+    assert_eq!(whole.version(), 2);
+    assert_eq!(whole.activated().unwrap().revision, 4);
+    for cut_after in 0..=log.len() {
+        let mut first = State::new();
+        apply(&mut first, &log[..cut_after], 0);
+        let snapshot = first.snapshot();
+        assert_eq!(snapshot.digest_recount(), snapshot.digest());
+        let mut loaded = State::from_pages(snapshot.pages()).unwrap();
+        let rest = apply(&mut loaded, &log, cut_after);
+        assert_eq!(
+            rest,
+            expected[cut_after..],
+            "from a snapshot after {cut_after}"
+        );
+        assert_eq!(
+            loaded.digest(),
+            whole.digest(),
+            "from a snapshot after {cut_after}"
+        );
+        assert_eq!(loaded.activated(), whole.activated());
+    }
+}

@@ -1,0 +1,245 @@
+//! Fields of a body as the allocator's types. All problems are collected before any is answered.
+//!
+//! Invariant: [`ErrorReported`] is made only when a problem is noted, so a request without problems has all its values.
+
+use std::fmt::{self, Display};
+use std::ops::RangeInclusive;
+
+use allocator::answer::FieldProblem;
+use allocator::command;
+use allocator::name::{
+    self, DESCRIPTION_BYTES_MAX, LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, LABELS_MAX,
+};
+
+use crate::fields;
+use crate::parse::{self, Wrong, shown};
+use crate::problem::Problem;
+
+/// Most problems that an answer shows; a body of a megabyte can have hundreds of thousands.
+const PROBLEMS_SHOWN_MAX: usize = 100;
+
+/// A valid value, or `ErrorReported` if a problem was recorded.
+pub(crate) type Checked<T> = Result<T, ErrorReported>;
+
+/// A problem was noted in the [`Check`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ErrorReported(());
+
+/// The place of an operation in a batch: `operations[3].createClaim`. It becomes text only in a message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FieldPath {
+    pub(crate) index: usize,
+    pub(crate) operation: &'static str,
+}
+
+impl Display for FieldPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "operations[{}].{}", self.index, self.operation)
+    }
+}
+
+/// Collects what is wrong with a request.
+#[derive(Debug, Default)]
+pub(crate) struct Check {
+    /// The parent of the fields; `None` for a whole document.
+    place: Option<FieldPath>,
+    /// The first problems.
+    problems: Vec<FieldProblem>,
+    /// How many came after those.
+    more: usize,
+}
+
+impl Check {
+    /// For the fields below `place`.
+    pub(crate) fn below(place: FieldPath) -> Self {
+        Self {
+            place: Some(place),
+            ..Self::default()
+        }
+    }
+
+    /// The value, unless a problem was noted.
+    pub(crate) fn finish<T>(self, value: Checked<T>) -> Result<T, Problem> {
+        match value {
+            Ok(value) if self.problems.is_empty() => Ok(value),
+            Ok(_) | Err(ErrorReported(())) => {
+                Err(Problem::invalid_fields_of(&self.problems, self.noted()))
+            }
+        }
+    }
+
+    /// Notes what is wrong with a field and goes on.
+    pub(crate) fn note(&mut self, field: &str, problem: impl Display, allowed: impl Display) {
+        if self.problems.len() == PROBLEMS_SHOWN_MAX {
+            self.more += 1;
+            return;
+        }
+        let field = match self.place {
+            None => field.to_owned(),
+            Some(place) => format!("{place}.{field}"),
+        };
+        self.problems.push(FieldProblem {
+            field,
+            problem: problem.to_string(),
+            allowed: allowed.to_string(),
+        });
+    }
+
+    /// How many problems there are so far.
+    fn noted(&self) -> usize {
+        self.problems.len() + self.more
+    }
+
+    /// Notes what is wrong with a field, which then has no value.
+    pub(crate) fn refuse<T>(
+        &mut self,
+        field: &str,
+        problem: impl Display,
+        allowed: impl Display,
+    ) -> Checked<T> {
+        self.note(field, problem, allowed);
+        Err(ErrorReported(()))
+    }
+
+    /// The value of a text: `check.text("owner", text, parse::owner)`.
+    pub(crate) fn text<T>(
+        &mut self,
+        field: &str,
+        text: &str,
+        parse: impl FnOnce(&str) -> Result<T, Wrong>,
+    ) -> Checked<T> {
+        parse(text).or_else(|wrong| self.refuse(field, wrong.problem, wrong.allowed))
+    }
+
+    /// The same for a text that may be absent.
+    pub(crate) fn optional<T>(
+        &mut self,
+        field: &str,
+        text: Option<&str>,
+        parse: impl FnOnce(&str) -> Result<T, Wrong>,
+    ) -> Checked<Option<T>> {
+        text.map(|text| self.text(field, text, parse)).transpose()
+    }
+
+    /// The same for each text of a list, also after the first that is wrong.
+    pub(crate) fn texts<T>(
+        &mut self,
+        field: &str,
+        texts: &[String],
+        parse: impl Fn(&str) -> Result<T, Wrong>,
+    ) -> Checked<Vec<T>> {
+        each(texts, |index, text| {
+            self.text(&format!("{field}[{index}]"), text, &parse)
+        })
+    }
+
+    /// A number with bounds of its own.
+    pub(crate) fn number<T: PartialOrd + Display>(
+        &mut self,
+        field: &str,
+        number: Option<T>,
+        allowed: RangeInclusive<T>,
+    ) -> Checked<Option<T>> {
+        match number {
+            Some(number) if !allowed.contains(&number) => self.refuse(
+                field,
+                format_args!("is {number}"),
+                format_args!("{} to {}", allowed.start(), allowed.end()),
+            ),
+            number => Ok(number),
+        }
+    }
+
+    /// Refuses a list that is too long.
+    pub(crate) fn at_most(&mut self, field: &str, count: usize, max: usize) -> Checked<()> {
+        if count <= max {
+            return Ok(());
+        }
+        let problem = format_args!("has {count} entries");
+        self.refuse(field, problem, format_args!("at most {max}"))
+    }
+
+    pub(crate) fn pool_ref(
+        &mut self,
+        field: &str,
+        pool: &fields::PoolRef,
+    ) -> Checked<command::PoolRef> {
+        let Some(tenant) = &pool.tenant else {
+            let name = self.text(field, &pool.name, parse::name)?;
+            return Ok(command::PoolRef { tenant: None, name });
+        };
+        let tenant = self.text(&format!("{field}.tenant"), tenant, parse::name);
+        let name = self.text(&format!("{field}.name"), &pool.name, parse::name);
+        Ok(command::PoolRef {
+            tenant: Some(tenant?),
+            name: name?,
+        })
+    }
+
+    pub(crate) fn labels(&mut self, field: &str, labels: &fields::Labels) -> Checked<name::Labels> {
+        let before = self.noted();
+        // Only a note: each label is looked at, too.
+        let _noted = self.at_most(field, labels.0.len(), LABELS_MAX);
+        for (key, value) in labels.0.iter().take(LABELS_MAX) {
+            if key.is_empty() || key.len() > LABEL_KEY_BYTES_MAX {
+                let problem = format!("has the key {} of {} bytes", shown(key), key.len());
+                let allowed = format!("keys of 1 to {LABEL_KEY_BYTES_MAX} bytes");
+                self.note(field, problem, allowed);
+            }
+            if value.len() > LABEL_VALUE_BYTES_MAX {
+                let key: String = key.chars().take(LABEL_KEY_BYTES_MAX).collect();
+                let problem = format!("has {} bytes", value.len());
+                let allowed = format!("at most {LABEL_VALUE_BYTES_MAX} bytes");
+                self.note(&format!("{field}.{key}"), problem, allowed);
+            }
+        }
+        if self.noted() > before {
+            return Err(ErrorReported(()));
+        }
+        Ok(labels.into())
+    }
+
+    pub(crate) fn description(&mut self, field: &str, text: &str) -> Checked<Box<str>> {
+        if text.len() > DESCRIPTION_BYTES_MAX {
+            let problem = format!("has {} bytes", text.len());
+            let allowed = format!("at most {DESCRIPTION_BYTES_MAX} bytes");
+            return self.refuse(field, problem, allowed);
+        }
+        Ok(text.into())
+    }
+}
+
+/// Checks every item, also after the first that fails.
+pub(crate) fn each<T, U>(
+    items: &[T],
+    mut check: impl FnMut(usize, &T) -> Checked<U>,
+) -> Checked<Vec<U>> {
+    let items = items.iter().enumerate();
+    let checked: Vec<Checked<U>> = items.map(|(index, item)| check(index, item)).collect();
+    checked.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_very_many_problems_the_first_are_shown_and_all_are_counted() {
+        for (count, shown) in [(100, 100), (101, 100), (350_000, 100)] {
+            let mut check = Check::default();
+            let found = check.texts("within", &vec![String::new(); count], parse::range);
+            let problem = check.finish(found).unwrap_err();
+            assert_eq!(problem.fields().len(), shown);
+            let total = problem
+                .facts
+                .get("fieldsTotal")
+                .and_then(serde_json::Value::as_u64);
+            assert_eq!(total, (count > shown).then_some(count as u64));
+            assert!(
+                problem
+                    .detail
+                    .ends_with(&format!("And {} more.", count - 3))
+            );
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Claims at an even pace, by clients that know every node, while something is done to the cluster.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use allocator::name::Name;
+use anyhow::{Context, Result, anyhow};
+use api::fields::PoolRef;
+use api::requests::ClaimCreate;
+use client::{Client, Options};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+use crate::ledger::Ledger;
+use crate::tenant::Held;
+
+/// Clients that share the pace.
+const CLIENTS: u32 = 10;
+
+/// Clients at work.
+#[derive(Debug)]
+pub struct SteadyLoad {
+    ended: Arc<AtomicBool>,
+    clients: JoinSet<Result<Told>>,
+}
+
+/// What the clients were told.
+#[derive(Debug, Default)]
+pub struct Told {
+    /// All claims.
+    pub ledger: Ledger,
+    /// The longest that one of them took.
+    pub longest: Duration,
+}
+
+impl SteadyLoad {
+    /// Begins: so many claims a second, of single addresses of a pool.
+    pub fn begin(
+        nodes: &[SocketAddr],
+        tenant: &str,
+        pool: &str,
+        claims_a_second: u32,
+    ) -> Result<Self> {
+        Self::begin_with_token(nodes, tenant, pool, claims_a_second, None)
+    }
+
+    /// The same with a token, for a cluster with access control.
+    pub fn begin_with_token(
+        nodes: &[SocketAddr],
+        tenant: &str,
+        pool: &str,
+        claims_a_second: u32,
+        token: Option<&str>,
+    ) -> Result<Self> {
+        let ended = Arc::new(AtomicBool::new(false));
+        let mut clients = JoinSet::new();
+        for number in 0..CLIENTS {
+            let first = usize::try_from(number)? % nodes.len();
+            let in_turn = nodes.iter().cycle().skip(first).take(nodes.len());
+            let options = Options {
+                token: token.map(str::to_owned),
+                ..Options::new(in_turn.map(|node| format!("http://{node}")))
+            };
+            let client = Client::new(&options)?;
+            let tenant = Name::new(tenant).map_err(|_| anyhow!("{tenant} is no name"))?;
+            let (pool, ended) = (pool.to_owned(), Arc::clone(&ended));
+            let mut turns = interval(Duration::from_secs(1) * CLIENTS / claims_a_second);
+            turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            clients.spawn(async move {
+                let mut told = Told::default();
+                let mut count = 0;
+                while !ended.load(Ordering::Acquire) {
+                    turns.tick().await;
+                    count += 1;
+                    let name = format!("steady-{number}-{count}");
+                    let claim = ClaimCreate {
+                        name: Some(name.clone()),
+                        pool: Some(PoolRef {
+                            tenant: None,
+                            name: pool.clone(),
+                        }),
+                        prefix_length: Some(32),
+                        ..ClaimCreate::default()
+                    };
+                    let begun = Instant::now();
+                    let answer = client.claim_create(&tenant, &claim).await;
+                    let claim = answer.with_context(|| name.clone())?.body;
+                    told.longest = told.longest.max(begun.elapsed());
+                    let held = Held::from_claim(&serde_json::to_value(&claim)?)?;
+                    told.ledger.held.insert(name, held);
+                }
+                Ok(told)
+            });
+        }
+        Ok(Self { ended, clients })
+    }
+
+    /// Ends, and says what was told.
+    ///
+    /// # Errors
+    /// A claim failed.
+    pub async fn end(mut self) -> Result<Told> {
+        self.ended.store(true, Ordering::Release);
+        let mut all = Told::default();
+        while let Some(client) = self.clients.join_next().await {
+            let told = client??;
+            all.longest = all.longest.max(told.longest);
+            all.ledger.held.extend(told.ledger.held);
+        }
+        Ok(all)
+    }
+}

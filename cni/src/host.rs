@@ -1,0 +1,302 @@
+//! This machine's side of a network: its files, its name, and a client of ipamd.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use allocator::name::Name;
+use api::requests::{Batch, BatchOperation, ClaimRelease};
+use api::views::{self, Claim, List, TenantRecovery};
+use client::{Answer, Client, Consistency, Filter, Options, Trust};
+
+use crate::call::Attachment;
+use crate::config::ServerConfig;
+use crate::failure::Failure;
+use crate::identity::{CONTAINER, INTERFACE, MACHINE, NETWORK, POD_OWNER};
+use crate::state::{Held, NetworkState, Record, machine_id, node_file};
+use crate::token;
+
+/// How long one node may take before the next is asked. A call that has less time asks each of them in it.
+const ATTEMPT_MAX: Duration = Duration::from_millis(2_500);
+/// How long a connection may take. A dead machine answers nothing.
+const CONNECT_MAX: Duration = Duration::from_millis(500);
+/// Most releases in one request.
+const RELEASES_MAX: usize = 1_000;
+
+/// See the module.
+#[derive(Debug)]
+pub(crate) struct Host {
+    pub(crate) network: String,
+    pub(crate) state: NetworkState,
+    pub(crate) reach: ServerConfig,
+    pub(crate) tenant: Name,
+    /// The machine's name in the cluster: the first part of its owners.
+    pub(crate) node: String,
+    /// The machine's id.
+    pub(crate) machine: String,
+    pub(crate) client: Client,
+    /// The endpoint that is asked first.
+    first: String,
+}
+
+impl Host {
+    /// Nothing is sent yet. Each call of the client ends after `deadline`.
+    pub(crate) fn new(
+        state_dir: &Path,
+        network: &str,
+        reach: ServerConfig,
+        deadline: Duration,
+    ) -> Result<Self, Failure> {
+        let state = NetworkState::new(state_dir, network);
+        let token = reach.token_file.as_deref().map(token::read).transpose()?;
+        let tenant = Name::new(&reach.tenant).map_err(|error| {
+            Failure::config(format!("ipam.tenant is {:?}: {error}", reach.tenant))
+        })?;
+        let node = node(&reach, token.as_deref(), state_dir)?;
+        let mut endpoints = reach.endpoints.clone();
+        let last = state.endpoint();
+        if let Some(place) = endpoints.iter().position(|one| Some(one) == last.as_ref()) {
+            endpoints.rotate_left(place);
+        }
+        let client = connect(&endpoints, token, reach.ca_file.as_deref(), deadline)?;
+        Ok(Self {
+            network: network.to_owned(),
+            machine: machine_id(state_dir)?,
+            first: endpoints.into_iter().next().unwrap_or_default(),
+            state,
+            reach,
+            tenant,
+            node,
+            client,
+        })
+    }
+
+    /// Remembers which endpoint answers, so that the next call does not begin with a dead one.
+    pub(crate) fn endpoint_remember(&self) {
+        let answering = self.client.endpoint_answering();
+        if answering.trim_end_matches('/') != self.first.trim_end_matches('/') {
+            let stated = self.reach.endpoints.iter();
+            let mut stated = stated.filter(|one| one.trim_end_matches('/') == answering);
+            // Without it the next call is slower, no more.
+            drop(stated.next().map(|one| self.state.endpoint_remember(one)));
+        }
+    }
+
+    /// Gives holdings back; for each what stood in the way. One that has ended already counts as given back.
+    pub(crate) async fn release(
+        &self,
+        claims: &[&Held],
+    ) -> Result<Vec<Option<Failure>>, client::Error> {
+        let mut told = Vec::with_capacity(claims.len());
+        for some in claims.chunks(RELEASES_MAX) {
+            let operations = some.iter().map(|held| BatchOperation {
+                release_claim: Some(ClaimRelease {
+                    name: held.name.clone(),
+                    generation: Some(held.generation),
+                }),
+                ..BatchOperation::default()
+            });
+            let batch = Batch {
+                atomic: false,
+                operations: operations.collect(),
+            };
+            let answer = self.client.batch_apply(&self.tenant, &batch).await?;
+            told.extend(answer.body.results.iter().map(refusal));
+        }
+        Ok(told)
+    }
+
+    /// The tenant's recovery state. None if the cluster was never restored, or is a 0.2.0 without this route.
+    pub(crate) async fn recovery(&self) -> Result<Option<TenantRecovery>, client::Error> {
+        let client = self.client.with_consistency(Consistency::Linearizable);
+        match client.tenant_recovery_show(&self.tenant).await {
+            Ok(shown) => Ok(Some(shown.body).filter(|body| body.restore_revision.is_some())),
+            Err(client::Error::Refused(problem)) if problem.status == 404 => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// All claims that a filter leaves, page after page.
+    pub(crate) async fn claims(&self, filter: Filter) -> Result<Vec<Claim>, client::Error> {
+        let client = self.client.with_consistency(Consistency::Linearizable);
+        all_pages(filter, async |filter| {
+            client.claim_list(&self.tenant, filter).await
+        })
+        .await
+    }
+
+    /// What is held under this machine's name in this network, be it by another machine of that name.
+    pub(crate) async fn under_its_name(&self) -> Result<Vec<Claim>, client::Error> {
+        let prefix = format!("{}/{}", self.node, self.network);
+        let mut claims = self.claims(Filter::new().by("ownerPrefix", prefix)).await?;
+        if self.reach.sticky {
+            let labels = format!("{MACHINE}={},{NETWORK}={}", self.machine, self.network);
+            let filter = Filter::new().by("ownerPrefix", POD_OWNER);
+            claims.extend(self.claims(filter.by("labelSelector", labels)).await?);
+        }
+        Ok(claims)
+    }
+
+    /// What attachments of this very machine hold in this network.
+    pub(crate) async fn own(&self) -> Result<Vec<(Attachment, Claim)>, client::Error> {
+        let claims = self.under_its_name().await?.into_iter();
+        let own = claims.filter_map(|claim| self.is_own(&claim).map(|own| (own, claim)));
+        Ok(own.collect())
+    }
+
+    /// The attachment of a claim, if it is this machine's: by its label, or, of an imported one, by what is known here.
+    pub(crate) fn is_own(&self, claim: &Claim) -> Option<Attachment> {
+        let label = |key: &str| claim.labels.0.get(key);
+        let attachment = attachment_of(claim)?;
+        let is_own = match label(MACHINE) {
+            Some(machine) => *machine == self.machine,
+            None => self.state.held(&attachment).is_some(),
+        };
+        is_own.then_some(attachment)
+    }
+
+    /// What an attachment holds by ipamd's word.
+    pub(crate) async fn claims_of(&self, record: &Record) -> Result<Vec<Claim>, client::Error> {
+        let mut claims = self
+            .claims(Filter::new().by("owner", record.owner.as_str()))
+            .await?;
+        // A pod that keeps its address may have another container by now.
+        claims.retain(|claim| attachment_of(claim) == Some(record.attachment()));
+        Ok(claims)
+    }
+
+    /// Releases all that an attachment holds.
+    pub(crate) async fn release_record(
+        &self,
+        record: &Record,
+    ) -> Result<Option<Failure>, client::Error> {
+        let claims: Vec<&Held> = record.claims.iter().collect();
+        match self.release(&claims).await?.into_iter().flatten().next() {
+            Some(failure) => Ok(Some(failure)),
+            None => self.release_remaining(record).await,
+        }
+    }
+
+    /// Releases the attachment's claims whose generations the record lacks. A restore and a migration change generations,
+    /// and a release with the old one succeeds without effect.
+    pub(crate) async fn release_remaining(
+        &self,
+        record: &Record,
+    ) -> Result<Option<Failure>, client::Error> {
+        let mut claims = match self.claims_of(record).await {
+            Err(error) if is_tenant_missing(&error) => Vec::new(),
+            claims => claims?,
+        };
+        // Without a record the state directory may be new, and the machine's id with it.
+        if !record.claims.is_empty() {
+            claims.retain(|claim| {
+                let machine = claim.labels.0.get(MACHINE);
+                machine.is_none_or(|machine| *machine == self.machine)
+            });
+        }
+        let claims: Vec<Held> = claims.iter().map(held).collect();
+        let refusals = self.release(&claims.iter().collect::<Vec<_>>()).await?;
+        Ok(refusals.into_iter().flatten().next())
+    }
+}
+
+/// All items of a list.
+pub(crate) async fn all_pages<T>(
+    filter: Filter,
+    page: impl AsyncFn(&Filter) -> Result<Answer<List<T>>, client::Error>,
+) -> Result<Vec<T>, client::Error> {
+    let mut filter = filter.limit(1_000);
+    let mut items = Vec::new();
+    loop {
+        let page = page(&filter).await?.body;
+        items.extend(page.items);
+        match page.next_page_token {
+            Some(token) => filter = filter.page_token(token),
+            None => return Ok(items),
+        }
+    }
+}
+
+pub(crate) fn is_tenant_missing(error: &client::Error) -> bool {
+    error.code() == Some(api::problem::Code::TenantNotFound.entry().name)
+}
+
+/// A client whose calls end after `deadline`.
+pub(crate) fn connect(
+    endpoints: &[String],
+    token: Option<String>,
+    ca_file: Option<&Path>,
+    deadline: Duration,
+) -> Result<Client, Failure> {
+    let count = u32::try_from(endpoints.len()).unwrap_or(1).max(1);
+    let attempt_max = ATTEMPT_MAX.min(deadline / count);
+    let options = Options {
+        token,
+        deadline,
+        attempt_timeout: attempt_max,
+        connect_timeout: CONNECT_MAX.min(attempt_max),
+        ..Options::new(endpoints.iter().cloned())
+    };
+    let trust = match ca_file {
+        Some(path) => Trust::only(fs::read(path).map_err(|error| Failure::file(path, &error))?),
+        None => Trust::of_the_machine(),
+    };
+    Client::trusting(&options, &trust)
+        .map_err(|error| Failure::config(format!("ipam.endpoints, tokenFile or caFile: {error}")))
+}
+
+/// A claim as files remember it.
+pub(crate) fn held(claim: &Claim) -> Held {
+    let status = &claim.status;
+    let block = || status.allocated_cidr.0.to_string();
+    Held {
+        name: claim.name.to_string(),
+        generation: status.generation,
+        address: status.address.clone().unwrap_or_else(block),
+        origin: None,
+    }
+}
+
+/// The attachment that a claim's labels name.
+pub(crate) fn attachment_of(claim: &Claim) -> Option<Attachment> {
+    Some(Attachment {
+        container: claim.labels.0.get(CONTAINER)?.clone(),
+        interface: claim.labels.0.get(INTERFACE)?.clone(),
+    })
+}
+
+fn refusal(result: &views::BatchResult) -> Option<Failure> {
+    use api::problem::Code;
+
+    let problem = result.problem.as_deref()?;
+    match problem.known_code() {
+        Some(Code::ClaimNotFound | Code::GenerationStale | Code::TenantNotFound) => None,
+        _ => Some(Failure::problem(problem)),
+    }
+}
+
+/// The machine's name: as configured, else as its token says, else as the installer wrote it, else its host name.
+fn node(reach: &ServerConfig, token: Option<&str>, state_dir: &Path) -> Result<String, Failure> {
+    let read = |path: &Path| {
+        let text = fs::read_to_string(path).ok()?;
+        let text = text.trim();
+        (!text.is_empty()).then(|| text.to_owned())
+    };
+    let stated = reach.node_name.clone();
+    let node = stated
+        .or_else(|| node_of_token(token))
+        .or_else(|| read(&node_file(state_dir)))
+        .or_else(|| read(Path::new("/proc/sys/kernel/hostname")));
+    let node = node.unwrap_or_default();
+    match Name::new(&node) {
+        Ok(_) => Ok(node),
+        Err(error) => Err(Failure::config(format!(
+            "the node's name is {node:?}, which is {error}"
+        ))
+        .with("State ipam.nodeName")),
+    }
+}
+
+fn node_of_token(token: Option<&str>) -> Option<String> {
+    token.and_then(token::node_of)
+}

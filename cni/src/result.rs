@@ -1,0 +1,95 @@
+//! The result of ADD, in the form of each version (specification, section "ADD Success").
+
+use allocator::prefix::{Address, Family};
+use api::network_config::{Dns, Route};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::version::Version;
+
+/// One address, as it goes on the interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Ip {
+    /// With the subnet's length.
+    pub(crate) address: String,
+    pub(crate) family: Family,
+    pub(crate) gateway: Option<Address>,
+}
+
+/// What an attachment got.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Answer {
+    pub(crate) ips: Vec<Ip>,
+    pub(crate) routes: Vec<Route>,
+    pub(crate) dns: Dns,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Document<'a> {
+    cni_version: String,
+    ips: Vec<DocumentIp<'a>>,
+    #[serde(skip_serializing_if = "<[Route]>::is_empty")]
+    routes: &'a [Route],
+    dns: &'a Dns,
+}
+
+#[derive(Serialize)]
+struct DocumentIp<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<&'static str>,
+    address: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gateway: Option<Address>,
+}
+
+impl Answer {
+    /// As that version writes it.
+    pub(crate) fn write(&self, version: Version) -> String {
+        if version < Version::V0_3_0 {
+            return self.by_family(version).to_string();
+        }
+        let ips = self.ips.iter().map(|ip| DocumentIp {
+            version: (version < Version::V1_0_0).then_some(match ip.family {
+                Family::IPv4 => "4",
+                Family::IPv6 => "6",
+            }),
+            address: &ip.address,
+            gateway: ip.gateway,
+        });
+        let document = Document {
+            cni_version: version.to_string(),
+            ips: ips.collect(),
+            routes: &self.routes,
+            dns: &self.dns,
+        };
+        serde_json::to_string(&document).expect("a result is JSON")
+    }
+
+    /// Before 0.3.0 there was one address of each family, with the routes beside it.
+    fn by_family(&self, version: Version) -> Value {
+        let mut document = json!({ "cniVersion": version.to_string(), "dns": self.dns });
+        for (key, family) in [("ip4", Family::IPv4), ("ip6", Family::IPv6)] {
+            let Some(ip) = self.ips.iter().find(|ip| ip.family == family) else {
+                continue;
+            };
+            let is_of_family = |route: &&Route| route.dst.contains(':') == (family == Family::IPv6);
+            let routes = self.routes.iter().filter(is_of_family);
+            let routes: Vec<Value> = routes
+                .map(|route| match &route.gw {
+                    Some(gw) => json!({ "dst": route.dst, "gw": gw }),
+                    None => json!({ "dst": route.dst }),
+                })
+                .collect();
+            let mut config = json!({ "ip": ip.address });
+            if let Some(gateway) = ip.gateway {
+                config["gateway"] = json!(gateway);
+            }
+            if !routes.is_empty() {
+                config["routes"] = json!(routes);
+            }
+            document[key] = config;
+        }
+        document
+    }
+}

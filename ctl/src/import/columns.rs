@@ -1,0 +1,419 @@
+//! The columns of CSV files, written and read.
+//!
+//! `;` separates several values in a cell, and labels are `key=value`. Inside a value, `;`, `=`, a comma, a space at an end
+//! and `\` have a `\` before them. Nested values are JSON.
+
+use serde_json::{Map, Value};
+
+use super::formula_escape::{escape_formula, escape_formula_in_text};
+
+/// A column: its title, and where its value stands in the API's document.
+pub(super) type Column = (&'static str, &'static [&'static str]);
+
+/// Of claims. `pool` and `cidr` are those that it has, so that it is imported as it is.
+pub(super) const CLAIMS: &[Column] = &[
+    ("name", &["name"]),
+    ("pool", &["status", "pool"]),
+    ("cidr", &["status", "allocatedCIDR"]),
+    ("purpose", &["purpose"]),
+    ("owner", &["owner"]),
+    ("ttlSeconds", &["ttlSeconds"]),
+    ("graceSeconds", &["graceSeconds"]),
+    ("reclaimPolicy", &["reclaimPolicy"]),
+    ("labels", &["labels"]),
+    ("annotations", &["annotations"]),
+    ("description", &["description"]),
+    ("phase", &["status", "phase"]),
+    ("generation", &["status", "generation"]),
+    ("allocatedAt", &["status", "allocatedAt"]),
+    ("expiresAt", &["status", "expiresAt"]),
+];
+
+/// Of allocations.
+pub(super) const ALLOCATIONS: &[Column] = &[
+    ("cidr", &["cidr"]),
+    ("space", &["space"]),
+    ("pool", &["pool"]),
+    ("purpose", &["purpose"]),
+    ("claim", &["claim"]),
+    ("child", &["child"]),
+    ("tenant", &["tenant"]),
+    ("reason", &["reason"]),
+    ("owner", &["owner"]),
+    ("phase", &["phase"]),
+    ("generation", &["generation"]),
+    ("allocatedAt", &["allocatedAt"]),
+    ("releasedAt", &["releasedAt"]),
+    ("expiresAt", &["expiresAt"]),
+    ("reclaimAt", &["reclaimAt"]),
+];
+
+/// Of pools.
+pub(super) const POOLS: &[Column] = &[
+    ("name", &["name"]),
+    ("space", &["status", "space"]),
+    ("cidrs", &["status", "allocatedCIDRs"]),
+    ("parent", &["parent"]),
+    ("owner", &["owner"]),
+    ("minPrefixLength", &["status", "minPrefixLength"]),
+    ("maxPrefixLength", &["status", "maxPrefixLength"]),
+    ("defaultPrefixLength", &["status", "defaultPrefixLength"]),
+    ("strategy", &["strategy"]),
+    ("labels", &["labels"]),
+    ("description", &["description"]),
+    ("phase", &["status", "phase"]),
+    ("addresses", &["status", "capacity", "total"]),
+    ("available", &["status", "capacity", "available"]),
+    ("utilization", &["status", "utilization"]),
+    ("claims", &["status", "claims", "allocated"]),
+    ("createdAt", &["status", "createdAt"]),
+    ("usableOnly", &["usableOnly"]),
+    ("privateOnly", &["privateOnly"]),
+    ("drain", &["drain"]),
+    ("priority", &["priority"]),
+    ("sharedWith", &["sharedWith"]),
+    ("exclude", &["exclude"]),
+    ("subnet", &["subnet"]),
+    ("gateway", &["gateway"]),
+    ("routes", &["routes"]),
+    ("dns", &["dns"]),
+    ("mtu", &["mtu"]),
+    ("parameters", &["parameters"]),
+    ("graceSeconds", &["graceSeconds"]),
+    ("reclaimPolicy", &["reclaimPolicy"]),
+    ("maxGraceSeconds", &["maxGraceSeconds"]),
+    ("allowRetain", &["allowRetain"]),
+    ("maxTtlSeconds", &["maxTtlSeconds"]),
+    ("annotations", &["annotations"]),
+    ("keepEmptySeconds", &["keepEmptySeconds"]),
+];
+
+/// Columns of claims and allocations that an import ignores: the system assigned them.
+pub(super) const ASSIGNED: &[&str] = &[
+    "phase",
+    "generation",
+    "allocatedAt",
+    "expiresAt",
+    "releasedAt",
+    "reclaimAt",
+    "revision",
+    "family",
+    "child",
+    "tenant",
+    "reason",
+];
+
+/// Columns of pools that an import ignores: the system counted them.
+pub(super) const COUNTED: &[&str] = &[
+    "phase",
+    "addresses",
+    "available",
+    "utilization",
+    "claims",
+    "createdAt",
+];
+
+/// Columns with names and other texts that users chose.
+const TEXTS: &[&str] = &[
+    "name",
+    "claim",
+    "child",
+    "pool",
+    "parent",
+    "space",
+    "tenant",
+    "sharedWith",
+    "owner",
+    "description",
+    "reason",
+];
+
+/// One row of CSV.
+pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let mut row = String::new();
+    for cell in cells {
+        write_cell(&mut row, &escape_formula(cell.as_ref()));
+    }
+    row.pop();
+    row + "\n"
+}
+
+/// Appends the row of one document.
+pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value) {
+    for (title, path) in columns {
+        let value = match (*title, path) {
+            // A root's own say more: the subnet and gateway of each.
+            ("cidrs", _) if document["cidrs"].is_array() => &document["cidrs"],
+            _ => path.iter().fold(document, |at, field| &at[*field]),
+        };
+        match value {
+            Value::Null => text.push(','),
+            _ if TEXTS.contains(title) => write_cell(text, &escape_formula_in_text(&cell(value))),
+            _ => write_cell(text, &escape_formula(&cell(value))),
+        }
+    }
+    text.pop();
+    text.push('\n');
+}
+
+/// Appends a cell and a comma. Spaces at its ends are in quotes, since they are dropped outside of them.
+fn write_cell(text: &mut String, cell: &str) {
+    if cell.contains([',', '"', '\n', '\r']) || cell.trim() != cell {
+        text.extend(["\"", &cell.replace('"', "\"\""), "\""]);
+    } else {
+        text.push_str(cell);
+    }
+    text.push(',');
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Bool(_) | Value::Number(_) => value.to_string(),
+        Value::Array(items) if items.iter().any(Value::is_object) => value.to_string(),
+        Value::Array(items) => {
+            let items: Vec<String> = items.iter().map(|item| escaped(&cell(item))).collect();
+            items.join(";")
+        }
+        // A pool of another tenant.
+        Value::Object(fields) => match (&fields.get("tenant"), &fields.get("name")) {
+            (Some(Value::String(tenant)), Some(Value::String(name))) if fields.len() == 2 => {
+                format!("{tenant}/{name}")
+            }
+            _ if !fields.values().all(Value::is_string) => value.to_string(),
+            _ => pairs(fields),
+        },
+    }
+}
+
+/// Labels as `key=value;key=value`.
+fn pairs(fields: &Map<String, Value>) -> String {
+    let pair = |(key, value): (&String, &Value)| {
+        format!(
+            "{}={}",
+            escaped(key).replace('=', "\\="),
+            escaped(&cell(value))
+        )
+    };
+    fields.iter().map(pair).collect::<Vec<String>>().join(";")
+}
+
+fn escaped(text: &str) -> String {
+    let mut escaped = String::new();
+    let inner = text.trim();
+    let begin = text.len() - text.trim_start().len();
+    for (at, character) in text.char_indices() {
+        let is_outer = at < begin || at >= begin + inner.len();
+        let is_json = at == 0 && matches!(character, '{' | '[');
+        if matches!(character, '\\' | ';' | ',') || is_outer || is_json {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
+/// A text of a cell with what was written behind a `\`, which divides nothing.
+type Marked = Vec<(char, bool)>;
+
+fn marked(cell: &str) -> Marked {
+    let mut marked = Marked::new();
+    let mut characters = cell.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => marked.extend(characters.next().map(|next| (next, true))),
+            other => marked.push((other, false)),
+        }
+    }
+    marked
+}
+
+/// The text without the spaces around it that were not meant.
+fn trimmed(part: &[(char, bool)]) -> String {
+    let is_space = |(character, escaped): &(char, bool)| !escaped && character.is_whitespace();
+    let begin = part
+        .iter()
+        .position(|one| !is_space(one))
+        .unwrap_or(part.len());
+    let end = part
+        .iter()
+        .rposition(|one| !is_space(one))
+        .map_or(begin, |last| last + 1);
+    part.get(begin..end)
+        .into_iter()
+        .flatten()
+        .map(|(character, _)| character)
+        .collect()
+}
+
+/// Several values from a cell.
+pub(super) fn list(cell: &str) -> Vec<String> {
+    let marked = marked(cell);
+    let parts = marked.split(|one| *one == (';', false));
+    parts.map(trimmed).filter(|part| !part.is_empty()).collect()
+}
+
+/// Labels from a cell, as an export writes them or as people do: `a=1;b=2`, `a=1, b=2`, `a: 1, b: 2`, or a JSON object. What
+/// has no sign is the key of an empty value.
+pub(super) fn labels(cell: &str) -> Result<Map<String, Value>, String> {
+    if cell.trim_start().starts_with('{') {
+        let labels: Map<String, Value> =
+            serde_json::from_str(cell).map_err(|error| format!("is no JSON object: {error}"))?;
+        return Ok(labels);
+    }
+    let marked = marked(cell);
+    // An export has a `=` in each label, so that a colon is one of the key there.
+    let sign = if marked.contains(&('=', false)) {
+        '='
+    } else {
+        ':'
+    };
+    let is_pair = |part: &&[(char, bool)]| part.contains(&(sign, false));
+    let by_comma: Vec<&[(char, bool)]> = marked.split(|one| *one == (',', false)).collect();
+    // Commas divide only where each part is a label by itself, or a bare word, and nothing else does.
+    let is_alike = by_comma.iter().all(is_pair) || !by_comma.iter().any(is_pair);
+    let divider = if !marked.contains(&(';', false)) && by_comma.len() > 1 && is_alike {
+        ','
+    } else {
+        ';'
+    };
+    // In the value of an export a line may end.
+    let ends_a_part =
+        |one: &(char, bool)| *one == (divider, false) || (sign == ':' && one.0 == '\n');
+    let mut labels = Map::new();
+    for part in marked.split(ends_a_part) {
+        let (key, value) = match part.iter().position(|one| *one == (sign, false)) {
+            Some(at) => (trimmed(&part[..at]), trimmed(&part[at + 1..])),
+            None => (trimmed(part), String::new()),
+        };
+        if key.is_empty() && value.is_empty() {
+            continue;
+        }
+        if labels.insert(key.clone(), value.into()).is_some() {
+            return Err(format!("has the key {key:?} twice"));
+        }
+    }
+    Ok(labels)
+}
+
+/// A whole number, which programs may write as `3600.0` or `3.6E+03`. In `36.000` the point may divide thousands, so that it
+/// is none.
+pub(super) fn whole(cell: &str) -> Option<u64> {
+    if let Ok(number) = cell.parse() {
+        return Some(number);
+    }
+    let decimals = cell.split_once('.').map(|(_, decimals)| decimals);
+    if decimals.is_some_and(|decimals| decimals == "000") {
+        return None;
+    }
+    let number: f64 = cell.parse().ok()?;
+    let is_whole = number.fract() == 0.0 && (0.0..1e15).contains(&number);
+    is_whole.then(|| format!("{number:.0}").parse().ok())?
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn row_of(columns: &[Column], document: &Value) -> String {
+        let mut text = String::new();
+        write_row(&mut text, columns, document);
+        text
+    }
+
+    #[test]
+    fn labels_come_back_as_they_were() {
+        for labelled in [
+            json!({}),
+            json!({ "app": "web" }),
+            json!({ "a": "", "b=c": "d=e;f", "g;": "\\", "h\\=": ";;" }),
+            json!({ "app": "a,b=c", " b ": "  two\nlines ", "{c": "=1+1", "e": "😀 Müller" }),
+        ] {
+            let fields = labelled.as_object().unwrap();
+            assert_eq!(labels(&pairs(fields)).as_ref(), Ok(fields), "{labelled}");
+        }
+        for (cell, expected) in [
+            ("a;b=c;", json!({ "a": "", "b": "c" })),
+            ("web, front", json!({ "web": "", "front": "" })),
+            (
+                "app=web; tier=front",
+                json!({ "app": "web", "tier": "front" }),
+            ),
+            (
+                "app=web,tier=front",
+                json!({ "app": "web", "tier": "front" }),
+            ),
+            ("app=web, and more", json!({ "app": "web, and more" })),
+            ("app: web", json!({ "app": "web" })),
+            ("app:web", json!({ "app": "web" })),
+            (
+                "app: web, tier: front",
+                json!({ "app": "web", "tier": "front" }),
+            ),
+            (
+                "app: web\ntier: front;edge",
+                json!({ "app": "web", "tier": "front", "edge": "" }),
+            ),
+            ("at: 10:30, or later", json!({ "at": "10:30, or later" })),
+            ("a:b=c: d", json!({ "a:b": "c: d" })),
+            ("{\"app\":\"web\"}", json!({ "app": "web" })),
+        ] {
+            assert_eq!(
+                labels(cell).as_ref(),
+                Ok(expected.as_object().unwrap()),
+                "{cell}"
+            );
+        }
+        assert!(labels("a=1;a=2").is_err());
+    }
+
+    #[test]
+    fn a_number_is_the_same_in_each_spelling_or_none() {
+        for (cell, number) in [
+            ("36000", Some(36_000)),
+            ("36000.0", Some(36_000)),
+            ("3.6E+04", Some(36_000)),
+            ("36.000", None),
+            ("36,000", None),
+            ("36 000", None),
+            ("36.5", None),
+            ("-1", None),
+            ("inf", None),
+            ("n/a", None),
+        ] {
+            assert_eq!(whole(cell), number, "{cell}");
+        }
+    }
+
+    #[test]
+    fn text_stays_text_in_a_spreadsheet_and_values_stay_values() {
+        assert_eq!(
+            row(["=1+1", " a ", "a,b\n\"c\""]),
+            "'=1+1,\" a \",\"a,b\n\"\"c\"\"\"\n"
+        );
+        let columns: &[Column] = &[
+            ("name", &["name"]),
+            ("description", &["description"]),
+            ("drain", &["drain"]),
+        ];
+        let pool = json!({ "name": "007", "description": "true", "drain": true });
+        assert_eq!(row_of(columns, &pool), "'007,'true,true\n");
+    }
+
+    #[test]
+    fn a_cell_is_the_value_as_people_write_it() {
+        let claim = json!({
+            "name": "web", "ttlSeconds": 60, "labels": { "app": "web", "tier": "a;b" },
+            "status": { "pool": { "tenant": "shared", "name": "p" }, "allocatedCIDR": "10.0.0.0/28" },
+        });
+        assert_eq!(
+            row_of(CLAIMS, &claim),
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,\n"
+        );
+        let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
+        assert!(row_of(POOLS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));
+    }
+}

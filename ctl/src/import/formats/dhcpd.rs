@@ -1,0 +1,162 @@
+//! The lease file of ISC dhcpd, as `dhcpd.leases(5)` describes it: a log of blocks, for IPv4 and IPv6.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead};
+use std::mem::take;
+use std::sync::Arc;
+
+use api::scalar::Time;
+
+use super::{LEASES, each_line, first_lines, wrong};
+use crate::import::grid::{Grid, Origin, within_limit};
+
+/// Statements that only this file has at the beginning of a line.
+const FIRST_WORDS: [&str; 5] = [
+    "authoring-byte-order",
+    "server-duid",
+    "ia-na",
+    "ia-ta",
+    "ia-pd",
+];
+
+pub(super) fn begins(head: &str) -> bool {
+    let is_of_leases = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["lease", _, brace, ..] => brace.starts_with('{'),
+        [first, _, ..] => FIRST_WORDS.contains(&first),
+        _ => false,
+    };
+    head.contains("documented in the dhcpd.leases(5)") || first_lines(head).any(is_of_leases)
+}
+
+/// A block that is not closed yet.
+#[derive(Debug, Default)]
+struct Block {
+    line: u64,
+    kind: String,
+    address: String,
+    name: String,
+    mac: String,
+    state: String,
+    expire: String,
+    /// The lease belongs to its client even after it has ended.
+    is_reserved: bool,
+}
+
+pub(super) fn read(file: &Arc<str>, source: &mut dyn BufRead) -> io::Result<Vec<Grid>> {
+    let mut leases = Grid::new(file, Origin::Records, &LEASES);
+    // Hosts that were added through OMAPI. A later block of the same name replaces or deletes one.
+    let mut hosts = BTreeMap::new();
+    let (mut open, mut words): (Vec<Block>, Vec<String>) = (Vec::new(), Vec::new());
+    each_line(source, |line, text| {
+        for token in tokens(text) {
+            match token {
+                Token::Word(word) => words.push(word),
+                Token::Sign('{') => open.push(Block::new(line, take(&mut words))),
+                Token::Sign('}') => match open.pop() {
+                    None => return Err(wrong(line, "closes a block that is not open")),
+                    Some(block) if block.kind == "host" => {
+                        hosts.insert(block.name.clone(), block);
+                    }
+                    Some(block) if block.address.is_empty() => {}
+                    Some(block) => block.write(&mut leases),
+                },
+                Token::Sign(_) => {
+                    let statement = take(&mut words);
+                    if let Some(block) = open.last_mut() {
+                        block.note(line, &statement)?;
+                    }
+                }
+            }
+        }
+        within_limit(leases.len())
+    })?;
+    if let Some(block) = open.first() {
+        return Err(wrong(block.line, "opens a block that is never closed"));
+    }
+    let mut fixed = Grid::new(file, Origin::Records, &LEASES[..3]);
+    for host in hosts.values().filter(|host| !host.address.is_empty()) {
+        fixed.push(host.line, &[&host.address, &host.name, &host.mac]);
+    }
+    Ok(vec![fixed, leases])
+}
+
+impl Block {
+    fn new(line: u64, words: Vec<String>) -> Self {
+        let mut words = words.into_iter();
+        let mut block = Self {
+            line,
+            kind: words.next().unwrap_or_default(),
+            ..Self::default()
+        };
+        match block.kind.as_str() {
+            "lease" | "iaaddr" | "iaprefix" => block.address = words.next().unwrap_or_default(),
+            "host" => block.name = words.next().unwrap_or_default(),
+            _ => {}
+        }
+        block
+    }
+
+    fn note(&mut self, line: u64, statement: &[String]) -> io::Result<()> {
+        match statement.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            ["client-hostname", name] => name.clone_into(&mut self.name),
+            ["hardware", _, mac] => mac.clone_into(&mut self.mac),
+            ["fixed-address" | "fixed-address6", ref all @ ..] => self.address = all.join(" "),
+            // `backup` is free, for the failover peer to lease.
+            ["binding", "state", "backup" | "reset"] => "free".clone_into(&mut self.state),
+            ["binding", "state", state] => state.clone_into(&mut self.state),
+            ["reserved"] => self.is_reserved = true,
+            ["ends", "epoch", seconds] => seconds.clone_into(&mut self.expire),
+            ["ends", _weekday, date, time] => {
+                let end = format!("{}T{time}Z", date.replace('/', "-")).parse::<Time>();
+                let end = end.map_err(|_| wrong(line, "has an end that is not a time"))?;
+                self.expire = (end.0 / 1_000).to_string();
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn write(&self, leases: &mut Grid) {
+        let (state, expire) = if self.is_reserved {
+            ("reserved", "")
+        } else {
+            (self.state.as_str(), self.expire.as_str())
+        };
+        let cells = [&self.address, &self.name, &self.mac, state, expire];
+        leases.push(self.line, &cells);
+    }
+}
+
+enum Token {
+    Word(String),
+    Sign(char),
+}
+
+/// The words and signs of a line. A string in quotes is one word, whatever it contains.
+fn tokens(line: &str) -> Vec<Token> {
+    let (mut tokens, mut word) = (Vec::new(), String::new());
+    let mut characters = line.chars().chain([' ']);
+    while let Some(character) = characters.next() {
+        if character == '"' {
+            while let Some(quoted) = characters.next().filter(|one| *one != '"') {
+                word.push(quoted);
+                if quoted == '\\' {
+                    word.extend(characters.next());
+                }
+            }
+            tokens.push(Token::Word(take(&mut word)));
+        } else if character.is_whitespace() || "{};#".contains(character) {
+            if !word.is_empty() {
+                tokens.push(Token::Word(take(&mut word)));
+            }
+            match character {
+                '#' => break,
+                '{' | '}' | ';' => tokens.push(Token::Sign(character)),
+                _ => {}
+            }
+        } else {
+            word.push(character);
+        }
+    }
+    tokens
+}

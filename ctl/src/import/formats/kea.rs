@@ -1,0 +1,39 @@
+//! Kea keeps one log of leases in several files. Its lease file cleanup moves older lines to `.1`, `.2` and `.completed`.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use crate::input::text::Text;
+
+/// The endings of the files of one log, the oldest first.
+const ENDINGS: [&str; 4] = [".2", ".1", ".completed", ""];
+
+/// The name that all files of one log share.
+pub(in crate::import) fn log_of(file: &str) -> &str {
+    let base = ENDINGS.iter().find_map(|ending| file.strip_suffix(ending));
+    base.unwrap_or(file)
+}
+
+/// All files of the log that `path` belongs to, the oldest first; none if it is no lease file of Kea.
+pub(in crate::import) fn files(path: &Path) -> Vec<PathBuf> {
+    // Kea may have just created the newest file.
+    let is_empty = path.metadata().is_ok_and(|file| file.len() == 0);
+    let Some(name) = path.to_str().filter(|_| is_empty || has_leases(path)) else {
+        return Vec::new();
+    };
+    let all = ENDINGS.map(|ending| PathBuf::from(format!("{}{ending}", log_of(name))));
+    let is_of_log = |file: &PathBuf| file == path || has_leases(file);
+    all.into_iter().filter(is_of_log).collect()
+}
+
+fn has_leases(path: &Path) -> bool {
+    // A pipe can be read only once.
+    if !path.is_file() {
+        return false;
+    }
+    let mut head = Vec::new();
+    let text = File::open(path).and_then(Text::new);
+    let read = text.and_then(|text| text.take(256).read_to_end(&mut head));
+    read.is_ok() && String::from_utf8_lossy(&head).contains("valid_lifetime")
+}

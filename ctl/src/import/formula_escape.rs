@@ -1,0 +1,89 @@
+//! Text stays text in a spreadsheet: a cell that one would change gets a `'` in front, which reading removes.
+
+/// What a spreadsheet takes for a formula, or would drop.
+const COMPUTED: [char; 7] = ['=', '+', '-', '@', '\t', '\r', '\''];
+/// What stands between and around the digits of numbers, sums of money, dates and times.
+const MARKS: &str = " .,/:+-%()$€£¥";
+const MONTHS: &str =
+    "january february march april may june july august september october november december";
+/// Words after a digit: `1e5`, `3 pm`, `2026-12-01T10:00:00Z`.
+const AFTER_DIGITS: [&str; 5] = ["e", "am", "pm", "t", "z"];
+/// A longer whole number may come back with an exponent.
+const DIGITS_KEPT: usize = 11;
+
+/// A cell that no spreadsheet computes.
+pub(super) fn escape_formula(cell: &str) -> String {
+    if cell.starts_with(COMPUTED) {
+        format!("'{cell}")
+    } else {
+        cell.to_owned()
+    }
+}
+
+/// A name or a description that no spreadsheet computes or converts.
+pub(super) fn escape_formula_in_text(text: &str) -> String {
+    if is_converted(text) {
+        format!("'{text}")
+    } else {
+        escape_formula(text)
+    }
+}
+
+/// A cell as it was before it was guarded.
+pub(super) fn unescape_formula(cell: &str) -> &str {
+    match cell.strip_prefix('\'') {
+        Some(text) if text.starts_with(COMPUTED) || is_converted(text) => text,
+        _ => cell,
+    }
+}
+
+/// Whether a spreadsheet may take this for a number, a date or a truth value, and save it in another spelling.
+fn is_converted(text: &str) -> bool {
+    if text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return text.len() > DIGITS_KEPT || (text.len() > 1 && text.starts_with('0'));
+    }
+    let text = text.trim().to_ascii_lowercase();
+    if text == "true" || text == "false" {
+        return true;
+    }
+    // A date has three numbers, and four more with its time. Addresses have more, or `::`.
+    let numbers_max = if text.contains(':') { 7 } else { 3 };
+    let numbers = text.split(|character: char| !character.is_ascii_digit());
+    let numbers = numbers.filter(|number| !number.is_empty()).count();
+    if !(1..=numbers_max).contains(&numbers) || text.contains("::") {
+        return false;
+    }
+    let begins_with_digit = text.starts_with(|character: char| character.is_ascii_digit());
+    let is_month =
+        |word: &str| word.len() >= 3 && MONTHS.split(' ').any(|month| month.starts_with(word));
+    text.split(|character: char| character.is_ascii_digit() || MARKS.contains(character))
+        .filter(|word| !word.is_empty())
+        .all(|word| is_month(word) || (begins_with_digit && AFTER_DIGITS.contains(&word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_spreadsheet_would_change_is_guarded_and_comes_back() {
+        let computed = "=1+1|+49 30|-|-1|@SUM(1)|'quoted|'007|\ttab";
+        let numbers = "007|1.10|.5|1e5|1,000|5%|$5|5 €|(5)|1 1/2| 7 |123456789012|true|False";
+        let times = "1/2|10.1.2|mar-1|1 May|3 pm|12:30|2026-12-01|2026-12-01T10:00:00.5Z";
+        for text in [computed, numbers, times].join("|").split('|') {
+            let cell = escape_formula_in_text(text);
+            assert_eq!(cell, format!("'{text}"));
+            assert_eq!(unescape_formula(&cell), text);
+        }
+    }
+
+    #[test]
+    fn other_text_is_written_as_it_is() {
+        let texts =
+            "|0|42|web-1|t1|may|market-1|2nd floor|it's|10.0.0.1|10-0-0-1|10.0.0.0/8|2001::1";
+        for text in texts.split('|') {
+            assert_eq!(escape_formula_in_text(text), text);
+        }
+        assert_eq!(unescape_formula("'s-Hertogenbosch"), "'s-Hertogenbosch");
+    }
+}

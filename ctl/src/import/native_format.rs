@@ -1,0 +1,269 @@
+//! Reads tables with ipamd's own headings: claims, allocations and pools.
+
+use allocator::name::Name;
+use api::plural::counted;
+use serde_json::{Map, Value};
+
+use super::address;
+use super::columns::{ALLOCATIONS, ASSIGNED, CLAIMS, COUNTED, Column, POOLS, labels, list, whole};
+use super::formula_escape::unescape_formula;
+use super::headings::{self, meaning, own, plain};
+use super::parsed_row::{ALLOCATIONS_SAY_LESS, ParsedRow, held};
+use crate::input::table::Row;
+use crate::output::joined;
+
+/// The fields that a table of claims, of allocations or of pools may have.
+fn fields_of(is_of_pools: bool) -> Vec<&'static str> {
+    let titles = |columns: &[Column]| columns.iter().map(|(title, _)| *title).collect::<Vec<_>>();
+    if is_of_pools {
+        let mut fields = titles(POOLS);
+        fields.retain(|field| !COUNTED.contains(field));
+        return fields;
+    }
+    [&titles(CLAIMS), &titles(ALLOCATIONS), ASSIGNED].concat()
+}
+
+/// It has the column that such tables have, and is no sheet whose other headings are all of another kind.
+pub(super) fn is_own(headings: &[String]) -> bool {
+    let (blocks, others): (Vec<&String>, Vec<&String>) = headings
+        .iter()
+        .partition(|heading| matches!(plain(heading).as_str(), "cidr" | "cidrs"));
+    let known = [fields_of(false), fields_of(true)].concat();
+    let is_sheet = others.iter().any(|heading| meaning(heading).is_some())
+        && !others.iter().any(|heading| own(heading, &known).is_some());
+    !blocks.is_empty() && !is_sheet
+}
+
+/// Whether the rows can be imported as they are read. A table with other columns may have addresses in them, and one with
+/// only the simplest may be a list of networks: both are read to their end first.
+pub(super) fn is_streamed(headings: &[String]) -> bool {
+    let columns = Columns::of(headings, &[]);
+    is_own(headings) && columns.is_ok_and(|one| one.left_out.is_empty() && !one.may_be_networks())
+}
+
+/// Whether an object has a key that only ipamd's own documents have, or none that they lack.
+pub(super) fn is_own_object(object: &Map<String, Value>) -> bool {
+    let has = |key: &str| object.get(key).is_some_and(|value| !value.is_null());
+    let kind = object.get("kind").and_then(Value::as_str);
+    let known = [fields_of(false), fields_of(true)].concat();
+    // Google Cloud's kinds are like `compute#subnetwork`.
+    kind.is_some_and(|kind| !kind.contains('#'))
+        || ["poolSelector", "cidrs", "claim"].into_iter().any(has)
+        || (has("pool") && (has("cidr") || has("status")))
+        || (has("parent") && (has("cidr") || has("prefixLength") || has("status")))
+        || (object.keys()).all(|key| known.contains(&key.as_str()) && key != "subnet")
+}
+
+/// What the columns of a table with ipamd's own headings mean.
+#[derive(Debug)]
+pub(super) struct Columns {
+    /// The field of the API that each column sets.
+    pub(super) fields: Vec<Option<String>>,
+    /// Headings that are not known.
+    pub(super) left_out: Vec<String>,
+    pub(super) is_of_pools: bool,
+    /// What an export writes in one label may look like two.
+    is_export: bool,
+}
+
+impl Columns {
+    /// # Errors
+    /// Two columns set the same field.
+    pub(super) fn of(headings: &[String], stated: &[(String, String)]) -> Result<Self, String> {
+        let has = |wanted: &str| headings.iter().any(|heading| plain(heading) == wanted);
+        let is_of_pools = has("cidrs");
+        let known = fields_of(is_of_pools);
+        let (mut fields, mut left_out) = (Vec::new(), Vec::new());
+        for heading in headings {
+            let stated = headings::stated(heading, stated);
+            let field = match stated {
+                // These say what to do with the addresses in a column.
+                Some("ignore" | "reserved" | "first" | "last") => None,
+                Some("gateway") if !is_of_pools => None,
+                _ => stated.or(own(heading, &known)).map(str::to_owned),
+            };
+            let counted = is_of_pools && own(heading, COUNTED).is_some();
+            if field.is_none() && stated.is_none() && !heading.is_empty() && !counted {
+                left_out.push(heading.clone());
+            }
+            if let Some(twice) = field.as_ref().filter(|_| fields.contains(&field)) {
+                return Err(format!("the column {twice} stands twice"));
+            }
+            fields.push(field);
+        }
+        Ok(Self {
+            fields,
+            left_out,
+            is_of_pools,
+            is_export: has("phase"),
+        })
+    }
+
+    /// No column is one that only claims have.
+    pub(super) fn may_be_networks(&self) -> bool {
+        let common = ["name", "cidr", "description", "owner", "space", "tenant"];
+        let mut fields = self.fields.iter().flatten();
+        fields.all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
+    }
+
+    /// A message about the whole table.
+    pub(super) fn remark(&self) -> Option<&'static str> {
+        let mut fields = self.fields.iter().flatten();
+        (!self.is_of_pools && fields.any(|field| field == "claim")).then_some(ALLOCATIONS_SAY_LESS)
+    }
+
+    pub(super) fn read(&self, row: &Row, tenant: &Name) -> ParsedRow {
+        match cells(&self.fields, row, self.is_export) {
+            Err(wrong) => ParsedRow::Wrong(wrong),
+            Ok(fields) if self.is_of_pools => pool(fields),
+            Ok(fields) => held(fields, tenant),
+        }
+    }
+}
+
+/// The fields of a row.
+fn cells(
+    fields: &[Option<String>],
+    row: &Row,
+    is_export: bool,
+) -> Result<Map<String, Value>, String> {
+    // A last comma makes a cell, and not every program writes it in each row.
+    let named = fields
+        .iter()
+        .rposition(Option::is_some)
+        .map_or(0, |last| last + 1);
+    if let Some(why) = row.too_wide(fields.len()) {
+        return Err(why);
+    }
+    if row.cells.len() < named {
+        let (has, wanted) = (row.cells.len(), fields.len());
+        return Err(format!(
+            "it has {}, and there are {}",
+            counted(has, "cell"),
+            counted(wanted, "column")
+        ));
+    }
+    let mut found = Map::new();
+    for (field, cell) in fields.iter().zip(&row.cells) {
+        let (Some(field), cell) = (field, unescape_formula(cell)) else {
+            continue;
+        };
+        if cell.is_empty() {
+            continue;
+        }
+        let wrong = |error: String| format!("{field} {error}");
+        if let Some(key) = field.strip_prefix("label:") {
+            let labels = found.entry("labels").or_insert_with(|| Map::new().into());
+            if let Value::Object(labels) = labels {
+                labels.insert(key.to_owned(), cell.into());
+            }
+            continue;
+        }
+        let value = match field.as_str() {
+            "labels" | "annotations" | "parameters" => {
+                let mut all = labels(cell).map_err(wrong)?;
+                let is_sure = is_export || field != "labels" || cell.starts_with('{');
+                if let Some(value) = all.values().find(|value| !is_sure && has_another(value)) {
+                    return Err(wrong(format!(
+                        "has {value}: separate several with ;, or write a JSON object"
+                    )));
+                }
+                // Labels of columns of their own may have come before.
+                if let Some(Value::Object(before)) = found.remove(field) {
+                    all.extend(before);
+                }
+                all.into()
+            }
+            "usableOnly" | "privateOnly" | "drain" | "allowRetain" => {
+                match cell.to_lowercase().as_str() {
+                    "true" => true.into(),
+                    "false" => false.into(),
+                    // What is neither is told by the check of the field.
+                    _ => cell.into(),
+                }
+            }
+            "cidrs" | "sharedWith" | "exclude" if !cell.starts_with('[') => list(cell).into(),
+            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" => {
+                serde_json::from_str(cell).map_err(|error| wrong(format!("is no JSON: {error}")))?
+            }
+            "cidr" => one_block(cell)?.into(),
+            field if is_number(field) => whole(cell).map_or_else(|| cell.into(), Value::from),
+            _ => cell.into(),
+        };
+        found.insert(field.clone(), value);
+    }
+    Ok(found)
+}
+
+/// A value of a label has another one behind a space, as in `web tier=front`.
+fn has_another(value: &Value) -> bool {
+    let words = value.as_str().unwrap_or_default().split_whitespace();
+    let is_key = |key: &str| {
+        let is_of_key = |one: char| one.is_alphanumeric() || "._-/".contains(one);
+        !key.is_empty() && key.chars().all(is_of_key)
+    };
+    let mut pairs = words.skip(1).filter_map(|word| word.split_once('='));
+    pairs.any(|(key, _)| is_key(key))
+}
+
+/// The block of a cell. A range may be one, too.
+fn one_block(cell: &str) -> Result<String, String> {
+    match address::range(cell).transpose()?.as_deref() {
+        // What is no block is told by the check of the field.
+        None => Ok(cell.to_owned()),
+        Some([block]) => Ok(block.to_string()),
+        Some(blocks) => Err(format!(
+            "{cell} is no single block: write a row for each of {}",
+            joined(blocks).replace(',', ", ")
+        )),
+    }
+}
+
+fn is_number(field: &str) -> bool {
+    field.ends_with("Seconds")
+        || field.ends_with("PrefixLength")
+        || matches!(field, "priority" | "mtu")
+}
+
+/// A pool as an export shows it: a child's own block stands among the CIDRs, and bounds that follow from the blocks are
+/// nothing that was stated.
+fn pool(mut fields: Map<String, Value>) -> ParsedRow {
+    let first = fields.get("cidrs").and_then(|cidrs| cidrs.get(0)).cloned();
+    let widest = fields
+        .get("cidrs")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    let widest = widest.filter_map(|cidr| cidr.as_str().or_else(|| cidr["cidr"].as_str()));
+    let blocks: Vec<_> = widest
+        .filter_map(|cidr| api::requests::path::block(cidr).ok())
+        .collect();
+    if let Some(block) = blocks.iter().min_by_key(|block| block.length()) {
+        let bits = u64::from(block.family().bits());
+        let number = |field: &str| fields.get(field).and_then(Value::as_u64);
+        let (max, default) = (number("maxPrefixLength"), number("defaultPrefixLength"));
+        if number("minPrefixLength") == Some(block.length().into()) {
+            fields.remove("minPrefixLength");
+        }
+        if max == Some(bits) {
+            fields.remove("maxPrefixLength");
+            if default == Some(bits) {
+                fields.remove("defaultPrefixLength");
+            }
+        }
+    }
+    if fields.contains_key("parent") {
+        fields.remove("cidrs");
+        fields.remove("space");
+        if let Some(block) = first {
+            fields.insert("cidr".to_owned(), block);
+        }
+        if let Some(Value::String(parent)) = fields.get("parent")
+            && let Some((tenant, name)) = parent.split_once('/')
+        {
+            let long = serde_json::json!({ "tenant": tenant, "name": name });
+            fields.insert("parent".to_owned(), long);
+        }
+    }
+    ParsedRow::Pool(fields)
+}

@@ -1,0 +1,106 @@
+//! Names the pools and claims of rows. A name that several rows have gets the address appended, and so do the further blocks of
+//! a row. A row without a name is called by its block.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+
+use allocator::prefix::Prefix;
+
+use super::{Entry, Role, Sheets};
+use crate::import::sanitize_names::{name_of, named_by_block};
+
+impl Sheets {
+    /// Names are compared by their hashes, to save memory. A collision only makes a name longer.
+    pub(super) fn choose_names(&mut self) {
+        let is_named = |entry: &Entry| {
+            matches!(
+                entry.role,
+                Role::Network | Role::Host | Role::Range | Role::Extra
+            )
+        };
+        let hashes = self.entries.iter().map(|entry| {
+            let (table, row) = self.table(entry.row);
+            let name = name_of(table.name(row)).filter(|_| is_named(entry));
+            hash((entry.role == Role::Network, name))
+        });
+        let hashes: Vec<u64> = hashes.collect();
+        let in_file = |sheets: &Self, at: usize| {
+            hash((
+                &sheets.table(sheets.entries[at].row).0.grid.file,
+                hashes[at],
+            ))
+        };
+        let named: Vec<usize> = (0..hashes.len())
+            .filter(|at| is_named(&self.entries[*at]))
+            .collect();
+
+        // The first entry with each name in a file, and whether it is the only one. Infoblox has a host in several tables.
+        let mut firsts: HashMap<u64, (u32, bool)> = HashMap::new();
+        for &at in named.iter().filter(|at| !self.entries[**at].is_further) {
+            let entry = &self.entries[at];
+            let (first, is_alone) = firsts
+                .entry(in_file(self, at))
+                .or_insert((super::index(at), true));
+            let first = &self.entries[*first as usize];
+            let is_same = (first.span, first.space) == (entry.span, entry.space)
+                && self.table_index(first.row) != self.table_index(entry.row);
+            *is_alone &= first.row == entry.row || is_same;
+        }
+        // Of several files, the first keeps the name.
+        let mut owners: HashMap<u64, u32> = HashMap::new();
+        for &at in &named {
+            let entry = self.entries[at];
+            if !entry.is_further && firsts.get(&in_file(self, at)).is_some_and(|first| first.1) {
+                let owner = *owners.entry(hashes[at]).or_insert(super::index(at));
+                self.entries[at].has_plain_name = self.entries[owner as usize].span == entry.span;
+            }
+        }
+        drop((firsts, owners));
+        if self.spaces.len() > 1 {
+            let key = |entry: &Entry, at: usize| hash((hashes[at], entry.span));
+            let mut spaces: HashMap<u64, Option<u32>> = HashMap::new();
+            for &at in &named {
+                let entry = &self.entries[at];
+                let only = spaces.entry(key(entry, at)).or_insert(Some(entry.space));
+                *only = only.filter(|space| *space == entry.space);
+            }
+            for &at in &named {
+                let entry = &mut self.entries[at];
+                entry.has_space_in_name = entry.space != 0 && spaces[&key(entry, at)].is_none();
+            }
+        }
+    }
+
+    /// The name of one block of an entry.
+    pub(super) fn name(&self, entry: &Entry, block: Prefix, is_first: bool) -> String {
+        let (table, row) = self.table(entry.row);
+        let is_mention = matches!(entry.role, Role::Gateway | Role::Reserved);
+        let written = name_of(table.name(row)).filter(|_| !is_mention);
+        let name = match (written, entry.role) {
+            (Some(name), _) if entry.has_plain_name && is_first => name,
+            (Some(name), Role::Network) => format!("{name}-{}", dashed(block)),
+            (Some(name), _) => format!("{name}-{}", block.first()),
+            (None, Role::Network) => pool_by_block(block),
+            // The same as for a row of an export.
+            (None, _) => named_by_block(&block.to_string()),
+        };
+        let space = &self.spaces[entry.space as usize];
+        if entry.has_space_in_name || (is_mention && space.as_str() != "default") {
+            return format!("{name}-{space}");
+        }
+        name
+    }
+}
+
+/// The name of a pool whose row has none.
+pub(super) fn pool_by_block(block: Prefix) -> String {
+    format!("net-{}", dashed(block))
+}
+
+pub(super) fn dashed(block: Prefix) -> String {
+    block.to_string().replace('/', "-")
+}
+
+fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
+}

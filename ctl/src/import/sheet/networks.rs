@@ -1,0 +1,291 @@
+//! Lays out the pools of an import: the networks that have rows, and the subnets that hosts are written with.
+
+use std::collections::{BTreeMap, HashSet};
+
+use allocator::prefix::{Address, Prefix};
+use serde_json::{Map, json};
+
+use super::claims::{Asked, keep_written};
+use super::names::{dashed, pool_by_block};
+use super::{Entry, Fate, Role, Sheets, index};
+use crate::import::address::{self, Span};
+use crate::import::headings::Meaning;
+use crate::import::pools::{Known, Pools, around};
+use crate::import::sanitize_names::{name_of, note};
+use crate::import::step::Step;
+
+/// A shorter mask is a placeholder.
+const IMPLIED_LENGTH_MIN: u8 = 8;
+
+/// A network of the files, by space and block.
+type Networks = BTreeMap<(u32, Prefix), Network>;
+
+#[derive(Debug)]
+struct Network {
+    /// The entry that names it first.
+    entry: usize,
+    /// It has no row of its own.
+    is_implied: bool,
+    gateway: Option<Address>,
+}
+
+impl Sheets {
+    /// A table with only the simplest of ipamd's headings lists networks if no pool has its blocks, except those that an earlier
+    /// import of it created. Otherwise its rows are claims.
+    pub(super) fn settle_native_tables(&mut self, pools: &Pools) {
+        let of_sheets = self
+            .entries
+            .iter()
+            .filter(|entry| self.table(entry.row).0.native.is_none());
+        let networks = of_sheets.filter(|entry| entry.role == Role::Network);
+        let mut declared: HashSet<_> = networks
+            .map(|entry| (entry.space, entry.span.enclosing()))
+            .collect();
+        for at in 0..self.tables.len() {
+            let table = &self.tables[at];
+            let Some(native) = &table.native else {
+                continue;
+            };
+            let rows = index(table.first_row)..index(table.first_row + table.grid.len());
+            let entries = self.entries_of(rows.start).start..self.entries_of(rows.end).start;
+            let own = self.entries[entries.clone()]
+                .iter()
+                .filter(|entry| !entry.is_further);
+            let mut networks = own.filter(|entry| entry.role == Role::Network).peekable();
+            let is_new = |entry: &Entry| {
+                let block = entry.span.enclosing();
+                let name = name_of(table.name(entry.row as usize - table.first_row));
+                let name = name.unwrap_or_else(|| pool_by_block(block));
+                match pools.around(&self.spaces[entry.space as usize], block) {
+                    Some((there, pool)) => there == block && pool.name.starts_with(&name),
+                    None => !around(block).any(|block| declared.contains(&(entry.space, block))),
+                }
+            };
+            let may_be =
+                native.may_be_networks() && !pools.is_forced() && networks.peek().is_some();
+            if may_be && networks.clone().all(is_new) {
+                declared.extend(networks.map(|entry| (entry.space, entry.span.enclosing())));
+                self.tables[at].native = None;
+                continue;
+            }
+            // Its own reader gets the block of each row, and reports what is wrong with it.
+            let is_of_pools = native.is_of_pools;
+            for entry in &mut self.entries[entries] {
+                let is_read = native.fields[entry.column as usize].is_some();
+                entry.subnet = None;
+                entry.role = match entry.role {
+                    _ if is_read && !is_of_pools => Role::Native,
+                    Role::Gateway | Role::Reserved if !is_read => entry.role,
+                    _ => Role::Free,
+                };
+            }
+        }
+    }
+
+    pub(super) fn lay_out(&mut self, pools: &mut Pools) -> Vec<Asked> {
+        let mut networks = Networks::new();
+        for at in 0..self.entries.len() {
+            let entry = &mut self.entries[at];
+            if entry.role == Role::Network {
+                let new = Network {
+                    entry: at,
+                    is_implied: false,
+                    gateway: None,
+                };
+                let first = networks
+                    .entry((entry.space, entry.span.enclosing()))
+                    .or_insert(new)
+                    .entry;
+                if first != at {
+                    entry.fate = Fate::SameAs(index(first));
+                }
+            }
+        }
+        let divided = networks
+            .keys()
+            .flat_map(|(space, block)| around(*block).skip(1).map(|wider| (*space, wider)));
+        let divided: HashSet<(u32, Prefix)> = divided.collect();
+        if !pools.is_forced() {
+            let implied = self.implied(&networks, &divided, pools);
+            networks.extend(implied);
+        }
+        self.find_gateways(&mut networks, pools);
+        // In this order a network comes before those in it.
+        let asked = networks
+            .iter()
+            .map(|(key, network)| self.pool(key.1, network, !divided.contains(key), pools));
+        asked.collect()
+    }
+
+    /// The subnets of hosts that no pool or row has yet.
+    fn implied(
+        &self,
+        declared: &Networks,
+        divided: &HashSet<(u32, Prefix)>,
+        pools: &Pools,
+    ) -> Networks {
+        let is_wide = |entry: &Entry| {
+            entry
+                .subnet
+                .is_some_and(|length| length < entry.span.enclosing().family().bits())
+        };
+        let has_subnets = !declared.is_empty() || self.entries.iter().any(is_wide);
+        let mut implied = Networks::new();
+        // A title or a /32 gives a pool only to a host that has no other.
+        for is_last_resort in [false, true] {
+            for (at, entry) in self.entries.iter().enumerate() {
+                let (table, _) = self.table(entry.row);
+                let (block, space) = (entry.span.enclosing(), &self.spaces[entry.space as usize]);
+                let subnet = entry
+                    .subnet
+                    .and_then(|length| Prefix::around(entry.span.first, length));
+                let subnet = match (is_last_resort, entry.role) {
+                    (false, _) => subnet.filter(|subnet| !subnet.is_single()),
+                    (true, Role::Host | Role::Range) => {
+                        let titles = table.titles.iter().filter(|title| title.contains(block));
+                        let is_network =
+                            table.columns.all[entry.column as usize].meaning == Meaning::Network;
+                        let title = titles.max_by_key(|title| title.length()).copied();
+                        title.or(subnet.filter(|_| has_subnets || is_network))
+                    }
+                    (true, _) => None,
+                };
+                let Some(subnet) =
+                    subnet.filter(|subnet| !implied.contains_key(&(entry.space, *subnet)))
+                else {
+                    continue;
+                };
+                let there = around(block).find(|block| {
+                    let key = (entry.space, *block);
+                    declared.contains_key(&key)
+                        || pools.at(space, *block).is_some()
+                        || (is_last_resort && implied.contains_key(&key))
+                });
+                let is_wanted = there.is_none_or(|there| {
+                    !is_last_resort
+                        && there.length() < subnet.length()
+                        && !divided.contains(&(entry.space, subnet))
+                });
+                let is_possible = subnet.length() >= IMPLIED_LENGTH_MIN
+                    && !address::is_special(entry.span.first)
+                    && pools.inside(space, subnet).next().is_none();
+                if is_wanted && is_possible {
+                    implied.insert(
+                        (entry.space, subnet),
+                        Network {
+                            entry: at,
+                            is_implied: true,
+                            gateway: None,
+                        },
+                    );
+                }
+            }
+        }
+        implied
+    }
+
+    /// A new pool gets the first gateway in it. An existing pool is not changed; its gateway is reserved by a claim.
+    fn find_gateways(&mut self, networks: &mut Networks, pools: &Pools) {
+        let gateways = self
+            .entries
+            .iter()
+            .filter(|entry| entry.role == Role::Gateway);
+        let spans: HashSet<(u32, Span)> = gateways
+            .clone()
+            .map(|entry| (entry.space, entry.span))
+            .collect();
+        let hosts = self.entries.iter().filter(|entry| entry.role == Role::Host);
+        let hosts = hosts.map(|entry| (entry.space, entry.span));
+        let routers: HashSet<(u32, Span)> = hosts.filter(|host| spans.contains(host)).collect();
+        let mut noted = HashSet::new();
+        for entry in gateways {
+            let (gateway, space) = (entry.span.first, &self.spaces[entry.space as usize]);
+            let is_pool = |block: &Prefix| {
+                networks.contains_key(&(entry.space, *block)) || pools.at(space, *block).is_some()
+            };
+            let Some(block) = around(Prefix::single(gateway)).find(is_pool) else {
+                continue;
+            };
+            if let Some(pool) = pools.at(space, block) {
+                if pool.gateway.is_none() && !pool.is_planned && noted.insert(&pool.name) {
+                    let (at, name) = (self.place(entry.row).at(), &pool.name);
+                    self.notes.push(format!(
+                        "{at}: pool {name} has no gateway, so {gateway} is only claimed; 'ipamctl pool edit {name} --gateway {gateway}' sets it"
+                    ));
+                }
+            } else if let Some(network) = networks.get_mut(&(entry.space, block)) {
+                // A router that has a row of its own keeps its claim, unless the network's row names it.
+                let is_named = network.is_implied || self.entries[network.entry].row == entry.row;
+                let is_usable = Known::planned("", Some(block), None)
+                    .withholds(gateway)
+                    .is_none();
+                if (is_named || !routers.contains(&(entry.space, entry.span)))
+                    && is_usable
+                    && !block.is_single()
+                {
+                    network.gateway.get_or_insert(gateway);
+                }
+            }
+        }
+    }
+
+    /// The request for a pool. One that is not divided further hands out only what a host can use.
+    fn pool(&self, block: Prefix, network: &Network, is_leaf: bool, pools: &mut Pools) -> Asked {
+        let entry = &self.entries[network.entry];
+        let space = &self.spaces[entry.space as usize];
+        let mut place = self.place(entry.row);
+        place.is_implied = network.is_implied;
+        if pools.declare(space, block) {
+            return Asked::Step(Step::Exists(place));
+        }
+        let (table, row) = self.table(entry.row);
+        let (mut fields, name, written) = if network.is_implied {
+            (Map::new(), pool_by_block(block), "")
+        } else {
+            (
+                table.fields(row, true),
+                self.name(entry, block, true),
+                table.name(row),
+            )
+        };
+        let suffix = if name.starts_with("net-") {
+            space.to_string()
+        } else {
+            dashed(block)
+        };
+        let name = if pools.has_name(&name) {
+            format!("{name}-{suffix}")
+        } else {
+            name
+        };
+        // A root pool has no owner.
+        if let Some(owner) = fields.remove("owner") {
+            note(&mut fields, "owner", owner.as_str().unwrap_or_default());
+        }
+        keep_written(&mut fields, written, &name);
+        let mut set = |field: &str, value| fields.insert(field.to_owned(), value);
+        set("name", json!(name));
+        if let Some((_, parent)) = pools.innermost(space, block) {
+            set("parent", json!(parent.name));
+            set("cidr", json!(block.to_string()));
+        } else {
+            set("cidrs", json!([block.to_string()]));
+            if space.as_str() != "default" {
+                set("space", json!(space));
+            }
+        }
+        if let Some(gateway) = network.gateway {
+            set("gateway", json!(gateway.to_string()));
+        }
+        if is_leaf {
+            set("usableOnly", json!(true));
+        }
+        pools.add(
+            space,
+            block,
+            Known::planned(&name, is_leaf.then_some(block), network.gateway),
+        );
+        pools.declare(space, block);
+        Asked::Pool(place, fields)
+    }
+}

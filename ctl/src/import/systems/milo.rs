@@ -1,0 +1,45 @@
+//! Milo: `kubectl get ipclaims -A -o json`. Each becomes the claim that `apply` makes of it, with its present block.
+
+use serde_json::Value;
+
+use super::{other_kind, text};
+use crate::import::parsed_row::ParsedRow;
+use crate::manifest::fields_of;
+use crate::manifest::milo::space_of;
+
+pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
+    let cidr = text(item, &["status", "allocatedCIDR"]);
+    match (text(item, &["kind"]), text(item, &["status", "phase"])) {
+        ("IPClaim", _) if cidr.is_empty() => {
+            return vec![ParsedRow::Skipped("it has no block".to_owned())];
+        }
+        ("IPClaim", "Releasing") => {
+            return vec![ParsedRow::Skipped("it is being released".to_owned())];
+        }
+        ("IPClaim", _) => {}
+        _ => return vec![other_kind(item)],
+    }
+    // What it has says more than how it was asked for: the class, and the scope whose addresses are a space of their own.
+    let mut item = item.clone();
+    let mut space = None;
+    if let Some(Value::Object(spec)) = item.get_mut("spec") {
+        spec.remove("className");
+        space = spec.remove("scope").and_then(|scope| space_of(&scope));
+    }
+    let item = &item;
+    let mut fields = match fields_of(item) {
+        Ok(fields) => fields,
+        Err(wrong) => return vec![ParsedRow::Wrong(wrong)],
+    };
+    // The block that it has says its length.
+    fields.remove("prefixLength");
+    fields.insert("cidr".to_owned(), cidr.into());
+    let found = text(item, &["status", "poolRef", "name"]);
+    if !fields.contains_key("pool") && !fields.contains_key("poolSelector") && !found.is_empty() {
+        fields.insert("pool".to_owned(), found.into());
+    }
+    if let Some(space) = space {
+        fields.insert("scope".to_owned(), space.into());
+    }
+    vec![ParsedRow::Claim(fields)]
+}

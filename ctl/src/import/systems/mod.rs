@@ -1,0 +1,123 @@
+//! Allocations of other systems as claims for exact blocks.
+//!
+//! The input is what `kubectl get … -o json` prints, or the directory of host-local. The same object always gets the same name.
+
+mod calico;
+pub(super) mod host_local;
+mod kubeslice;
+mod milo;
+mod whereabouts;
+
+use serde_json::{Map, Value, json};
+
+use super::parsed_row::ParsedRow;
+use super::sanitize_names;
+use crate::manifest::milo::GROUP;
+
+/// Another system.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Foreign {
+    /// Milo's claims.
+    Milo,
+    /// `KubeSlice`'s dynamic IPAM.
+    Kubeslice,
+    /// Calico's blocks.
+    Calico,
+    /// whereabouts' pools.
+    Whereabouts,
+    /// host-local's directory on a node.
+    HostLocal {
+        /// The node that it is from.
+        node: String,
+    },
+}
+
+/// The claims of one object.
+pub(super) fn claims(from: &Foreign, item: &Value) -> Vec<ParsedRow> {
+    // Several systems have an IPPool or an IPClaim.
+    let version = text(item, &["apiVersion"]);
+    if !version.is_empty() && !version.contains(from.group()) {
+        return vec![other_kind(item)];
+    }
+    match from {
+        Foreign::Milo => milo::claims(item),
+        Foreign::Kubeslice => kubeslice::claims(item),
+        Foreign::Calico => calico::claims(item),
+        Foreign::Whereabouts => whereabouts::claims(item),
+        // A directory is no object.
+        Foreign::HostLocal { .. } => Vec::new(),
+    }
+}
+
+/// A claim with what is known of it; what is empty is not.
+fn claim(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str)]) -> Map<String, Value> {
+    let labels = labels.iter().filter(|(_, value)| !value.is_empty());
+    let labels: Map<String, Value> = labels
+        .map(|(key, value)| ((*key).to_owned(), (*value).into()))
+        .collect();
+    let mut fields = Map::from_iter([
+        ("name".to_owned(), json!(name)),
+        ("cidr".to_owned(), json!(cidr)),
+    ]);
+    if !owner.is_empty() {
+        fields.insert("owner".to_owned(), owner.into());
+    }
+    if !labels.is_empty() {
+        fields.insert("labels".to_owned(), labels.into());
+    }
+    sanitize_names::made_possible(&mut fields);
+    fields
+}
+
+/// It is of another kind than is read here.
+fn other_kind(item: &Value) -> ParsedRow {
+    let (kind, version) = (text(item, &["kind"]), text(item, &["apiVersion"]));
+    ParsedRow::OfOtherKind(match version {
+        "" => format!("it is of kind {kind}"),
+        version => format!("it is of kind {kind} of {version}"),
+    })
+}
+
+impl Foreign {
+    /// The group of its kinds, as far as it is the same in all its releases.
+    fn group(&self) -> &'static str {
+        match self {
+            Self::Milo => GROUP,
+            Self::Kubeslice => "kubeslice.io/",
+            Self::Calico => "projectcalico.org/",
+            Self::Whereabouts => "whereabouts.cni.cncf.io/",
+            // A directory has none.
+            Self::HostLocal { .. } => "",
+        }
+    }
+
+    /// How the file is made that is read here.
+    pub(super) fn dump(&self) -> &'static str {
+        match self {
+            Self::Milo => "kubectl get ipclaims -A -o json",
+            Self::Kubeslice => "kubectl get sliceipams -A -o json",
+            Self::Calico => "kubectl get ipamblocks.crd.projectcalico.org -o json",
+            Self::Whereabouts => "kubectl get ippools.whereabouts.cni.cncf.io -A -o json",
+            Self::HostLocal { .. } => "cp -r /var/lib/cni/networks",
+        }
+    }
+}
+
+/// The text at that place; empty where there is none.
+fn text<'a>(item: &'a Value, path: &[&str]) -> &'a str {
+    let at = path.iter().fold(item, |at, field| &at[*field]);
+    at.as_str().unwrap_or_default()
+}
+
+/// The parts that are not empty, the widest first.
+fn owner(parts: &[&str]) -> String {
+    let parts: Vec<&str> = parts
+        .iter()
+        .copied()
+        .filter(|part| !part.is_empty())
+        .collect();
+    parts.join("/")
+}
+
+#[cfg(test)]
+mod tests;

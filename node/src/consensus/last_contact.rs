@@ -1,0 +1,95 @@
+//! When the others last took this node for their leader.
+//!
+//! openraft keeps such a clock, too; it moves whenever an append is said to have succeeded, and `network` says so of a
+//! commit's notice before anybody has answered.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// For each other member the time at which the latest message was sent that it has answered as a follower's does. Clones are
+/// the same.
+#[derive(Debug, Clone, Default)]
+pub(super) struct LastContact(Arc<Mutex<BTreeMap<u64, Instant>>>);
+
+impl LastContact {
+    /// A member has answered what was sent to it at `sent`.
+    pub(super) fn note(&self, node: u64, sent: Instant) {
+        let mut times = self.0.lock();
+        let time = times.entry(node).or_insert(sent);
+        *time = sent.max(*time);
+    }
+
+    /// The latest time since which enough of each set of voters have answered, the leader itself being there `now`; `None` where
+    /// there is no such time, or no voter.
+    pub(super) fn by_quorum(
+        &self,
+        voters: &[BTreeSet<u64>],
+        leader: u64,
+        now: Instant,
+    ) -> Option<Instant> {
+        let times = self.0.lock();
+        let by_set = voters.iter().map(|set| {
+            let time = |id: &u64| {
+                if *id == leader {
+                    Some(now)
+                } else {
+                    times.get(id).copied()
+                }
+            };
+            let mut heard: Vec<Instant> = set.iter().filter_map(time).collect();
+            heard.sort_unstable_by(|one, other| other.cmp(one));
+            heard.get(set.len() / 2).copied()
+        });
+        // No time at all is before any other.
+        by_set.min().flatten()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    /// What it is called, the sets of voters, and the second.
+    type Case = (&'static str, &'static [&'static [u64]], Option<u64>);
+
+    #[test]
+    fn a_quorum_was_heard_when_the_slowest_that_it_needs_was() {
+        let begun = Instant::now();
+        let at = |second| begun + Duration::from_secs(second);
+        let heard = LastContact::default();
+        for (node, second) in [(2, 5), (3, 3), (2, 4), (4, 1)] {
+            heard.note(node, at(second));
+        }
+        let cases: [Case; 9] = [
+            ("none is known", &[], None),
+            ("alone", &[&[1]], Some(9)),
+            ("one of two", &[&[1, 2]], Some(5)),
+            ("one of three", &[&[1, 2, 3]], Some(5)),
+            ("one of four", &[&[1, 2, 3, 4]], Some(3)),
+            (
+                "one of five, one of them silent",
+                &[&[1, 2, 3, 4, 5]],
+                Some(3),
+            ),
+            ("two of three silent", &[&[1, 5, 6]], None),
+            ("both sets count", &[&[1, 2, 3], &[1, 4]], Some(1)),
+            ("no voter itself", &[&[2, 3]], Some(3)),
+        ];
+        for (name, voters, expected) in cases {
+            let voters: Vec<BTreeSet<u64>> = voters
+                .iter()
+                .map(|set| set.iter().copied().collect())
+                .collect();
+            assert_eq!(
+                heard.by_quorum(&voters, 1, at(9)),
+                expected.map(at),
+                "{name}"
+            );
+        }
+    }
+}

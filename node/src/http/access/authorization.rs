@@ -1,0 +1,105 @@
+//! What let a request in, and how far that still counts when the state is read.
+
+use std::sync::Arc;
+
+use allocator::State;
+use allocator::access::PresentedCredential;
+use allocator::answer::{Outcome, Rejection};
+use allocator::name::Name;
+use api::problem::{Problem, Viewer};
+use raft_store::AppliedState;
+
+use super::Identity;
+
+/// A revision that never comes.
+const NEVER: u64 = u64::MAX;
+
+/// What let a request in.
+#[derive(Debug, Clone, Default)]
+pub(in crate::http) struct Admitted {
+    pub(in crate::http) identity: Option<Arc<Identity>>,
+    /// For the state machine; `None` while access control is off.
+    pub(in crate::http) credential: Option<PresentedCredential>,
+    /// The tenant for which the pass was shown.
+    pub(super) tenant: Option<Name>,
+    /// How stale the state may be that this request reads, whatever the caller accepts.
+    pub(in crate::http) staleness_ms_max: Option<u64>,
+}
+
+impl Admitted {
+    /// Looks at the pass again, in a state that may be newer than the one that let the request in.
+    ///
+    /// # Errors
+    /// `unauthenticated` if it was revoked; `tenant_not_found` if its role has ended with its tenant.
+    pub(in crate::http) fn require_standing(&self, applied: &AppliedState) -> Result<(), Problem> {
+        let Some(identity) = self.identity.as_ref().filter(|_| applied.is_closed()) else {
+            return Ok(());
+        };
+        let shown = self.credential.as_ref().map(|credential| credential.id);
+        let credentials = identity.credentials.iter().map(|credential| credential.id);
+        let mut used = credentials.filter(|id| shown.is_none_or(|shown| shown == *id));
+        applied.read(|state| {
+            if !used.all(|id| state.credential_is_valid(id)) {
+                let detail = "What let this request in was revoked meanwhile.";
+                return Err(Problem::unauthenticated(detail));
+            }
+            match &self.tenant {
+                Some(tenant) if self.sees_from(state) == NEVER => {
+                    Err(hidden(tenant, state.revision()))
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// The first revision that the request may see. An earlier one may be of another tenant of the same name.
+    pub(in crate::http) fn sees_from(&self, state: &State) -> u64 {
+        let from = |credential: &PresentedCredential| {
+            state.credential_sees_from(credential.id, self.tenant.as_ref())
+        };
+        self.credential
+            .as_ref()
+            .map_or(Some(0), from)
+            .unwrap_or(NEVER)
+    }
+
+    /// Takes third tenants out of refusals. Users of a shared pool know its owner, and not each other.
+    pub(in crate::http) fn conceal(&self, result: &mut Result<Outcome, Rejection>) {
+        match result {
+            Ok(Outcome::Batch(results)) => results.iter_mut().for_each(|one| self.conceal(one)),
+            Ok(_) => {}
+            Err(refusal) => self.conceal_holder(refusal),
+        }
+    }
+
+    fn conceal_holder(&self, refusal: &mut Rejection) {
+        let Some(identity) = self.identity.as_ref().filter(|_| self.credential.is_some()) else {
+            return;
+        };
+        match refusal {
+            Rejection::BatchRefused { reasons, .. } => {
+                for reason in reasons {
+                    self.conceal_holder(reason);
+                }
+            }
+            Rejection::AddressTaken { held, .. } | Rejection::NotReleased { held } => {
+                let is_third = |holder: &Name| *holder != held.tenant && !identity.sees(holder);
+                if !identity.sees(&held.tenant) && held.holder_tenant().is_some_and(is_third) {
+                    (held.claim, held.child) = (None, None);
+                    (held.owner, held.reason) = (None, None);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A tenant that somebody may not see is answered like one that does not exist.
+pub(super) fn hidden(tenant: &Name, revision: u64) -> Problem {
+    let tenant = tenant.clone();
+    Problem::from_rejection(
+        &Rejection::TenantNotFound { tenant },
+        revision,
+        Viewer::Admin,
+    )
+}

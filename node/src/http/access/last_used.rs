@@ -1,0 +1,52 @@
+//! When passes were last used: noted to the hour, so that no request costs a write.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use allocator::command::{Command, Envelope};
+use allocator::state::Held;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::replica::Replica;
+
+/// A use is noted if the one before is older than this.
+const HOUR_MS: u64 = 3_600_000;
+/// How often they are handed to the log, and how many at most.
+const EVERY: Duration = Duration::from_mins(1);
+const USES_MAX: usize = 1_000;
+
+/// Uses that the state does not know of yet, by the number of the pass.
+#[derive(Debug, Default)]
+pub(super) struct LastUsed(Mutex<BTreeMap<u64, u64>>);
+
+impl LastUsed {
+    pub(super) fn add(&self, credentials: &[Held], now_ms: u64) {
+        for credential in credentials {
+            if credential
+                .used_at_ms
+                .is_none_or(|used| used + HOUR_MS <= now_ms)
+            {
+                let mut uses = self.0.lock();
+                if uses.len() < USES_MAX {
+                    uses.entry(credential.id).or_insert(now_ms);
+                }
+            }
+        }
+    }
+
+    /// Has them noted, for as long as it is polled.
+    pub(super) async fn note(&self, replica: &Replica) {
+        loop {
+            sleep(EVERY).await;
+            let uses: Vec<(u64, u64)> = std::mem::take(&mut *self.0.lock()).into_iter().collect();
+            if uses.is_empty() {
+                continue;
+            }
+            let envelope = Envelope::of_node(Command::CredentialsUsed { uses });
+            if let Err(error) = replica.propose(envelope, EVERY).await {
+                tracing::debug!(%error, "the last uses of tokens were not noted");
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! What let a watch in, looked at again as long as it lasts.
+
+use std::future::pending;
+use std::time::Duration;
+
+use raft_store::AppliedState;
+use tokio::time::{Instant, sleep_until};
+
+use super::Admitted;
+
+/// See the module.
+#[derive(Debug)]
+pub(in crate::http) struct WatchAuth {
+    admitted: Admitted,
+    ends: Option<Instant>,
+    /// `None` at first: the pass may have gone while the request waited.
+    looked: Option<(u64, u64)>,
+}
+
+impl WatchAuth {
+    pub(in crate::http) fn of(admitted: &Admitted, wall_ms: u64) -> Self {
+        let identity = admitted.identity.as_ref();
+        // While access control is off, nothing depends on what somebody shows.
+        let ends_at_ms = identity
+            .filter(|_| admitted.credential.is_some())
+            .and_then(|identity| identity.ends_at_ms);
+        let left = |end: u64| Duration::from_millis(end.saturating_sub(wall_ms));
+        Self {
+            admitted: admitted.clone(),
+            ends: ends_at_ms.and_then(|end| Instant::now().checked_add(left(end))),
+            looked: None,
+        }
+    }
+
+    /// It still counts here.
+    pub(in crate::http) fn holds(&mut self, applied: &AppliedState) -> bool {
+        if self.admitted.credential.is_none() {
+            return !applied.is_closed();
+        }
+        let epoch = Some(applied.access_epoch());
+        if self.looked != epoch {
+            if self.admitted.require_standing(applied).is_err() {
+                return false;
+            }
+            self.looked = epoch;
+        }
+        self.ends.is_none_or(|end| end > Instant::now())
+    }
+
+    /// Ends when it ends by itself, which may be never.
+    pub(in crate::http) async fn end(&self) {
+        match self.ends {
+            Some(end) => sleep_until(end).await,
+            None => pending().await,
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! The rest of a body whose request was answered early: it is read and thrown away before the answer leaves.
+//!
+//! Otherwise hyper resets the stream or closes the connection. A client that is still sending, such as curl, then
+//! reports a broken connection in place of the refusal.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use hyper::header::EXPECT;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::Limits;
+
+/// So many times the largest body is read at most.
+const BODY_LIMITS: usize = 8;
+/// A client that sends nothing for so long gets its answer.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+/// What the handler of a request leaves of its body.
+pub(super) struct DrainBody {
+    rest: oneshot::Receiver<Incoming>,
+    bytes_max: usize,
+    time_max: Duration,
+}
+
+/// A body that goes to its [`DrainBody`] if it is dropped before its end.
+pub(super) struct Lent {
+    open: Option<(Incoming, oneshot::Sender<Incoming>)>,
+    /// After `Expect: 100-continue` a client sends nothing until the body is first read.
+    is_coming: bool,
+}
+
+/// The request for its handler, and what will be left of it.
+pub(super) fn lend(request: Request<Incoming>, limits: &Limits) -> (Request<Lent>, DrainBody) {
+    let (back, rest) = oneshot::channel();
+    let is_coming = !request.headers().contains_key(EXPECT);
+    let request = request.map(|body| Lent {
+        open: Some((body, back)),
+        is_coming,
+    });
+    let unread = DrainBody {
+        rest,
+        bytes_max: limits.body_bytes_max.saturating_mul(BODY_LIMITS),
+        time_max: limits.body_timeout,
+    };
+    (request, unread)
+}
+
+impl DrainBody {
+    /// Reads to the end of the body, or to a bound.
+    pub(super) async fn discard(mut self) {
+        let Ok(mut body) = self.rest.try_recv() else {
+            return;
+        };
+        let mut left = self.bytes_max;
+        let reading = async move {
+            while left > 0
+                && let Ok(Some(Ok(frame))) = timeout(SILENCE_MAX, body.frame()).await
+            {
+                left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
+            }
+        };
+        // In a box, so that other requests do not carry it along.
+        Box::pin(timeout(self.time_max, reading)).await.ok();
+    }
+}
+
+impl Body for Lent {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
+        self.is_coming = true;
+        let Some((body, _)) = &mut self.open else {
+            return Poll::Ready(None);
+        };
+        let frame = ready!(Pin::new(body).poll_frame(context));
+        if !matches!(frame, Some(Ok(_))) {
+            self.open = None;
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.open
+            .as_ref()
+            .is_none_or(|(body, _)| body.is_end_stream())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let open = self.open.as_ref();
+        open.map_or(SizeHint::with_exact(0), |(body, _)| body.size_hint())
+    }
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        if self.is_coming
+            && !self.is_end_stream()
+            && let Some((body, back)) = self.open.take()
+        {
+            // Nobody takes it if the connection has ended.
+            back.send(body).ok();
+        }
+    }
+}

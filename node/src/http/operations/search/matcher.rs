@@ -1,0 +1,219 @@
+//! What is looked for, and whether an object has it.
+
+use std::fmt::Write;
+
+use allocator::prefix::{Address, InvalidPrefix, Prefix};
+use allocator::search::Seen;
+use api::requests::path::block;
+use memchr::memmem::Finder;
+use unicode_normalization::char::{decompose_compatible, is_combining_mark};
+
+/// The length of the narrowest block that there is.
+const LENGTH_MAX: u8 = 128;
+
+#[derive(Clone)]
+pub(super) struct Matcher {
+    all: Vec<Word>,
+    /// The texts of the object at hand, a line each: one long text is searched faster than many short ones.
+    lines: String,
+    /// One of its blocks as text.
+    block: String,
+}
+
+impl Matcher {
+    pub(super) fn new(typed: &[String]) -> Self {
+        // A label is looked for as lists print it, too.
+        let parts = typed.iter().flat_map(|word| word.split('='));
+        let parts = parts.filter(|part| !part.is_empty());
+        Self {
+            all: parts.map(Word::new).collect(),
+            lines: String::new(),
+            block: String::new(),
+        }
+    }
+
+    /// Only one word can be a name or an address.
+    pub(super) fn may_be_exact(&self) -> bool {
+        self.all.len() == 1
+    }
+
+    /// The rank of an object that is called so, or has that address or block. Whoever has an address stands before the pools
+    /// around it.
+    pub(super) fn exact_rank(&self, seen: &Seen<'_>) -> Option<u8> {
+        match self.all.as_slice() {
+            [one] => one.is_exactly(seen).map(|length| LENGTH_MAX - length),
+            _ => None,
+        }
+    }
+
+    /// All of them are there.
+    pub(super) fn match_it(&mut self, seen: &Seen<'_>) -> bool {
+        let lines = &mut self.lines;
+        lines.clear();
+        seen.any_text(&mut |text| {
+            lines.push_str(text);
+            lines.push('\n');
+            false
+        });
+        fold(lines);
+        self.all.iter().all(|word| {
+            word.text.find(lines.as_bytes()).is_some() || word.is_in_blocks(seen, &mut self.block)
+        })
+    }
+}
+
+/// A word that is looked for, without regard to case and accents.
+#[derive(Clone)]
+struct Word {
+    text: Finder<'static>,
+    /// Where it is an address, or a block.
+    address: Option<Address>,
+    block: Option<Prefix>,
+    /// It may be a part of an address as text.
+    is_numeric: bool,
+}
+
+impl Word {
+    fn new(word: &str) -> Self {
+        // An interface's address, as `status.address` and `ip address` print it.
+        let numbered = match (word.parse::<Prefix>(), word.split_once('/')) {
+            (Err(InvalidPrefix::HostBits { .. }), Some((address, _))) => address,
+            _ => word,
+        };
+        let mut text = word.to_owned();
+        fold(&mut text);
+        Self {
+            text: Finder::new(&text).into_owned(),
+            address: numbered.parse().ok(),
+            block: block(numbered).ok(),
+            is_numeric: word.contains(['.', ':'])
+                && word.chars().all(|character| {
+                    character.is_ascii_hexdigit() || matches!(character, '.' | ':' | '/')
+                }),
+        }
+    }
+
+    /// The object is called so, or has that address or block: the length of its block, 0 for a name.
+    fn is_exactly(&self, seen: &Seen<'_>) -> Option<u8> {
+        let mut narrowest = None;
+        match (self.address, self.block) {
+            (Some(address), _) => {
+                seen.any_block(&mut |there| {
+                    if there.contains_address(address) {
+                        narrowest = narrowest.max(Some(there.length()));
+                    }
+                    false
+                });
+            }
+            (None, Some(block)) => {
+                let is_there = seen.any_block(&mut |there| there == block);
+                narrowest = is_there.then_some(block.length());
+            }
+            (None, None) => {}
+        }
+        let name = seen.name().as_str().as_bytes();
+        narrowest.or(name.eq_ignore_ascii_case(self.text.needle()).then_some(0))
+    }
+
+    fn is_in_blocks(&self, seen: &Seen<'_>, text: &mut String) -> bool {
+        match self.block {
+            Some(block) => seen.any_block(&mut |there| there.overlaps(block)),
+            None => {
+                self.is_numeric
+                    && seen.any_block(&mut |there| {
+                        spell(there, text);
+                        self.text.find(text.as_bytes()).is_some()
+                    })
+            }
+        }
+    }
+}
+
+/// A block as it is printed. `Display` would take a third of a search through IPv4.
+fn spell(block: Prefix, text: &mut String) {
+    text.clear();
+    let Address::V4(address) = block.first() else {
+        write!(text, "{block}").ok();
+        return;
+    };
+    let mut digits = itoa::Buffer::new();
+    for (octet, after) in address.octets().into_iter().zip(['.', '.', '.', '/']) {
+        text.push_str(digits.format(octet));
+        text.push(after);
+    }
+    text.push_str(digits.format(block.length()));
+}
+
+/// Takes case and accents from a text.
+fn fold(text: &mut String) {
+    text.make_ascii_lowercase();
+    if text.is_ascii() {
+        return;
+    }
+    let plain = text.bytes().take_while(u8::is_ascii).count();
+    for letter in text.split_off(plain).chars() {
+        if letter.is_ascii() {
+            text.push(letter);
+        } else {
+            decompose_compatible(letter, |part| push_plain(text, part));
+        }
+    }
+}
+
+/// Unicode takes neither a stroke nor a ligature apart, and `ß`, `ı` and `ς` do not come back from their capitals.
+fn push_plain(folded: &mut String, letter: char) {
+    for small in letter.to_lowercase() {
+        match small {
+            'ß' => folded.push_str("ss"),
+            'æ' => folded.push_str("ae"),
+            'œ' => folded.push_str("oe"),
+            'ø' => folded.push('o'),
+            'ł' => folded.push('l'),
+            'đ' | 'ð' => folded.push('d'),
+            'ħ' => folded.push('h'),
+            'ı' => folded.push('i'),
+            'ς' => folded.push('σ'),
+            mark if is_combining_mark(mark) => {}
+            plain => folded.push(plain),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_is_spelled_as_it_is_printed() {
+        let mut text = String::new();
+        for block in ["0.0.0.0/0", "10.200.3.255/32", "2001:db8::/48"] {
+            spell(block.parse().unwrap(), &mut text);
+            assert_eq!(text, block);
+        }
+    }
+
+    #[test]
+    fn any_part_of_a_word_is_found_without_case_and_accents() {
+        for (text, word, is_there) in [
+            ("Printer floor 2", "FLOOR", true),
+            ("Müller", "muller", true),
+            ("Muller", "MÜLL", true),
+            ("relay", "relays", false),
+            ("mail", "", true),
+            ("aab", "ab", true),
+            ("Straße", "STRASSE", true),
+            ("Strasse", "straße", true),
+            ("Łódź", "lodz", true),
+            ("Tromsø", "tromso", true),
+            ("Diyarbakır", "DİYARBAKIR", true),
+            ("Βόλος", "ΒΟΛΟΣ", true),
+            ("Mu\u{308}ller", "müller", true),
+            ("東京 rack", "東京", true),
+        ] {
+            let mut folded = text.to_owned();
+            fold(&mut folded);
+            let found = Word::new(word).text.find(folded.as_bytes());
+            assert_eq!(found.is_some(), is_there, "{word} in {text}");
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! A restored state that waits in a data directory for the cluster that forms with it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::Backup;
+use crate::env::{Env, Fs};
+use crate::identity::{self, Claimed, Directory, IdentityError};
+use crate::snapshot::{SnapshotError, SnapshotFile};
+use crate::store::StoreControl;
+use crate::types::{Member, SnapshotMeta};
+
+/// Its file in the data directory.
+pub(crate) const FILE: &str = "restored";
+const TEMPORARY: &str = "restored.tmp";
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct PendingRestore {
+    fs: Arc<dyn Fs>,
+    path: PathBuf,
+}
+
+impl PendingRestore {
+    /// What waits in a directory.
+    pub(crate) fn find(fs: &Arc<dyn Fs>, dir: &Path) -> io::Result<Option<Self>> {
+        let path = dir.join(FILE);
+        let found = fs.exists(&path)?;
+        Ok(found.then(|| Self {
+            fs: Arc::clone(fs),
+            path,
+        }))
+    }
+
+    /// Makes a snapshot of it for a cluster of these members. To be installed, and durable already.
+    ///
+    /// # Errors
+    /// It cannot be read or written.
+    pub async fn snapshot(
+        &self,
+        control: &StoreControl,
+        members: BTreeMap<u64, Member>,
+    ) -> Result<(SnapshotMeta, SnapshotFile), SnapshotError> {
+        let mut backup = Backup::read(self.fs.as_ref(), &self.path)?.of_members(members);
+        let mut written = || -> io::Result<_> {
+            let file = control.snapshot_create()?;
+            let meta = backup.write(&file.shared(), "restored".to_owned())?;
+            Ok((meta, file))
+        };
+        let (meta, file) = written().map_err(|source| SnapshotError::Io {
+            action: "writing a snapshot of",
+            path: self.path.clone(),
+            source,
+        })?;
+        let file = control.snapshot_receive(meta.clone(), file).await?;
+        Ok((meta, file))
+    }
+
+    /// The cluster has formed with it.
+    pub fn done(&self) {
+        if let Err(error) = self.fs.remove(&self.path) {
+            tracing::warn!(%error, path = %self.path.display(), "the file can be removed: its state is in the cluster");
+        }
+    }
+}
+
+impl Backup {
+    /// Puts it into a directory that belongs to no cluster yet.
+    ///
+    /// # Errors
+    /// The directory is in use, or has data.
+    pub fn restore_into(&mut self, env: &dyn Env, dir: &Path) -> Result<(), IdentityError> {
+        let fs = env.fs();
+        let unusable = |action| {
+            move |source| IdentityError::Unusable {
+                dir: dir.to_owned(),
+                action,
+                source,
+            }
+        };
+        // A node may have started in it and found no others to form a cluster with.
+        let node = identity::read(fs.as_ref(), dir).map(|found| found.map(|found| found.node))?;
+        let claimed = Directory::claim(env, dir, node.unwrap_or(1))?;
+        let (Claimed::New(directory) | Claimed::Existing(directory)) = claimed;
+        if directory.get().cluster.is_some() {
+            return Err(IdentityError::HasCluster {
+                dir: dir.to_owned(),
+            });
+        }
+        let temporary = dir.join(TEMPORARY);
+        if fs.exists(&temporary).map_err(unusable("reading it"))? {
+            fs.remove(&temporary).map_err(unusable("writing to it"))?;
+        }
+        let mut write = || {
+            let file = fs.create(&temporary)?;
+            self.write(&file, "restored".to_owned())?;
+            fs.rename(&temporary, &dir.join(FILE))?;
+            fs.sync_dir(dir)
+        };
+        write().map_err(unusable("writing to it"))
+    }
+}

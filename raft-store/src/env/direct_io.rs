@@ -1,0 +1,121 @@
+//! Writes that go past the system's cache, straight to the disk.
+//!
+//! What is synced at once and hardly ever read gains nothing from the cache: there its pages are copied, marked, looked
+//! for and written by the sync, which takes the processor about as long as the disk.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+
+use rustix::fs::OFlags;
+use rustix::io::Errno;
+
+/// Offsets and sizes are multiples of this, which nearly all disks take.
+const SECTOR: u64 = 512;
+/// Memory that is written from begins at a multiple of this.
+const ALIGNMENT: usize = 4_096;
+/// Larger writes go through the cache, so that the memory they are copied to stays small: 512 KiB.
+const SIZE_MAX: usize = 512 << 10;
+
+/// The second way to write to a file.
+#[derive(Debug, Default)]
+pub(super) enum DirectIo {
+    #[default]
+    Untried,
+    Open {
+        file: File,
+        buffer: Vec<u8>,
+    },
+    /// The file system or the disk does not take such writes.
+    Refused,
+}
+
+impl DirectIo {
+    /// Writes all of `bytes`; false where that cannot be done in this way, and `file` is to be written to as ever.
+    pub(super) fn write(&mut self, file: &File, offset: u64, bytes: &[u8]) -> io::Result<bool> {
+        let is_of_sectors =
+            offset.is_multiple_of(SECTOR) && (bytes.len() as u64).is_multiple_of(SECTOR);
+        if bytes.len() > SIZE_MAX || !is_of_sectors {
+            return Ok(false);
+        }
+        if matches!(self, Self::Untried) {
+            *self = open(file).map_or(Self::Refused, |file| Self::Open {
+                file,
+                buffer: Vec::new(),
+            });
+        }
+        let Self::Open { file, buffer } = self else {
+            return Ok(false);
+        };
+        match file.write_all_at(aligned(buffer, bytes), offset) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => {
+                *self = Self::Refused;
+                Ok(false)
+            }
+            written => written.map(|()| true),
+        }
+    }
+}
+
+/// The same file once more: the flag belongs to what was opened, and reads of the first are not aligned.
+fn open(file: &File) -> io::Result<File> {
+    let flags = i32::try_from(OFlags::DIRECT.bits()).map_err(io::Error::other)?;
+    File::options()
+        .write(true)
+        .custom_flags(flags)
+        .open(format!("/proc/self/fd/{}", file.as_raw_fd()))
+}
+
+/// `bytes`, copied to where a disk can take them from.
+fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
+    let room = bytes.len() + ALIGNMENT;
+    if buffer.len() < room {
+        buffer.resize(room, 0);
+    }
+    let start = buffer.as_ptr().align_offset(ALIGNMENT);
+    let place = &mut buffer[start..][..bytes.len()];
+    place.copy_from_slice(bytes);
+    place
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::FileExt;
+
+    use super::*;
+
+    /// Reads through the cache what was written past it.
+    #[test]
+    fn what_is_written_directly_stands_where_it_belongs() {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(&[1; 8_192], 0).unwrap();
+        let mut direct = DirectIo::default();
+        for (offset, size) in [(512, 512), (1_024, 4_096), (7_680, 512), (8_192, 1_024)] {
+            let bytes: Vec<u8> = (0..=250).cycle().take(size).collect();
+            if !direct.write(&file, offset, &bytes).unwrap() {
+                assert!(
+                    matches!(direct, DirectIo::Refused),
+                    "nothing else refuses it"
+                );
+                return;
+            }
+            let mut read = vec![0; size];
+            file.read_exact_at(&mut read, offset).unwrap();
+            assert_eq!(read, bytes, "{size} bytes at {offset}");
+        }
+        let mut between = [0; 2];
+        file.read_exact_at(&mut between, 5_120).unwrap();
+        assert_eq!(between, [1; 2], "what was there stays");
+    }
+
+    #[test]
+    fn what_is_not_of_whole_sectors_or_large_goes_the_other_way() {
+        let file = tempfile::tempfile().unwrap();
+        let mut direct = DirectIo::default();
+        for (offset, size) in [(1, 512), (512, 1), (0, SIZE_MAX + 512)] {
+            assert!(!direct.write(&file, offset, &vec![0; size]).unwrap());
+        }
+        assert_eq!(file.metadata().unwrap().len(), 0);
+    }
+}

@@ -1,0 +1,210 @@
+//! Keeps segment files: makes the next one before it is needed, deletes those that are not needed
+//! any more. Both can take long, and neither may hold up the writer.
+//!
+//! What fails is tried again. Segments are deleted in order, so that those that are left follow each
+//! other; and while the next segment cannot be made, others are told ([`Prepared::trouble`]), since
+//! the log ends for good when the current one is full.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::WalLocation;
+use crate::checkpoint::ROOM_MIN;
+use crate::env::{Core, File, Inbox, Next};
+
+/// Pause after a failure.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What the keeper is asked for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum SegmentRequest {
+    /// Make segment number so-and-so.
+    Prepare(u64),
+    /// Delete it. Sent in order of number.
+    Delete(u64),
+}
+
+/// The segment that was made ahead, if it is ready.
+#[derive(Debug)]
+pub(super) struct Prepared {
+    place: WalLocation,
+    size: u64,
+    state: Mutex<PreparedState>,
+    trouble: Mutex<Option<String>>,
+}
+
+#[derive(Debug)]
+struct PreparedState {
+    ready: Option<(u64, Arc<dyn File>)>,
+    /// The highest number that the writer has taken.
+    taken: u64,
+}
+
+impl Prepared {
+    pub(super) fn new(place: WalLocation, size: u64, current: u64) -> Self {
+        Self {
+            place,
+            size,
+            state: Mutex::new(PreparedState {
+                ready: None,
+                taken: current,
+            }),
+            trouble: Mutex::default(),
+        }
+    }
+
+    /// Why the next segment cannot be made, while that is so.
+    pub(super) fn trouble(&self) -> Option<String> {
+        self.trouble.lock().clone()
+    }
+
+    /// The file of segment `number`, at least `size` bytes long, with its name durable. Waits for
+    /// the keeper when it is just making it.
+    pub(super) fn take(&self, number: u64, size: u64) -> io::Result<(Arc<dyn File>, u64)> {
+        let mut state = self.state.lock();
+        let size = size.max(self.size);
+        let file = match state.ready.take() {
+            Some((ready, file)) if ready == number => {
+                if size > self.size {
+                    file.allocate(size)?;
+                    file.sync_all()?;
+                }
+                file
+            }
+            _ => self.make(number, size)?,
+        };
+        state.taken = number;
+        Ok((file, size))
+    }
+
+    /// Makes the segment, unless it has been made. False where it is better made later: the last room is left to checkpoints,
+    /// after which segments are deleted. If the writer needs it before, it makes it itself.
+    fn prepare(&self, number: u64) -> io::Result<bool> {
+        let mut state = self.state.lock();
+        if number <= state.taken || state.ready.is_some() {
+            return Ok(true);
+        }
+        let room = self.place.fs.room(&self.place.dir)?;
+        if room < self.size {
+            let why = format!("it takes {} bytes, and {room} are free", self.size);
+            return Err(io::Error::new(io::ErrorKind::StorageFull, why));
+        }
+        if room < self.size + ROOM_MIN {
+            return Ok(false);
+        }
+        state.ready = Some((number, self.make(number, self.size)?));
+        Ok(true)
+    }
+
+    fn make(&self, number: u64, size: u64) -> io::Result<Arc<dyn File>> {
+        let WalLocation { fs, dir, .. } = &self.place;
+        let path = self.place.segment(number);
+        if fs.exists(&path)? {
+            // Left by an attempt that failed half way; nothing was written into it.
+            fs.remove(&path)?;
+        }
+        let file = fs.create(&path)?;
+        let made = file.allocate(size).and_then(|()| file.sync_all());
+        if let Err(error) = made.and_then(|()| fs.sync_dir(dir)) {
+            // On a full disk it has taken what was left.
+            drop(file);
+            if let Err(error) = fs.remove(&path) {
+                tracing::warn!(number, %error, "half a log segment could not be removed");
+            }
+            return Err(error);
+        }
+        Ok(file)
+    }
+
+    fn delete(&self, number: u64) -> io::Result<()> {
+        match self.place.fs.remove(&self.place.segment(number)) {
+            // Removed by the attempt before, whose sync failed.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            other => other?,
+        }
+        // One by one: a later segment must not be gone while an earlier one is still there.
+        self.place.fs.sync_dir(&self.place.dir)
+    }
+}
+
+/// Runs the keeper's requests.
+pub(super) struct SegmentFiles {
+    inbox: Inbox<SegmentRequest>,
+    prepared: Arc<Prepared>,
+    prepare: Option<u64>,
+    /// In order of number; none is deleted while one before it is there.
+    delete: VecDeque<u64>,
+}
+
+impl SegmentFiles {
+    pub(super) fn new(inbox: Inbox<SegmentRequest>, prepared: Arc<Prepared>) -> Self {
+        Self {
+            inbox,
+            prepared,
+            prepare: None,
+            delete: VecDeque::new(),
+        }
+    }
+
+    /// Makes the segment that is wanted; false when it is to be tried again.
+    fn try_prepare(&mut self) -> bool {
+        let Some(number) = self.prepare else {
+            return true;
+        };
+        let result = self.prepared.prepare(number);
+        let mut trouble = self.prepared.trouble.lock();
+        match result {
+            Ok(is_made) => {
+                if trouble.take().is_some() {
+                    tracing::info!(number, "there is room for the next log segment again");
+                }
+                if is_made {
+                    self.prepare = None;
+                }
+                is_made
+            }
+            Err(error) => {
+                if trouble.is_none() {
+                    tracing::error!(number, %error, "the next log segment cannot be made; this node stops when the current one is full");
+                }
+                *trouble = Some(error.to_string());
+                false
+            }
+        }
+    }
+
+    /// Deletes what is to be deleted, as far as it goes; false when that failed.
+    fn try_delete(&mut self) -> bool {
+        while let Some(number) = self.delete.front() {
+            if let Err(error) = self.prepared.delete(*number) {
+                tracing::warn!(number, %error, "a log segment could not be deleted; it is tried again");
+                return false;
+            }
+            self.delete.pop_front();
+        }
+        true
+    }
+}
+
+impl Core for SegmentFiles {
+    fn step(&mut self) -> Next {
+        for request in self.inbox.take() {
+            match request {
+                SegmentRequest::Prepare(number) => self.prepare = Some(number),
+                SegmentRequest::Delete(number) => self.delete.push_back(number),
+            }
+        }
+        let prepared = self.try_prepare();
+        let deleted = self.try_delete();
+        if self.inbox.is_closed() && self.inbox.is_empty() {
+            // What is left is deleted after the next start.
+            Next::Stop
+        } else {
+            Next::Wait((!prepared || !deleted).then_some(RETRY))
+        }
+    }
+}

@@ -1,7 +1,9 @@
-//! Routes: one table of all operations. The router, the query parsers, the `OpenAPI` document and the docs page use it.
+//! The route table: every HTTP operation, declared once. The router, the query parsers, the `OpenAPI` document and the docs page
+//! are built from it.
 //!
 //! 1. An operation's id is `noun_verb`, unique, and never changes once released.
-//! 2. `OpenAPI` and the router read the same path (`{tenant}`). A `{cidr}` at its end takes the rest of the path, with slashes.
+//! 2. `OpenAPI` and the router read the same path (`{tenant}`). A `{cidr}` at its end matches the rest of the path, including
+//!    slashes.
 
 mod parameters;
 mod table;
@@ -13,7 +15,7 @@ use crate::problem::Code;
 pub(crate) use parameters::{DRY_RUN, READING, RECOVERY};
 pub use table::operations;
 
-/// Most items on a page.
+/// Maximum number of items on a page.
 pub const LIMIT_MAX: u64 = 1_000;
 
 /// One operation of the API.
@@ -25,30 +27,30 @@ pub struct Operation {
     pub method: Method,
     /// The path, with its variable parts in braces.
     pub path: &'static str,
-    /// The heading under which it stands in the docs.
+    /// The heading under which the docs list it.
     pub tag: &'static str,
-    /// Whom it lets in. With `{tenant}` in the path it is about that tenant, otherwise about all.
+    /// The authorization it requires: in the tenant if the path has `{tenant}`, otherwise in all tenants.
     pub needs: Needs,
     /// What it does, in a line.
     pub summary: &'static str,
-    /// Query parameters and headers; those of the path follow from the path.
+    /// Query parameters and headers. Path parameters are derived from the path.
     pub parameters: &'static [&'static [Parameter]],
-    /// Schema of the body, where there is one.
+    /// Schema of the request body, if there is one.
     pub request: Option<&'static str>,
-    /// What it answers when all is well.
+    /// The success responses.
     pub responses: &'static [Response],
-    /// The codes of its own; those of [`Operation::codes_of_every_operation`] come on top.
+    /// Error codes specific to this operation, in addition to [`Operation::codes_of_every_operation`].
     pub problems: &'static [Code],
 }
 
-/// Whom an operation lets in, while access control is on.
+/// The authorization that an operation requires while access control is enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Needs {
-    /// Everyone.
+    /// No authentication.
     Nothing,
-    /// Whoever is known. What he may not see is left out.
+    /// Any authenticated caller. The response omits objects that the caller may not see.
     Credential,
-    /// Whoever may do that.
+    /// A caller with this permission.
     Permission(Permission),
 }
 
@@ -57,7 +59,7 @@ pub enum Needs {
 pub enum Method {
     /// Reads.
     Get,
-    /// Makes or does.
+    /// Creates an object or runs an action.
     Post,
     /// Edits.
     Patch,
@@ -76,7 +78,7 @@ impl Method {
         }
     }
 
-    /// The methods that are served where this one is: what can be read can be asked for its head.
+    /// The methods to list in `Allow`: every `GET` route also serves `HEAD`.
     pub const fn allowed(self) -> &'static [&'static str] {
         match self {
             Self::Get => &["GET", "HEAD"],
@@ -92,7 +94,7 @@ impl Method {
 pub struct Parameter {
     /// Its name.
     pub name: &'static str,
-    /// Where it stands.
+    /// Query string or header.
     pub place: ParameterLocation,
     /// Its values.
     pub values: Values,
@@ -100,7 +102,7 @@ pub struct Parameter {
     pub doc: &'static str,
 }
 
-/// Where a parameter stands.
+/// Where in the request a parameter is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParameterLocation {
     /// In the query string.
@@ -114,47 +116,47 @@ pub enum ParameterLocation {
 pub enum Values {
     /// Any text of the documented form.
     Text,
-    /// The same, which has to be there.
+    /// Required text.
     Needed,
     /// `true` or `false`.
     Flag,
     /// Whole numbers, both bounds included.
     Number {
-        /// The least.
+        /// The minimum.
         min: u64,
-        /// The most.
+        /// The maximum.
         max: u64,
     },
     /// One of these.
     Words(&'static [&'static str]),
 }
 
-/// A good answer.
+/// A success response.
 #[derive(Debug, Clone, Copy)]
 pub struct Response {
     /// The status.
     pub status: u16,
-    /// When it is given.
+    /// When it is returned.
     pub doc: &'static str,
     /// What the body is.
     pub body: ResponseBody,
 }
 
-/// The body of a good answer.
+/// The body of a success response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseBody {
     /// JSON of that schema.
     Json(&'static str),
     /// A page of items of that schema.
     ListOf(&'static str),
-    /// Server-sent events, the data of each of that schema; without end.
+    /// An endless stream of server-sent events whose data has that schema.
     EventsOf(&'static str),
     /// Something else, of that media type.
     Other(&'static str),
 }
 
 impl Operation {
-    /// What any operation under `/v1` may answer.
+    /// The error codes that any operation under `/v1` may return.
     pub const fn codes_of_every_operation() -> &'static [Code] {
         &[
             Code::InvalidParameter,
@@ -185,18 +187,18 @@ impl Operation {
         self.parameters.iter().copied().flatten()
     }
 
-    /// It takes that header.
+    /// Whether the operation accepts that header.
     pub fn takes_header(&self, name: &str) -> bool {
         self.query_and_headers()
             .any(|parameter| parameter.place == ParameterLocation::Header && parameter.name == name)
     }
 
-    /// It changes something.
+    /// Whether the operation changes state.
     pub const fn is_mutation(&self) -> bool {
         !matches!(self.method, Method::Get)
     }
 
-    /// All codes that it may answer, its own first.
+    /// All error codes that the operation may return.
     pub fn codes(&self) -> Vec<Code> {
         let mut codes = self.problems.to_vec();
         let general: &[Code] = if self.path.starts_with("/v1/") {

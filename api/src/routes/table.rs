@@ -1,7 +1,8 @@
-//! The table of all operations, in the order of the docs.
+//! The table of all HTTP operations, in the order in which the docs list them.
 //!
-//! `id Method "path" body Schema needs Permission takes [parameters] "summary"`, then the good answers as `status Schema "when"`, then the codes
-//! of its own. `[Schema]` is a page of a list, `{Schema}` a stream of events, a text another media type.
+//! An entry is `id Method "path" body Schema needs Permission takes [parameters] "summary"`, then the success responses as `status
+//! Schema "when"`, then the operation's own error codes. `[Schema]` is a page of a list, `{Schema}` is an event stream, and a
+//! string is another media type.
 
 use super::parameters::{
     ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, EVENTS, FREE, FROM,
@@ -79,7 +80,7 @@ operations! {
     tenant_create Post "/v1/tenants" body TenantCreate needs Administer takes [DRY_RUN]
         "Creates a tenant."
         201 Tenant "The tenant was created."
-        200 Tenant "The same tenant existed already."
+        200 Tenant "An identical tenant already exists."
         fails AlreadyExists MemoryFull;
     tenant_list Get "/v1/tenants" needs Credential takes [TENANT_FILTERS PAGING READING]
         "Lists the tenants by name."
@@ -89,19 +90,19 @@ operations! {
         200 Tenant "The tenant."
         fails TenantNotFound;
     tenant_edit Patch "/v1/tenants/{tenant}" body TenantPatch needs Administer takes [DRY_RUN IF_REVISION]
-        "Edits a tenant. What it holds above a new limit stays."
+        "Edits a tenant. Lowering a quota releases nothing."
         200 Tenant "The tenant after the edit."
         fails TenantNotFound RevisionMismatch VersionRefused MemoryFull;
     tenant_delete Delete "/v1/tenants/{tenant}" needs Administer takes [DRY_RUN IF_REVISION]
         "Deletes a tenant that has neither pools nor claims."
-        200 Tenant "The tenant was deleted; the answer shows its last state."
+        200 Tenant "The tenant was deleted; the response shows its last state."
         fails TenantNotFound RevisionMismatch VersionRefused TenantInUse;
 }
 "Pools" {
     pool_create Post "/v1/tenants/{tenant}/pools" body PoolCreate needs Manage takes [RECOVERY DRY_RUN]
-        "Creates a root pool, or a child pool with a block of its parent."
+        "Creates a root pool, or a child pool carved from its parent."
         201 Pool "The pool was created."
-        200 Pool "The same pool existed already."
+        200 Pool "An identical pool already exists."
         fails QuotaExceeded TenantNotFound PoolNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
             PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Read takes [POOL_FILTERS PAGING READING]
@@ -122,15 +123,15 @@ operations! {
             NotPrivate MemoryFull;
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
-        200 PoolDeletion "The pool was deleted; the answer shows its last state. With `cascade`: what was released and what is left."
+        200 PoolDeletion "The pool was deleted; the response shows its last state. With `cascade`: what was released and what is left."
         fails TenantNotFound PoolNotFound PoolInUse TooMany RevisionMismatch InvalidField;
     pool_free Get "/v1/tenants/{tenant}/pools/{pool}/free" needs Read takes [FREE READING]
         "Lists a pool's free blocks: the largest possible ones first, or those of one prefix length."
         200 Free "The free blocks."
         fails TenantNotFound PoolNotFound;
     pool_map Get "/v1/tenants/{tenant}/pools/{pool}/map" needs Read takes [LAYOUT READING]
-        "Shows a pool's layout by address, for drawing. The answer is bounded, however much the pool holds."
-        200 PoolMap "The layout, as far as one answer goes."
+        "Shows a pool's layout by address, for visualization. The response size is bounded, however large the pool."
+        200 PoolMap "The layout, or its first part if `next` is set."
         fails TenantNotFound PoolNotFound;
     pool_tree Get "/v1/tenants/{tenant}/pools/{pool}/tree" needs Read takes [READING]
         "Shows a pool and its child pools as a tree, with their utilization."
@@ -139,9 +140,9 @@ operations! {
 }
 "Claims" {
     claim_create Post "/v1/tenants/{tenant}/claims" body ClaimCreate needs Claim takes [DRY_RUN IDEMPOTENCY_KEY]
-        "Claims a block. The name is the idempotency key: a repeat answers with the same block."
-        201 Claim "The claim got a block."
-        200 Claim "The same claim existed already; the answer shows its block."
+        "Claims a block. The name is the idempotency key: a repeated request returns the same block."
+        201 Claim "A block was allocated to the claim."
+        200 Claim "The claim already exists; the response shows its block."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimMismatch AddressTaken PoolDraining PoolClosed
             PrefixLengthOutOfBounds FamilyMismatch PoolExhausted MemoryFull;
     claim_list Get "/v1/tenants/{tenant}/claims" needs Read takes [CLAIM_FILTERS PAGING READING]
@@ -156,24 +157,24 @@ operations! {
         200 Claim "The claim."
         fails TenantNotFound ClaimNotFound;
     claim_edit Patch "/v1/tenants/{tenant}/claims/{claim}" body ClaimPatch needs Claim takes [DRY_RUN IF_REVISION]
-        "Edits a claim: its lease, grace, labels and description. Its block stays."
+        "Edits a claim's lease, grace period, labels and description. Its block does not change."
         200 Claim "The claim after the edit."
         fails TenantNotFound PoolClosed ClaimNotFound RevisionMismatch VersionRefused MemoryFull;
     claim_release Delete "/v1/tenants/{tenant}/claims/{claim}" needs Claim takes [DRY_RUN IF_REVISION GENERATION]
         "Releases a claim and its block."
-        200 Claim "The claim was released, now or before; the answer shows its last state."
+        200 Claim "The claim was released, by this request or an earlier one; the response shows its last state."
         fails TenantNotFound ClaimNotFound GenerationStale RevisionMismatch VersionRefused;
     claim_confirm Post "/v1/tenants/{tenant}/claims/{claim}/confirm" body ClaimConfirm needs Claim takes [DRY_RUN]
         "Confirms that the holder uses its block."
-        200 Claim "The claim is in use, now or since before."
+        200 Claim "The claim is now in use, or already was."
         fails NotTheHolder TenantNotFound ClaimNotFound GenerationStale;
     claim_renew Post "/v1/tenants/{tenant}/claims/{claim}/renew" body ClaimRenew needs Claim takes [DRY_RUN]
         "Renews a claim's lease, starting now."
         200 Claim "The claim with its new lease."
         fails NotTheHolder TenantNotFound ClaimNotFound GenerationStale;
     batch_apply Post "/v1/tenants/{tenant}/batch" body Batch needs Claim takes [DRY_RUN]
-        "Creates and releases up to 1,000 claims: all or none in one write, or each on its own."
-        200 BatchAnswer "One result for each operation. A refused atomic batch answers with status and code of the first refused operation, `failedIndex` and `results`."
+        "Creates and releases up to 1,000 claims, either atomically or independently of each other."
+        200 BatchAnswer "One result for each operation. A rejected atomic batch returns the status and code of the first rejected operation, with `failedIndex` and `results`."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimNotFound ClaimMismatch AddressTaken PoolDraining PoolClosed
             GenerationStale PrefixLengthOutOfBounds FamilyMismatch NotApplied PoolExhausted MemoryFull;
 }
@@ -183,82 +184,82 @@ operations! {
         200 [Allocation] "A page of the list."
         fails TenantNotFound PoolClosed PoolClosed;
     allocation_list_all Get "/v1/allocations" needs Read takes [ALLOCATION_FILTERS PAGING READING]
-        "Lists the allocated blocks of all tenants, each once: by the holder's tenant, then as in that tenant's own list."
+        "Lists the allocated blocks of all tenants, each once: ordered by the holder's tenant, then as in that tenant's own list."
         200 [Allocation] "A page of the list.";
     allocation_show Get "/v1/tenants/{tenant}/allocations/{cidr}" needs Read takes [IN_SPACE READING]
         "Shows the allocation of exactly this block."
         200 Allocation "The allocation."
         fails TenantNotFound AllocationNotFound;
     allocation_delete Delete "/v1/tenants/{tenant}/allocations/{cidr}" needs Read takes [IN_SPACE READING DRY_RUN]
-        "Always refused: an allocation goes with its claim or pool, which the answer names."
+        "Always rejected: delete the claim or pool that holds the allocation. The response names it."
         fails TenantNotFound AllocationNotFound DeleteTheClaim;
     allocation_reclaim Post "/v1/tenants/{tenant}/allocations/reclaim" body AllocationReclaim needs Manage takes [DRY_RUN]
-        "Frees a released block that is still kept for its holder."
-        200 Allocation "The block is free; the answer shows the last state of the allocation."
+        "Frees a released block before its grace period ends, or a retained one."
+        200 Allocation "The block is free; the response shows the last state of the allocation."
         fails TenantNotFound AllocationNotFound AddressTaken GenerationStale;
     lookup_show Get "/v1/tenants/{tenant}/lookup/{cidr}" needs Read takes [AT IN_SPACE READING]
-        "Shows who holds an address or block, or held it: the pools around it, the allocation and the claim."
-        200 Lookup "What is known of it; `pools` is empty if no pool contains it."
+        "Shows who holds or held an address or block: the enclosing pools, the allocation and the claim."
+        200 Lookup "The result; `pools` is empty if no pool contains the address."
         fails TenantNotFound Compacted TooMany;
 }
 "Owners" {
     owner_release Post "/v1/tenants/{tenant}/owners/release" body OwnerRelease needs Claim takes [DRY_RUN]
-        "Releases the blocks that an owner got up to a revision, or the listed ones."
-        200 OwnerReleased "The blocks were released, now or before."
+        "Releases the blocks allocated to an owner up to a revision, or a list of blocks."
+        200 OwnerReleased "The blocks were released, by this request or an earlier one."
         fails TenantNotFound PoolNotFound TooMany;
     owners_reconcile Post "/v1/tenants/{tenant}/owners/reconcile" body OwnersReconcile needs Claim takes [DRY_RUN]
-        "Declares which owners still exist. An owner that was missing often and long enough loses all its blocks in the scope."
-        200 Reconciled "Which owners are suspects, what was released, and which owners hold nothing."
+        "Declares which owners still exist. An owner that stays missing for the given number of calls and grace period loses all its blocks in the scope."
+        200 Reconciled "The missing owners (suspects), the released blocks, and the live owners that hold nothing."
         fails TenantNotFound TooMany TooManySuspects EpochStale MemoryFull;
 }
 "Search" {
     object_search Get "/v1/tenants/{tenant}/search" needs Read takes [WORDS PAGING READING]
-        "Finds a tenant's pools and claims by their texts and addresses. Exact matches come first."
+        "Searches a tenant's pools and claims by text and address. Exact matches come first."
         200 [SearchHit] "A page of the list."
         fails TenantNotFound;
     object_search_all Get "/v1/search" needs Read takes [WORDS PAGING READING]
-        "Finds tenants, pools and claims over all tenants."
+        "Searches the tenants, pools and claims of the whole cluster."
         200 [SearchHit] "A page of the list.";
 }
 "Events" {
     history_list Get "/v1/tenants/{tenant}/history" needs Read takes [HISTORY_FILTERS PAGING READING]
-        "Lists who held which block, from when to when: first the holdings whose blocks were freed, in that order, then the others."
+        "Lists who held which block, and when: first the ended allocations, in the order in which their blocks were freed, then the current ones."
         200 [Holding] "A page of the list."
         fails TenantNotFound;
     history_list_all Get "/v1/history" needs Read takes [HISTORY_FILTERS PAGING READING]
-        "Lists the holdings of all tenants in the same way. Each names its tenant."
+        "Lists the allocation history of all tenants, in the same order. Each item names its tenant."
         200 [Holding] "A page of the list.";
     event_list Get "/v1/events" needs Read takes [EVENTS READING]
-        "Lists the events of all tenants for an archive: each with its allocation and actor, and with everything that interrupts them."
+        "Lists the events of all tenants for archiving, each with its allocation and actor. Gaps and restores are reported."
         200 EventPage "A page of events, the oldest first.";
     event_watch Get "/v1/tenants/{tenant}/watch" needs Read takes [FROM WATCH_FILTERS]
-        "Watches what happens to a tenant's pools and claims."
-        200 {WatchEvent} "Server-sent events without end, in order and each once. A bookmark comes now and then if nothing else does."
+        "Streams the changes to a tenant's pools and claims."
+        200 {WatchEvent} "An endless stream of server-sent events, in order and without duplicates. An idle stream gets periodic bookmarks."
         fails TenantNotFound Compacted;
     event_watch_all Get "/v1/watch" needs Read takes [FROM WATCH_FILTERS]
-        "Watches all tenants. Each event names its tenant."
-        200 {WatchEvent} "Server-sent events without end, in order and each once. A bookmark comes now and then if nothing else does."
+        "Streams the changes of all tenants. Each event names its tenant."
+        200 {WatchEvent} "An endless stream of server-sent events, in order and without duplicates. An idle stream gets periodic bookmarks."
         fails Compacted;
 }
 "Access" {
     whoami_show Get "/v1/whoami" needs Credential takes []
-        "Shows who you are and what you may do."
-        200 WhoAmI "What the node knows of you.";
+        "Shows the caller's identity and roles."
+        200 WhoAmI "The caller's identity and roles.";
     token_create Post "/v1/tokens" body TokenCreate needs Administer takes [DRY_RUN]
-        "Creates a token. Only this answer shows the secret."
+        "Creates a token. Only this response contains the secret."
         201 Token "The token was created; `token` is the secret."
         fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     token_list Get "/v1/tokens" needs Administer takes [PAGING READING]
         "Lists the tokens by name, without their secrets."
         200 [Token] "A page of the list.";
     token_revoke Delete "/v1/tokens/{name}" needs Administer takes [DRY_RUN]
-        "Revokes a token. What it let in and is not done yet will not be done."
+        "Revokes a token. Its requests that are still pending are rejected too."
         200 Token "The token was revoked."
         fails TokenNotFound;
     binding_create Post "/v1/bindings" body BindingCreate needs Administer takes [DRY_RUN]
-        "Gives roles to a subject or group of another issuer, or to a client's certificate."
+        "Grants roles to a subject or group of an external token issuer, or to a client certificate."
         201 Binding "The binding was created."
-        200 Binding "The same binding existed already."
+        200 Binding "An identical binding already exists."
         fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     binding_list Get "/v1/bindings" needs Administer takes [PAGING READING]
         "Lists the bindings by name."
@@ -268,15 +269,15 @@ operations! {
         200 Binding "The binding was deleted."
         fails BindingNotFound;
     change_list Get "/v1/audit" needs Read takes [CHANGE_FILTERS PAGING READING]
-        "Lists who did what, the oldest first."
+        "Lists the audit log: who changed what, oldest first."
         200 [Change] "A page of the list.";
 }
 "Cluster" {
     cluster_show Get "/v1/cluster" needs Read takes [READING]
-        "Shows the members, the leader and how far each has come, as this node sees it."
+        "Shows the members, the leader and each member's replication progress, as this node sees them."
         200 Cluster "The cluster.";
     digest_show Get "/v1/cluster/digest" needs Read takes [REVISION READING]
-        "Shows a hash of this node's state at a revision, which is equal on every node."
+        "Shows a hash of this node's state at a revision. All nodes must report the same hash."
         200 Digest "The digest."
         fails Compacted;
     member_add Post "/v1/cluster/members/{id}" body MemberAdd needs Administer takes [DRY_RUN]
@@ -288,37 +289,37 @@ operations! {
         200 Cluster "The cluster with the new voter."
         fails MemberNotFound MembershipRefused;
     member_remove Delete "/v1/cluster/members/{id}" needs Administer takes [DRY_RUN]
-        "Removes a member, even one that is gone for good."
-        200 Cluster "The cluster without it."
+        "Removes a member, even one that is permanently unreachable."
+        200 Cluster "The cluster without the member."
         fails MemberNotFound MembershipRefused;
     member_lead Post "/v1/cluster/members/{id}/lead" needs Administer takes [DRY_RUN]
-        "Makes a voter the leader."
+        "Transfers leadership to a voter."
         200 Cluster "The cluster with that leader."
         fails MemberNotFound MembershipRefused;
     backup_show Get "/v1/cluster/backup" needs Administer takes [READING]
-        "Downloads the state of the whole cluster as one file, which `ipamd restore` takes."
+        "Downloads the cluster's state as one file for `ipamd restore`."
         200 "application/octet-stream" "The backup."
         fails BackupFailed;
     member_rebuild Post "/v1/cluster/members/{id}/rebuild" needs Administer takes [DRY_RUN]
-        "Rebuilds a member's state from the leader's and its own log. It continues after the answer: repeat the request until `done`."
-        200 Rebuild "How far it is."
+        "Rebuilds a member's state from the leader's state and its own log. The rebuild runs in the background: repeat the request until `done`."
+        200 Rebuild "The progress of the rebuild."
         fails MemberNotFound MembershipRefused;
     cluster_upgrade Post "/v1/cluster/upgrade" needs Administer takes [DRY_RUN]
-        "Switches on the newest state version, once every member's program knows it. There is no way back."
+        "Activates the newest state version, once every member's binary supports it. This cannot be undone."
         200 Cluster "The cluster after the upgrade."
         fails VersionRefused;
     time_correct Post "/v1/cluster/time/correct" needs Administer takes [DRY_RUN]
-        "Sets the cluster's wall time back to that of the hosts' clocks, and redates the history. Make sure first that the clocks are right."
-        200 TimeCorrected "The cluster's time is that of the hosts."
+        "Resets the cluster's wall time to the hosts' clocks, and corrects the timestamps in the history. Check first that the clocks are right."
+        200 TimeCorrected "The cluster's time matches the hosts' clocks."
         fails VersionRefused;
     settings_show Get "/v1/cluster/settings" needs Read takes [READING]
         "Shows the settings of the cluster."
         200 Settings "The settings.";
     settings_edit Patch "/v1/cluster/settings" body SettingsPatch needs Administer takes [DRY_RUN]
-        "Edits settings by a merge patch. A setting that is `null` gets its default."
+        "Edits settings with a JSON merge patch. `null` resets a setting to its default."
         200 Settings "The settings after the edit.";
     clock_advance Post "/v1/cluster/clock/advance" body ClockAdvance needs Administer takes [DRY_RUN]
-        "Moves the log's clock forward, on a node that was started with `--test-clock`."
+        "Advances the replicated clock. Only on a node started with `--test-clock`."
         200 ClockAdvanced "The clock was moved."
         fails TestClockOff;
 }
@@ -339,27 +340,27 @@ operations! {
         200 HostReport "The report was recorded."
         fails TenantNotFound TooMany VersionRefused MemoryFull;
     pool_open Post "/v1/tenants/{tenant}/pools/{pool}/open" needs Manage takes [DRY_RUN]
-        "Opens a closed pool, and the blocks that hosts have of it. A pool that was draining before the restore keeps draining."
+        "Opens a closed pool and its node blocks. A pool that was draining before the restore keeps draining."
         200 Pool "The pool is open."
         fails TenantNotFound PoolNotFound VersionRefused;
 }
 "Health and documents" {
     livez_show Get "/livez" needs Nothing takes []
-        "Whether the process should keep running."
-        200 Health "It should."
-        503 Health "It should not.";
+        "Liveness probe: whether the process should keep running."
+        200 Health "The node is live."
+        503 Health "The process should be restarted.";
     readyz_show Get "/readyz" needs Nothing takes []
-        "Whether the node can serve requests now."
-        200 Health "It can."
-        503 Health "It cannot.";
+        "Readiness probe: whether the node can serve requests now."
+        200 Health "The node is ready."
+        503 Health "The node is not ready; the body lists the reasons.";
     metrics_show Get "/metrics" needs Read takes []
         "The node's metrics for Prometheus."
         200 "text/plain" "The metrics.";
     openapi_show Get "/openapi.json" needs Nothing takes []
-        "This contract as OpenAPI 3.1."
+        "This API as an OpenAPI 3.1 document."
         200 "application/json" "The document.";
     docs_show Get "/docs" needs Nothing takes []
-        "This contract as a page."
+        "This API as an HTML page."
         200 "text/html" "The page.";
 }
 }

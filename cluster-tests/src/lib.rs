@@ -21,7 +21,6 @@ pub mod ledger;
 pub mod load;
 pub mod ports;
 pub mod process;
-pub mod recipe;
 pub mod released;
 pub mod requirements;
 pub mod steady_load;

@@ -26,7 +26,6 @@ mod members;
 mod memory;
 mod operations;
 mod pools;
-mod recipes;
 mod released_data;
 mod round_trip;
 mod stopping;

@@ -28,7 +28,7 @@ enum Command {
         #[arg(long, default_value_t = 5)]
         rounds: u32,
     },
-    /// Judges a history that a run has left (docs/history.md); exits with 1 where something is wrong or undecided
+    /// Judges a history that a run has left (docs/internals/history.md); exits with 1 where something is wrong or undecided
     Check {
         /// JSON lines
         history: PathBuf,

@@ -36,7 +36,7 @@ pub(super) struct Arguments {
     /// The worlds without any fault: everything that is asked must then be answered
     #[arg(long)]
     calm: bool,
-    /// A bug to plant, by name (docs/chaos.md); only in builds that have them
+    /// A bug to plant, by name (docs/internals/chaos.md); only in builds that have them
     #[arg(long)]
     planted: Option<String>,
     /// How many worlds at a time

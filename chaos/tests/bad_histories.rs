@@ -83,7 +83,7 @@ fn every_history_by_hand_is_in_the_table() -> Result<()> {
 
 #[test]
 fn the_documentation_has_an_example_that_is_a_history_and_names_every_checker() -> Result<()> {
-    let page = std::fs::read_to_string(histories().join("../../../docs/history.md"))?;
+    let page = std::fs::read_to_string(histories().join("../../../docs/internals/history.md"))?;
     let example = page
         .split("```json\n")
         .nth(1)

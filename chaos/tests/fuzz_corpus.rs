@@ -1,4 +1,4 @@
-//! Every input of the corpus (`chaos/fuzz/corpus`, docs/fuzzing.md) is read without anything that must not be.
+//! Every input of the corpus (`chaos/fuzz/corpus`, docs/internals/fuzzing.md) is read without anything that must not be.
 
 use std::fs;
 use std::panic::catch_unwind;

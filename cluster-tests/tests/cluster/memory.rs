@@ -140,7 +140,7 @@ async fn at_full_size_history_takes_what_its_bound_says() -> Result<()> {
     }
     let grown = metric(&full.cluster, 1, "ipam_memory_resident_bytes").await? - before;
     say(&format!("history: the node grew by {grown:.0} bytes"));
-    // 128 MiB of history, and the caches and buffers that docs/limits.md lists.
+    // 128 MiB of history, and the caches and buffers that docs/memory.md lists.
     ensure!(grown < f64::from(288 << 20), "grew by {grown} bytes");
     Ok(())
 }

@@ -1,6 +1,6 @@
-//! Characters that look like TOML syntax and are not, as pasted from web pages and word processors.
+//! Detects Unicode look-alikes of TOML syntax, such as typographic quotes pasted from a web page, to explain parse errors.
 //!
-//! `ipamd` and `ipamctl` both read a configuration file, and this is the crate that they share.
+//! It lives in this crate because `ipamd` and `ipamctl` both read a configuration file.
 
 use std::ops::Range;
 

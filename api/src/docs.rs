@@ -1,4 +1,4 @@
-//! The contract as one HTML page, without scripts or external resources.
+//! Renders the API reference served at `/docs`: one HTML page without scripts or external resources.
 
 use std::fmt::Write as _;
 
@@ -16,7 +16,7 @@ pub fn page() -> String {
         }
         push_operation(&mut page, operation);
     }
-    page.push_str("<h2 id=\"problems\">Problems</h2>\n<p>All that fails is <code>application/problem+json</code>.</p>\n");
+    page.push_str("<h2 id=\"problems\">Problems</h2>\n<p>Every error response is <code>application/problem+json</code>.</p>\n");
     page.push_str("<table><tr><th>status</th><th>code</th><th>retry</th><th>meaning</th></tr>\n");
     for entry in CATALOGUE {
         let retry = if entry.retryable { "yes" } else { "no" };
@@ -85,7 +85,7 @@ fn push_operation(page: &mut String, operation: &Operation) {
 fn values(values: Values) -> String {
     match values {
         Values::Text => "text".to_owned(),
-        Values::Needed => "text, needed".to_owned(),
+        Values::Needed => "text, required".to_owned(),
         Values::Flag => "true or false".to_owned(),
         Values::Number { min, max } => format!("{min} to {max}"),
         Values::Words(words) => words.join(", "),
@@ -130,8 +130,8 @@ section,td,th{border-color:#39414a}small,.codes a{color:#9aa5b1}}
 </style>
 <main>
 <h1>ipamd: HTTP API</h1>
-<p>JSON in and out under <code>/v1</code>. The same contract for programs: <a href=\"/openapi.json\">/openapi.json</a>.
-Every answer carries <code>Ipam-Revision</code> and <code>Ipam-Leader</code>; local reads <code>Ipam-Staleness-Ms</code> too.</p>
+<p>Requests and responses under <code>/v1</code> are JSON. The machine-readable description is <a href=\"/openapi.json\">/openapi.json</a>.
+Every response has the headers <code>Ipam-Revision</code> and <code>Ipam-Leader</code>; local reads also have <code>Ipam-Staleness-Ms</code>.</p>
 ";
 
 #[cfg(test)]

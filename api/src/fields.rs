@@ -1,4 +1,5 @@
-//! Field types of requests and views. Both share them, so that what was read can be sent back.
+//! Field types shared by requests and responses (labels, pool references, CIDRs, exclusions), so that a response can be sent back
+//! as a request.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,8 +13,8 @@ use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, SchemaType, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-/// Blocks that a machine has of a pool for itself: child pools that it owns. A claim that finds them full carves one more in
-/// the same write.
+/// Node blocks: child pools that one host owns in a parent pool. If they are all full, the claim carves another one in the same
+/// write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NodeBlock {
@@ -21,15 +22,15 @@ pub struct NodeBlock {
     pub parent: PoolRef,
     /// The prefix length of each block.
     pub prefix_length: u8,
-    /// How many blocks the machine may have of the pool, 1 to 64.
+    /// Maximum number of blocks that the host may have in the pool: 1 to 64.
     #[serde(default = "blocks_max")]
     #[schema(default = 20, minimum = 1, maximum = 64)]
     pub blocks_max: u16,
-    /// How long an empty block stays with the machine, in seconds. Then it goes back to the pool.
+    /// How long the host keeps an empty block before it returns to the pool, in seconds.
     #[serde(default = "keep_empty_seconds")]
     #[schema(default = 300)]
     pub keep_empty_seconds: u32,
-    /// The machine. It is the owner of the blocks.
+    /// The host, which owns the blocks.
     #[schema(schema_with = crate::scalar::name_schema)]
     pub owner: String,
 }
@@ -42,9 +43,9 @@ fn keep_empty_seconds() -> u32 {
     300
 }
 
-/// Labels or annotations: at most 64, keys of 1 to 63 bytes, values of at most 255.
+/// Labels or annotations: at most 64, with keys of 1 to 63 bytes and values of at most 255 bytes.
 ///
-/// A key that is stated twice is refused where it is read.
+/// A duplicate key is rejected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Labels(pub BTreeMap<String, String>);
 
@@ -116,7 +117,7 @@ impl<'de> Deserialize<'de> for Labels {
 /// A pool by name: `"name"`, or `{tenant, name}` for a shared pool of another tenant.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PoolRef {
-    /// The tenant of a shared pool; the caller's own where absent.
+    /// The tenant of a shared pool. Defaults to the caller's tenant.
     pub tenant: Option<String>,
     /// The name.
     pub name: String,
@@ -165,9 +166,9 @@ impl fmt::Display for PoolRef {
 pub struct PoolCidr {
     /// The block.
     pub cidr: String,
-    /// Its own on-link prefix.
+    /// The on-link prefix for this CIDR.
     pub subnet: Option<String>,
-    /// Its own gateway: `first`, `last` or an address.
+    /// The gateway for this CIDR: `first`, `last` or an address.
     pub gateway: Option<String>,
 }
 
@@ -181,13 +182,12 @@ impl From<&str> for PoolCidr {
     }
 }
 
-/// Something withheld from allocation: a CIDR, an address or a `first-last` range, or
-/// `{addresses, reason}`.
+/// Addresses excluded from allocation: a CIDR, an address, a `first-last` range, or `{addresses, reason}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Exclusion {
     /// The CIDR, address or range.
     pub addresses: String,
-    /// Why.
+    /// Why they are excluded.
     pub reason: Option<String>,
 }
 
@@ -200,7 +200,7 @@ impl From<&str> for Exclusion {
     }
 }
 
-/// A field that is accepted and ignored: what was read can be sent back as it is.
+/// A field that is accepted and ignored, so that a response can be sent back as a request.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Ignored;
 
@@ -242,7 +242,7 @@ mod long {
     }
 }
 
-/// A string where only the first field is there, else an object; both are read.
+/// Serializes as a string if only the first field is set, otherwise as an object. Accepts both.
 macro_rules! short_or_long {
     ($($type:ident { $first:ident $(, $rest:ident)* } $expecting:literal;)*) => {$(
         impl Serialize for $type {
@@ -300,15 +300,15 @@ short_or_long! {
 /// What a claim is for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 pub enum ClaimPurpose {
-    /// A holder that uses its block.
+    /// A block for a holder to use.
     #[default]
     Claim,
-    /// Withholding a block.
+    /// A reserved block, which nobody else can claim.
     Reservation,
 }
 
 impl ClaimPurpose {
-    /// As shown: absent for what most claims are for.
+    /// The value in a response: absent for the default purpose.
     pub(crate) fn shown(reservation: bool) -> Option<Self> {
         reservation.then_some(Self::Reservation)
     }

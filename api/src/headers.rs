@@ -1,4 +1,4 @@
-//! Names of headers, and the values that requests send in them.
+//! The API's HTTP header names, and parsers for the request headers (`If-Revision`, `Idempotency-Key` and others).
 
 use allocator::name::Name;
 use sha2::{Digest, Sha256};
@@ -10,11 +10,11 @@ use crate::scalar::{NUMBER_MAX, hex_pair};
 /// The media type of a merge patch (RFC 7396).
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 
-/// In every answer: the revision of the state that it shows.
+/// In every response: the revision of the state that it shows.
 pub const IPAM_REVISION: &str = "ipam-revision";
-/// In every answer: the id of the leader that the node knows; absent while it knows none.
+/// In every response: the leader's id. Absent if the node knows no leader.
 pub const IPAM_LEADER: &str = "ipam-leader";
-/// In answers to local reads: how old the state may be at most, in milliseconds; absent where unknown.
+/// In responses to local reads: an upper bound on the age of the state, in milliseconds. Absent if unknown.
 pub const IPAM_STALENESS_MS: &str = "ipam-staleness-ms";
 /// In a read: answer from a state of at least this revision.
 pub const IF_MIN_REVISION: &str = "if-min-revision";
@@ -64,38 +64,37 @@ pub fn refuse_idempotency_key(value: Option<&[u8]>) -> Result<(), Problem> {
         None => Ok(()),
         Some(_) => Err(Problem::invalid_parameter(
             "Idempotency-Key",
-            "has no meaning here",
-            "only on the POST of one claim that states no name",
+            "is not supported by this operation",
+            "only on the POST of a single claim without a name",
         )),
     }
 }
 
-/// Refuses the header `If-Revision` where nothing has a revision that it could be compared with: a
-/// caller who sends it counts on it.
+/// Rejects `If-Revision` on an operation that has no revision to compare, since the caller relies on the check.
 ///
 /// # Errors
-/// `invalid_parameter` when it is there.
+/// `invalid_parameter` if the header is present.
 pub fn refuse_if_revision(is_there: bool) -> Result<(), Problem> {
     if is_there {
         return Err(Problem::invalid_parameter(
             "If-Revision",
-            "has no meaning here",
+            "is not supported by this operation",
             "only on the edit or DELETE of a tenant, pool or claim",
         ));
     }
     Ok(())
 }
 
-/// Judges the header `If-Match` (RFC 9110 §13.1.1): the API has no entity tags, so that only `*` holds.
+/// Evaluates `If-Match` (RFC 9110 §13.1.1). The API has no entity tags, so only `*` matches.
 ///
 /// # Errors
-/// `revision_mismatch`, with the header that does what is meant.
+/// `revision_mismatch`, which points to `If-Revision`.
 pub fn judge_if_match(value: Option<&[u8]>) -> Result<(), Problem> {
     match value.map(<[u8]>::trim_ascii) {
         None | Some(b"*") => Ok(()),
         Some(_) => Err(Problem::new(
             Code::RevisionMismatch,
-            "Nothing here has an entity tag, so If-Match holds for nothing. Send If-Revision with the `status.revision` that you have seen.",
+            "This API has no entity tags, so If-Match never matches. Send If-Revision with the `status.revision` that you read.",
         )),
     }
 }

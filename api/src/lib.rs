@@ -1,10 +1,11 @@
-//! The HTTP contract of ipamd: paths, parameters, documents and codes.
+//! The HTTP API of ipamd: routes, parameters, request and response types, and error codes.
 //!
-//! It is a crate of its own, so that the contract can be read, tested and compared (`openapi.json`) without a server, and the
-//! client knows no more than the contract says. It has no server, no socket and no clock.
+//! It is a separate crate so that the API can be read, tested and compared (`openapi.json`) without a server, and so that the
+//! client depends on nothing else. It has no server, no socket and no clock.
 //!
-//! A request handler decodes, asks the core, and encodes. This crate does the first and the last: [`requests`] turn bytes into
-//! the allocator's commands; [`reply`] and [`views`] turn its answers into documents. Every failure is a [`Problem`].
+//! A request handler decodes the request, calls the state machine, and encodes the result. This crate does the first and the last:
+//! [`requests`] turn bytes into the allocator's commands; [`reply`] and [`views`] turn its answers into JSON. Every failure is a
+//! [`Problem`].
 
 pub mod confusables;
 pub mod docs;

@@ -1,5 +1,7 @@
-//! What holders get beside the block, in requests and views. The names are those of a result of the CNI specification 1.1.0.
-//! Bounds are the state machine's to judge: after a merge patch they hold for the result.
+//! Request and response types for the network configuration that comes with a block: routes and DNS.
+//!
+//! Field names follow the result format of the CNI specification 1.1.0. The state machine checks the limits, because they apply to
+//! the result of a merge patch.
 
 use allocator::network_config::{self, NetworkConfig};
 use allocator::prefix::Address;
@@ -9,45 +11,45 @@ use utoipa::ToSchema;
 use crate::parse;
 use crate::validation::{Check, Checked, each};
 
-/// A route that a holder adds. What is absent is left to the holder's system.
+/// A route that the holder adds. Omitted fields get the defaults of the holder's system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Route {
-    /// Where it leads: a CIDR of either family.
+    /// The destination: a CIDR of either address family.
     #[schema(example = "10.0.0.0/8")]
     pub dst: String,
-    /// The next hop, of the family of `dst`; absent it is the gateway of the block.
+    /// The next hop, in the address family of `dst`. Defaults to the block's gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gw: Option<String>,
-    /// The MTU along the path, in bytes: from 68 where `dst` is IPv4, from 1280 where it is IPv6.
+    /// The path MTU in bytes: at least 68 for IPv4, or 1280 for IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 68, maximum = 65535)]
     pub mtu: Option<u32>,
-    /// The maximum segment size to tell, in bytes.
+    /// The TCP maximum segment size to advertise, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 65535)]
     pub advmss: Option<u32>,
-    /// Among routes to the same place, the lowest first.
+    /// The route metric. Among routes to the same destination, the lowest wins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
     /// The routing table.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<u32>,
-    /// How far it reaches: 0 (everywhere) to 255 (nowhere).
+    /// The route scope: 0 (universe) to 255 (nowhere).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 255)]
     pub scope: Option<u32>,
 }
 
-/// How a holder resolves names. Each list has at most 16 entries; domains have at most 253 bytes, options
-/// 255, of printable ASCII without spaces.
+/// The holder's DNS resolver configuration. Each list has at most 16 entries. Domains have at most 253 bytes and options 255, in
+/// printable ASCII without spaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dns {
-    /// Addresses of either family, the first one first.
+    /// Name server addresses of either family, in order of preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nameservers: Option<Vec<String>>,
-    /// The domain of short names.
+    /// The local domain for short host names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
     /// Domains in which short names are looked up.
@@ -83,7 +85,7 @@ impl From<&network_config::Dns> for Dns {
     }
 }
 
-/// The routes of a pool, in order; `None` where it says nothing of them.
+/// Converts a pool's routes, keeping their order; `None` if it sets none.
 pub(crate) fn routes_of(network_config: &NetworkConfig) -> Option<Vec<Route>> {
     let routes = network_config.routes.as_deref()?;
     Some(routes.iter().map(Route::from).collect())

@@ -19,17 +19,17 @@ use crate::routes::{
 };
 use crate::{requests, views};
 
-/// The document as it is checked in and served.
+/// The checked-in document, which nodes serve.
 pub const DOCUMENT: &str = include_str!("../openapi.json");
 
-/// The document as the code makes it, with a line feed at its end.
+/// Generates the document from the code, with a final newline.
 pub fn generate() -> String {
     let document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "ipamd",
             "version": "v1",
-            "description": "Hands out blocks of IP address space and never hands out the same one twice. In a request, a field that is `null` counts as absent.",
+            "description": "IP address management (IPAM), replicated with Raft. It allocates blocks of IP addresses, never to two holders at once. In a request, a field that is `null` counts as absent, except in a merge patch.",
             "license": { "name": "Apache-2.0 OR MIT", "identifier": "Apache-2.0 OR MIT" },
         },
         "servers": [{ "url": "/", "description": "Any node of the cluster" }],
@@ -80,13 +80,13 @@ fn operation_object(operation: &Operation) -> Value {
     object
 }
 
-/// What it does and what it answers, for whoever reads a generated client.
+/// An operation's description, which generated clients show as its documentation.
 fn description(operation: &Operation) -> String {
     let answers = operation.responses.iter();
-    let answers = answers.map(|response| format!("Answers {}: {}", response.status, response.doc));
+    let answers = answers.map(|response| format!("Returns {}: {}", response.status, response.doc));
     let mut lines: Vec<String> = answers.collect();
     if operation.is_mutation() {
-        lines.push("With `dryRun=true` the answer is the same and nothing changes.".to_owned());
+        lines.push("With `dryRun=true` the response is the same, but nothing changes.".to_owned());
     }
     lines.join("\n\n")
 }
@@ -95,13 +95,13 @@ fn path_parameter(name: &str) -> Value {
     let (schema, doc) = match name {
         "cidr" => (
             json!({ "type": "string" }),
-            "An address or a CIDR, with its slash or with `%2F`.",
+            "An address or a CIDR. The slash may be literal or `%2F`.",
         ),
         "id" => (
             json!({ "type": "integer", "format": "int64", "minimum": 1, "maximum": clients::WHOLE_MAX }),
             "A member's id.",
         ),
-        _ => (json!(crate::scalar::name_schema()), "Its name."),
+        _ => (json!(crate::scalar::name_schema()), "The object's name."),
     };
     let example = examples::of_path(name);
     json!({ "name": name, "in": "path", "required": true, "description": doc, "schema": schema, "example": example })
@@ -159,7 +159,7 @@ fn response(operation: &Operation, response: &Response) -> Value {
         ResponseBody::ListOf(schema) => ("application/json", list_of(schema)),
         ResponseBody::EventsOf(schema) => {
             let doc = format!(
-                "Server-sent events without end; the data of each is a `{schema}` as JSON."
+                "An endless stream of server-sent events; the data of each is a `{schema}` as JSON."
             );
             let events = json!({ "type": "string", "description": doc, "x-event-schema": reference(schema) });
             (views::EVENT_STREAM, events)
@@ -179,9 +179,9 @@ fn response(operation: &Operation, response: &Response) -> Value {
     let mut object = json!({ "description": response.doc, "content": { media: content } });
     if operation.path.starts_with("/v1/") {
         object["headers"] = json!({
-            "Ipam-Revision": header("The revision of the state that the answer shows."),
-            "Ipam-Leader": header("The id of the leader that the node knows."),
-            "Ipam-Staleness-Ms": header("For local reads: how old the state may be at most."),
+            "Ipam-Revision": header("The revision of the state that the response shows."),
+            "Ipam-Leader": header("The leader's id, if the node knows a leader."),
+            "Ipam-Staleness-Ms": header("For local reads: an upper bound on the age of the state, in milliseconds."),
         });
     }
     object
@@ -198,12 +198,12 @@ fn list_of(schema: &str) -> Value {
         "required": ["items", "revision"],
         "properties": {
             "items": { "type": "array", "items": reference(schema) },
-            "nextPageToken": { "type": "string", "description": "Where the next page begins; absent at the end." },
-            "revision": { "type": "integer", "format": "int64", "description": "The revision that the page shows." },
+            "nextPageToken": { "type": "string", "description": "The token for the next page. Absent on the last page." },
+            "revision": { "type": "integer", "format": "int64", "description": "The revision at which the page was read." },
         },
     });
     if matches!(schema, "Holding" | "Change") {
-        list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "How far back the history reaches." });
+        list["properties"]["historySince"] = json!({ "type": "string", "format": "date-time", "description": "The start of the retained history." });
     }
     list
 }
@@ -212,22 +212,22 @@ fn reference(schema: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{schema}") })
 }
 
-/// Merge patches: each has the fields of the request that makes the object, and needs none of them.
+/// Merge patch schemas. Each has the fields of the create request, all optional.
 const PATCHES: [(&str, &str, &str); 3] = [
     (
         "TenantPatch",
         "TenantCreate",
-        "An edit of a tenant, as a merge patch (RFC 7396). A field that is absent stays; one that is `null` is as if it had never been stated. Labels, annotations and `quota` are merged key by key. What is held above a new limit stays.",
+        "An edit of a tenant, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels, annotations and `quota` are merged key by key. Lowering a quota releases nothing.",
     ),
     (
         "PoolPatch",
         "PoolCreate",
-        "An edit of a pool, as a merge patch (RFC 7396). A field that is absent stays; one that is `null` is as if it had never been stated. Labels, annotations, `dns` and `parameters` are merged key by key, arrays are replaced. Nobody is renumbered: holders that the new policy would refuse stay, and `status.outOfPolicy` counts them.",
+        "An edit of a pool, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels, annotations, `dns` and `parameters` are merged key by key; arrays are replaced. Existing allocations stay even if the new policy would refuse them, and `status.outOfPolicy` counts them.",
     ),
     (
         "ClaimPatch",
         "ClaimCreate",
-        "An edit of a claim, as a merge patch (RFC 7396). A field that is absent stays; one that is `null` is as if it had never been stated. Labels and annotations are merged key by key. A field that never changes may be stated as it is: as it was asked for, or as the block that the claim got has it.",
+        "An edit of a claim, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels and annotations are merged key by key. An immutable field may be included if it matches the original request or the allocated block.",
     ),
 ];
 
@@ -287,7 +287,7 @@ fn schemas() -> BTreeMap<String, Value> {
         schema["description"] = doc.into();
         let members = schema.as_object_mut().expect("a schema is an object");
         members.remove("required");
-        let ignored = "Accepted and ignored: what was read can be sent back.";
+        let ignored = "Accepted and ignored, so that a response can be sent back as a request.";
         members["properties"]["status"] = json!({ "type": "object", "description": ignored });
         schemas.insert(name.to_owned(), schema);
     }

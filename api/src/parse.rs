@@ -1,4 +1,4 @@
-//! Texts as the allocator's types, wherever a request has them: body, query, path or header.
+//! Parses strings from a body, query, path or header into the allocator's types: names, addresses, CIDRs, ranges and times.
 
 use allocator::command::{Gateway, Range};
 use allocator::name::{NAME_ALLOWED, Name, OWNER_ALLOWED, Owner};
@@ -106,7 +106,7 @@ pub(crate) fn range(text: &str) -> Result<Range, Wrong> {
             Ok(Range { first, last })
         }
         (Ok(_), Ok(_)) => {
-            let allowed = "a range whose first address is not above the last, both of one family";
+            let allowed = "a range of one address family whose first address is not above the last";
             Err(Wrong::new(text, allowed))
         }
         _ => Err(Wrong::new(text, "a CIDR, an address or a range first-last")),

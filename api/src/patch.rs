@@ -1,9 +1,9 @@
-//! Merge patches (RFC 7396). A patch is read as the request that makes the object, and only the stated fields count.
+//! JSON merge patches (RFC 7396). A patch is parsed as the object's create request, and only the fields present are applied.
 //!
-//! 1. An absent field stays as it is.
-//! 2. A field that is `null` gets its default: what an absent one means in the request.
+//! 1. An absent field is unchanged.
+//! 2. A field that is `null` is reset to the default that it has in a create request.
 //! 3. Labels, annotations and parameters are merged key by key, `dns` and `quota` field by field. Arrays are replaced.
-//! 4. A field that never changes may be stated with its present value.
+//! 4. An immutable field may be included with its current value.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
-//! Certificate and key files, as the server and its clients read them.
+//! Normalizes PEM certificate and key files, and explains why one is unusable. Shared by the server and its clients.
 //!
-//! The TLS library reports what it cannot use in its own terms. These functions name the cause and
-//! the `openssl` command that fixes it, in the same words on both sides. None of them quotes a key.
+//! The TLS library's own errors are obscure. These functions name the cause and the `openssl` command that fixes it. None of them
+//! quotes a key.
 
 /// The keys that TLS can use here.
 pub const KEY_UNSUPPORTED: &str = "the private key is damaged or of an unsupported type; supported are RSA of 2048 to 4096 bits, ECDSA P-256 and P-384, and Ed25519. Create one with `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out tls.key`, and a new certificate for it";

@@ -1,4 +1,4 @@
-//! Numbers with the noun that they count.
+//! Pluralization for messages: `1 row`, `2 rows`.
 
 use std::fmt;
 

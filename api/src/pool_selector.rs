@@ -1,4 +1,4 @@
-//! Selectors of pools, in the form of Kubernetes' label selectors, as requests state them and views show them.
+//! The `poolSelector` field of a claim, which selects pools by label in the format of a Kubernetes label selector.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,11 @@ use crate::problem::Problem;
 use crate::selector::{self, REQUIREMENTS_MAX};
 use crate::validation::{Check, Checked, each};
 
-/// Which pools may serve a claim. They are tried by `priority`, then by name; those that cannot serve it
-/// are passed over.
+/// Selects the pools that may serve a claim. They are tried by `priority`, then by name, skipping those that cannot serve it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PoolSelector {
-    /// Labels that the pool has, with these values.
+    /// Labels that the pool must have, with exactly these values.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub match_labels: Labels,
     /// Further requirements, all of which must hold.
@@ -30,7 +29,7 @@ pub struct PoolSelector {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = crate::scalar::family_schema)]
     pub family: Option<Family>,
-    /// Pools of this tenant, as far as they are shared; the claim's own tenant where absent.
+    /// Select among the pools that this tenant shares. Defaults to the claim's own tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
@@ -41,31 +40,31 @@ pub struct PoolSelector {
 pub struct MatchExpression {
     /// The label.
     pub key: String,
-    /// What is asked of it.
+    /// The test to apply to the label.
     pub operator: MatchOperator,
     /// The values, for `In` and `NotIn`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
 }
 
-/// What is asked of a label.
+/// A test on a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum MatchOperator {
-    /// It is there with one of the values.
+    /// The label has one of the values.
     In,
-    /// It is absent or has none of the values.
+    /// The label is absent or has none of the values.
     NotIn,
-    /// It is there.
+    /// The label is present.
     Exists,
-    /// It is absent.
+    /// The label is absent.
     DoesNotExist,
 }
 
 impl PoolSelector {
-    /// Of a text as `labelSelector` takes it: `app=web,tier!=db,zone in (a,b)`.
+    /// Parses the `labelSelector` syntax: `app=web,tier!=db,zone in (a,b)`.
     ///
     /// # Errors
-    /// `invalid_parameter`, with what is allowed.
+    /// `invalid_parameter`, with the allowed syntax.
     pub fn of_text(text: &str) -> Result<Self, Problem> {
         let labels = selector::parse(text);
         let labels = labels.map_err(|wrong| wrong.of_parameter("labelSelector"))?;
@@ -78,7 +77,7 @@ impl PoolSelector {
 }
 
 impl From<&command::PoolSelector> for PoolSelector {
-    /// One value that must be there is a label, whichever way it was asked for.
+    /// An `In` requirement with a single value is shown in `matchLabels`, however it was written.
     fn from(selector: &command::PoolSelector) -> Self {
         let LabelSelector { requirements } = &selector.labels;
         let mut match_labels = BTreeMap::new();
@@ -163,7 +162,7 @@ impl MatchExpression {
             let allowed = if takes_values {
                 format!("1 to {REQUIREMENTS_MAX} values of at most {LABEL_VALUE_BYTES_MAX} bytes")
             } else {
-                format!("none beside the operator {:?}", self.operator)
+                format!("no values with the operator {:?}", self.operator)
             };
             return check.refuse(&format!("{field}.values"), problem, allowed);
         }

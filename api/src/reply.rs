@@ -1,4 +1,4 @@
-//! Turns the state machine's answer to a mutation into the answer of the API.
+//! Converts the state machine's result of a write to the HTTP response: status, revision and body.
 
 use allocator::access::{CredentialKind, CredentialView};
 use allocator::answer::{Answer, Outcome, Rejection};
@@ -10,18 +10,18 @@ use crate::views::{
     PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
 };
 
-/// A mutation that was done.
+/// The response to a successful write.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reply<'a> {
-    /// 201 where something was made, else 200.
+    /// 201 if an object was created, otherwise 200.
     pub status: u16,
     /// The revision after it, for the header.
     pub revision: u64,
-    /// What to show.
+    /// The response body.
     pub body: Body<'a>,
 }
 
-/// What a mutation shows.
+/// The response body of a write.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Body<'a> {
@@ -29,21 +29,21 @@ pub enum Body<'a> {
     Tenant(Box<Tenant>),
     /// A pool.
     Pool(Box<Pool>),
-    /// What came of a cascade.
+    /// The result of a cascading pool deletion.
     Cascade(PoolCascaded),
     /// A claim.
     Claim(Box<Claim>),
     /// An allocation.
     Allocation(Box<Allocation>),
-    /// The log's clock.
+    /// The replicated clock.
     Clock(ClockAdvanced),
-    /// What an owner gave back.
+    /// The result of releasing an owner's blocks.
     OwnerReleased(OwnerReleased),
-    /// What came of a live set.
+    /// The result of a reconcile.
     Reconciled(Reconciled),
     /// The cluster's settings.
     Settings(Settings),
-    /// What came of a batch: a [`Batch`](crate::views::Batch).
+    /// The results of a batch: a [`Batch`](crate::views::Batch).
     Batch {
         /// One for each operation, in the same order.
         results: Vec<OperationReply<'a>>,
@@ -56,12 +56,12 @@ pub enum Body<'a> {
     HostReport(HostReport),
     /// The recovery state.
     Recovery(Recovery),
-    /// Nothing but that it was done.
+    /// An empty object.
     Done {},
 }
 
-/// What came of one operation of a batch, written as a [`BatchResult`]. A claim becomes a document only then, and is none
-/// any more when the next one is: a thousand at a time would take a megabyte.
+/// The result of one batch operation, serialized as a [`BatchResult`]. A claim is converted to its view only while it is
+/// serialized: a thousand at once would take a megabyte.
 #[derive(Debug, Clone, PartialEq)]
 pub enum OperationReply<'a> {
     /// It was done.
@@ -77,7 +77,7 @@ pub enum OperationReply<'a> {
     Refused(BatchResult),
 }
 
-/// The path of what was made.
+/// The path of the created object, for the `Location` header.
 pub fn location(outcome: &Outcome) -> Option<String> {
     match outcome {
         Outcome::TenantCreated(view) => Some(format!("/v1/tenants/{}", view.spec.name)),
@@ -94,10 +94,10 @@ pub fn location(outcome: &Outcome) -> Option<String> {
 }
 
 impl<'a> Reply<'a> {
-    /// What to answer, as far as `viewer` may see it.
+    /// Builds the response, showing only what `viewer` may see.
     ///
     /// # Errors
-    /// The problem that the refusal is.
+    /// The problem document, if the command was rejected.
     pub fn of(answer: &'a Answer, viewer: Viewer<'a>) -> Result<Self, Problem> {
         match &answer.result {
             Ok(outcome) => {

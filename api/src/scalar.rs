@@ -1,6 +1,6 @@
-//! Values that are one string in JSON: blocks, times, exact sizes, ratios.
+//! Value types that are a single string in JSON: CIDRs, timestamps, address counts and ratios.
 //!
-//! 1. Each value has exactly one text, which is read back as the same value.
+//! 1. Each value has exactly one text form, which parses back to the same value.
 //! 2. Sizes of address space are decimal strings, exact up to 2^128. They are never floats.
 
 use std::fmt::{self, Write as _};
@@ -19,14 +19,14 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, SchemaType, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-/// The largest whole number that every reader of JSON has exactly (RFC 8259 §6): 2^53 − 1.
+/// The largest integer that every JSON parser represents exactly (RFC 8259 §6): 2^53 − 1.
 pub(crate) const NUMBER_MAX: u64 = u64::MAX >> 11;
 
 /// A block, `10.0.1.0/24` or `2001:db8::1/128`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Cidr(pub Prefix);
 
-/// A time for people, in milliseconds since the Unix epoch: `2026-03-01T12:00:00.000Z`.
+/// A timestamp in milliseconds since the Unix epoch, formatted as `2026-03-01T12:00:00.000Z`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(pub u64);
 
@@ -126,7 +126,7 @@ impl FromStr for Time {
     }
 }
 
-const TIME_ALLOWED: &str = "a time of RFC 3339 such as 2026-03-01T12:00:00.000Z";
+const TIME_ALLOWED: &str = "an RFC 3339 time such as 2026-03-01T12:00:00.000Z";
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -203,8 +203,8 @@ impl FromStr for Hex128 {
 /// The longest text of any of them is that of a block of IPv6, with 43 bytes.
 const TEXT_BYTES: usize = 48;
 
-/// A scalar as text, without an allocation. An answer has many blocks and times: their digits are put down one by one,
-/// which takes a fraction of what formatting takes.
+/// A scalar formatted on the stack. A response has many CIDRs and timestamps, and writing their digits directly is several times
+/// faster than `format!`.
 #[derive(Debug, Clone, Copy)]
 pub struct ScalarText {
     bytes: [u8; TEXT_BYTES],
@@ -327,7 +327,7 @@ macro_rules! as_string {
 
 as_string! {
     Cidr "cidr" "A block in canonical form; an address is a /32 or /128 block." "10.0.1.0/24";
-    Time "date-time" "A time of RFC 3339, in UTC, with milliseconds." "2026-03-01T12:00:00.000Z";
+    Time "date-time" "An RFC 3339 timestamp in UTC, with milliseconds." "2026-03-01T12:00:00.000Z";
     Decimal "decimal" "A whole number from 0 to 2^128 as a decimal string." "4096";
     Ratio "ratio" "A ratio rounded down to 4 digits, as a decimal string." "0.2500";
     Hex128 "hex" "128 bits as 32 hex digits." "9f86d081884c7d659a2feaa0c55ad015";
@@ -385,7 +385,7 @@ pub(crate) fn hex_pair(byte: u8) -> String {
     format!("{byte:02x}")
 }
 
-/// A figure as a JSON number, of which 2^53−1 is the largest that every reader has exactly (RFC 8259 §6).
+/// Caps a number at 2^53−1, the largest that every JSON parser represents exactly (RFC 8259 §6).
 pub(crate) fn saturated(figure: u128) -> u64 {
     u64::try_from(figure).unwrap_or(u64::MAX).min(NUMBER_MAX)
 }

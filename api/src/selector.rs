@@ -1,8 +1,7 @@
-//! Label selectors in the syntax of Kubernetes: `app=web,tier!=db,zone in (a,b),env notin (dev),gpu,!old`.
+//! Parses label selectors in Kubernetes syntax: `app=web,tier!=db,zone in (a,b),env notin (dev),gpu,!old`.
 //!
-//! As there, `!=` and `notin` also match an absent label. A value with a comma, an equals sign, a parenthesis or a space
-//! cannot be
-//! selected.
+//! As in Kubernetes, `!=` and `notin` also match an absent label. A value with a comma, an equals sign, a parenthesis or a space
+//! cannot be selected.
 
 use allocator::filter::{LabelRequirement, LabelSelector};
 use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX};

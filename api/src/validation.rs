@@ -1,6 +1,6 @@
-//! Fields of a body as the allocator's types. All problems are collected before any is answered.
+//! Validates the fields of a request body and converts them to the allocator's types, collecting all errors for one response.
 //!
-//! Invariant: [`ErrorReported`] is made only when a problem is noted, so a request without problems has all its values.
+//! Invariant: [`ErrorReported`] is created only when an error is recorded, so a request without errors has all its values.
 
 use std::fmt::{self, Display};
 use std::ops::RangeInclusive;

@@ -1,4 +1,4 @@
-//! Every refusal as the problem that a client reads.
+//! Tests that every rejection maps to the expected problem document.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Documents as clients send them: from valid to invalid and back, each problem with its field.
+//! Tests of request body validation: valid and invalid documents, and the field that each error names.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fmt::Write as _;

@@ -1,5 +1,4 @@
-//! Selectors of pools and lists of tenants in documents: what is read, what is refused, and that what is
-//! shown can be sent back.
+//! Tests of `poolSelector` and of tenant lists in requests: parsing, validation, and that a response can be sent back as a request.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

@@ -73,8 +73,12 @@ impl Backup {
                 "the backup ended after {} of {} bytes",
                 self.read, self.size
             ))),
-            Ok(Err(error)) => Err(broken(format!("the backup broke off: {error}"))),
-            Err(_) => Err(broken("the backup broke off: no bytes came".to_owned())),
+            Ok(Err(error)) => Err(broken(format!(
+                "the backup download was interrupted: {error}"
+            ))),
+            Err(_) => Err(broken(
+                "the backup download was interrupted: timed out waiting for data".to_owned(),
+            )),
         }
     }
 }

@@ -22,7 +22,7 @@ pub enum Error {
     },
     /// The write was sent and its outcome is not known: it may have been done, or may yet be.
     #[error(
-        "it is not known whether the write was done; it may yet happen (last asked: {endpoint})"
+        "the outcome of the write is unknown; it may still be applied (last tried: {endpoint})"
     )]
     OutcomeUnknown {
         /// The endpoint of the last attempt.
@@ -34,7 +34,7 @@ pub enum Error {
     },
     /// Something answered that is not ipamd, or not a version of it that this client reads.
     #[error(
-        "{endpoint} answered with status {status} and something that is not of this API: {reason}"
+        "{endpoint} returned status {status} with a body that is not an ipamd response: {reason}"
     )]
     Unexpected {
         /// The endpoint.
@@ -45,7 +45,7 @@ pub enum Error {
         reason: String,
     },
     /// The request could not be written.
-    #[error("the request could not be written as JSON")]
+    #[error("the request could not be encoded as JSON")]
     Unwritable(#[source] serde_json::Error),
 }
 
@@ -82,11 +82,11 @@ pub enum InvalidOptions {
     Token,
     /// There is no certificate among the authorities.
     #[error(
-        "the authorities are no certificates in PEM form, which begin with `-----BEGIN CERTIFICATE-----`"
+        "the CA certificates are not in PEM format, which begins with `-----BEGIN CERTIFICATE-----`"
     )]
     Authorities,
     /// The HTTP library could not be set up.
-    #[error("the HTTP library could not be set up")]
+    #[error("the HTTP client could not be initialized")]
     Http(#[source] reqwest::Error),
 }
 

@@ -55,7 +55,7 @@ impl Client {
                 None => RetryDecision::Again(Again {
                     perhaps_done: false,
                     wait: None,
-                    cause: Cause::Foreign(408, "no answer came in time".to_owned()),
+                    cause: Cause::Foreign(408, "timed out waiting for a response".to_owned()),
                 }),
             };
             let endpoint = shared.endpoint(index);

@@ -89,7 +89,7 @@ fn identity_problem(file: &[u8]) -> Option<String> {
         } else {
             "private key"
         };
-        let missing = format!("it has no {missing} in PEM form, which begins with `-----BEGIN`");
+        let missing = format!("it has no {missing} in PEM format, which begins with `-----BEGIN`");
         return Some(pem::format_problem(file).map_or(missing, str::to_owned));
     };
     install_provider();
@@ -99,7 +99,7 @@ fn identity_problem(file: &[u8]) -> Option<String> {
     };
     match CertifiedKey::new(chain, key).keys_match() {
         Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-            Some("the private key is not that of the certificate".to_owned())
+            Some("the private key does not match the certificate".to_owned())
         }
         Ok(()) | Err(rustls::Error::InconsistentKeys(_)) => None,
         Err(error) => {

@@ -14,7 +14,7 @@ use crate::logging::Log;
 use crate::offline;
 use crate::tls::ca::{self, Make};
 
-/// Hands out blocks of IP address space, and never the same one twice.
+/// IP address management (IPAM) server, replicated with Raft
 #[derive(Debug, Parser)]
 #[command(name = "ipamd", version, arg_required_else_help = true)]
 struct Arguments {
@@ -26,27 +26,27 @@ struct Arguments {
 enum Command {
     /// Run one node of a cluster
     Serve(Box<ServeFlags>),
-    /// Run a whole cluster on this machine, with a tenant to try things on
+    /// Run a local development cluster with a demo tenant
     Dev(DevFlags),
-    /// Ask the node of this machine how it is; the exit code is 0 if it is well
+    /// Check the health of the local node; the exit code is 0 if it is healthy
     Health(HealthFlags),
-    /// Check a backup, or the data of a stopped node
+    /// Check the integrity of a backup, or of a stopped node's data directory
     Verify(offline::Verify),
-    /// Back up what a stopped node has (of a running cluster: ipamctl cluster backup)
+    /// Back up a stopped node's data (for a running cluster, use ipamctl cluster backup)
     Backup(offline::Save),
-    /// Begin a new cluster with a backup
+    /// Restore a backup into an empty data directory, to start a new cluster
     Restore(offline::Restore),
-    /// Make certificates, for whoever has no authority of his own
+    /// Create a CA and certificates
     #[command(subcommand)]
     Cert(Make),
 }
 
-/// Exit code where the program was told something that it cannot follow.
+/// Exit code for invalid flags or configuration.
 const USAGE: u8 = 2;
-/// Exit code where something else failed.
+/// Exit code for any other failure.
 const FAILED: u8 = 1;
 
-/// Does what the command line says. The one place where an error is printed.
+/// Runs the subcommand. This is the only place that prints an error.
 pub fn run() -> ExitCode {
     let outcome = match arguments().command {
         Command::Serve(flags) => serve(*flags),
@@ -113,7 +113,7 @@ fn dev(flags: DevFlags) -> Result<(), (u8, anyhow::Error)> {
     on_this_thread(crate::dev::dev(flags))
 }
 
-/// Says what warnings there are; the exit code says the rest.
+/// Prints `ok` and any warnings. The exit code reports a failure.
 fn health(flags: HealthFlags) -> Result<(), (u8, anyhow::Error)> {
     let warnings = on_this_thread(health_check::check(flags))?;
     let lines = std::iter::once("ok".to_owned());

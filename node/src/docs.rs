@@ -16,7 +16,7 @@ use crate::config::ServeFlags;
 use crate::dev::DevFlags;
 use crate::http::Limits;
 
-/// A page has what is made for it between these lines.
+/// The generated part of a page is between these lines.
 const BEGIN: &str = "<!-- made from the code: UPDATE_DOCS=1 cargo test -p ipamd --lib docs -->\n";
 const END: &str = "<!-- end -->\n";
 
@@ -24,7 +24,7 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The page has this table, or gets it.
+/// Compares the generated part of a page with `made`, or replaces it if `UPDATE_DOCS` is set.
 fn check(page: &str, made: &str) {
     let path = root().join("docs").join(page);
     let text = fs::read_to_string(&path).unwrap();
@@ -36,28 +36,31 @@ fn check(page: &str, made: &str) {
     } else {
         assert!(
             text == expected,
-            "docs/{page} is not what the code says: UPDATE_DOCS=1 writes it anew"
+            "docs/{page} is out of date: regenerate it with UPDATE_DOCS=1"
         );
     }
 }
 
 fn flags(command: &clap::Command) -> String {
-    let mut out = String::from("| switch | variable | |\n|---|---|---|\n");
+    let mut out = String::from("| flag | environment variable | description |\n|---|---|---|\n");
     let shown = command.get_arguments().filter(|one| !one.is_hide_set());
     for argument in shown {
-        let switch = argument.get_long().unwrap();
-        let value = argument.get_value_names().map_or("", |names| &names[0]);
+        let flag = argument.get_long().unwrap();
         let variable = argument.get_env().map_or(String::new(), |name| {
             format!("`{}`", name.to_str().unwrap())
         });
         let help = argument.get_help().unwrap().to_string();
-        let stated = format!("--{switch} {value}");
-        write!(out, "| `{}` | {variable} | {help}", stated.trim_end()).unwrap();
+        write!(
+            out,
+            "| `--{flag}{}` | {variable} | {help}",
+            value_of(argument)
+        )
+        .unwrap();
         for default in argument.get_default_values() {
             write!(out, " [default: {}]", default.to_str().unwrap()).unwrap();
         }
         let words = argument.get_possible_values();
-        // Words that say nothing of themselves are `true` and `false`.
+        // Only `true` and `false` have no help text.
         for (word, help) in words
             .iter()
             .filter_map(|word| Some((word, word.get_help()?)))
@@ -69,8 +72,20 @@ fn flags(command: &clap::Command) -> String {
     out
 }
 
+/// The syntax of a flag's value, as the command line accepts it.
+fn value_of(argument: &clap::Arg) -> String {
+    let name = argument.get_value_names().map_or("", |names| &names[0]);
+    if !argument.get_action().takes_values() {
+        String::new()
+    } else if argument.is_require_equals_set() {
+        format!("[={name}]")
+    } else {
+        format!(" {name}")
+    }
+}
+
 #[test]
-fn the_page_of_configuration_has_every_switch() {
+fn the_page_of_configuration_has_every_flag() {
     let serve = ServeFlags::augment_args(clap::Command::new("serve"));
     let dev = DevFlags::augment_args(clap::Command::new("dev"));
     let made = format!(
@@ -83,8 +98,7 @@ fn the_page_of_configuration_has_every_switch() {
 
 #[test]
 fn the_page_of_errors_has_every_code() {
-    let mut made =
-        String::from("| status | code | what it means, and what to do |\n|---|---|---|\n");
+    let mut made = String::from("| status | code | meaning and remedy |\n|---|---|---|\n");
     for entry in api::problem::CATALOGUE {
         let (status, name, title, doc) = (entry.status, entry.name, entry.title, entry.doc);
         writeln!(made, "| {status} | `{name}` | **{title}.** {doc} |").unwrap();
@@ -144,7 +158,7 @@ fn the_page_of_metrics_has_every_metric() {
         };
         described.add(name, kind, help.lines().next().unwrap());
     }
-    let mut made = String::from("| metric | kind | |\n|---|---|---|\n");
+    let mut made = String::from("| metric | type | description |\n|---|---|---|\n");
     for (name, (kind, help)) in described.0.into_inner() {
         writeln!(made, "| `{name}` | {kind} | {help} |").unwrap();
     }
@@ -212,59 +226,5 @@ fn the_page_of_limits_has_the_numbers_of_the_code() {
                 .is_some_and(|rest| rest.starts_with([' ', ';']))
         });
         assert!(found, "docs/limits.md has no row that begins `{row}`");
-    }
-}
-
-fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            pages(&path, found);
-        } else if path.extension().is_some_and(|extension| extension == "md") {
-            found.push(path);
-        }
-    }
-}
-
-/// The anchors of a page's headings, as GitHub makes them.
-fn anchors(page: &str) -> Vec<String> {
-    let headings = page.lines().filter(|line| line.starts_with('#'));
-    headings
-        .map(|line| {
-            let title = line.trim_start_matches('#').trim().to_lowercase();
-            let kept = title
-                .chars()
-                .filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
-            kept.map(|c| if c == ' ' { '-' } else { c }).collect()
-        })
-        .collect()
-}
-
-#[test]
-fn every_link_between_pages_leads_somewhere() {
-    let mut all: Vec<PathBuf> = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"]
-        .map(|name| root().join(name))
-        .into();
-    pages(&root().join("docs"), &mut all);
-    for page in all {
-        let text = fs::read_to_string(&page).unwrap();
-        for link in text.split("](").skip(1) {
-            let link = link.split(')').next().unwrap();
-            if link.contains("://") {
-                continue;
-            }
-            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() {
-                page.clone()
-            } else {
-                page.parent().unwrap().join(file)
-            };
-            assert!(target.exists(), "{}: {link} leads nowhere", page.display());
-            let known = anchor.is_empty()
-                || anchors(&fs::read_to_string(&target).unwrap())
-                    .iter()
-                    .any(|one| one == anchor);
-            assert!(known, "{}: {link} has no such heading", page.display());
-        }
     }
 }

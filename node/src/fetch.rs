@@ -41,10 +41,10 @@ pub enum FetchError {
     #[error(transparent)]
     Authorities(TlsError),
     /// The connection or the TLS handshake failed.
-    #[error("no connection")]
+    #[error("the connection failed")]
     Connection(#[source] io::Error),
     /// The exchange broke off.
-    #[error("the exchange broke off")]
+    #[error("the request was interrupted")]
     Http(#[source] hyper::Error),
     /// The response was not 200.
     #[error("the response was {status}")]
@@ -61,7 +61,7 @@ pub enum FetchError {
     #[error("it redirects more than {REDIRECTS_MAX} times")]
     TooManyRedirects,
     /// The body broke off or is too long.
-    #[error("the response broke off or is larger than 1 MiB")]
+    #[error("the response was interrupted or is larger than 1 MiB")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// It timed out.
     #[error("no response within {TIME_MAX:?}")]

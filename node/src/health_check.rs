@@ -14,7 +14,7 @@ use crate::tls::trusting_anyone;
 /// `ipamd health …`
 #[derive(Debug, Args)]
 pub(crate) struct HealthFlags {
-    /// Ask only whether the process should go on running
+    /// Check liveness only, not readiness
     #[arg(long)]
     live: bool,
     /// The node's configuration file
@@ -23,29 +23,29 @@ pub(crate) struct HealthFlags {
     /// The node's HTTP address
     #[arg(long, env = "IPAMD_LISTEN", value_name = "ADDR")]
     listen: Option<SocketAddr>,
-    /// The node's certificate, if it has one
+    /// The node's certificate, if it serves HTTPS
     #[arg(long, env = "IPAMD_TLS_CERT", value_name = "FILE")]
     tls_cert: Option<PathBuf>,
 }
 
-/// Why the node is not well.
+/// Why the health check failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HealthError {
-    /// Where it is was not told.
+    /// The node's address is not configured.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// It does not answer.
     #[error("the node at {0} does not answer")]
     Silent(SocketAddr, #[source] FetchError),
-    /// It says so itself.
+    /// The node reports that it is unhealthy.
     #[error("{0}")]
     Unwell(String),
     /// Something else answers there.
-    #[error("what answers at {0} is no ipamd")]
+    #[error("the server at {0} is not ipamd")]
     Foreign(SocketAddr),
 }
 
-/// Asks; what the node warns of, if anything.
+/// Queries the node, and returns its warnings.
 pub(crate) async fn check(flags: HealthFlags) -> Result<Vec<String>, HealthError> {
     let HealthFlags {
         live,

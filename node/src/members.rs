@@ -118,9 +118,9 @@ pub(crate) async fn finish_half_done(parts: MemberParts) {
     };
     let until = Instant::now() + FINISH_MAX;
     match timeout_at(until, parts.finish(&standing.members)).await {
-        Ok(Ok(())) => tracing::info!("a change of the voters was finished"),
-        Ok(Err(error)) => tracing::debug!(%error, "a change of the voters is not finished yet"),
-        Err(_) => tracing::debug!("a change of the voters is not finished yet"),
+        Ok(Ok(())) => tracing::info!("completed a pending change of voters"),
+        Ok(Err(error)) => tracing::debug!(%error, "a change of voters is still pending"),
+        Err(_) => tracing::debug!("a change of voters is still pending"),
     }
 }
 
@@ -323,7 +323,7 @@ impl MemberParts {
         if silent.contains(&id) {
             let address = members.all.get(&id).map(|member| &member.peer_address);
             return Err(format!(
-                "node {id} does not answer at {}, and as a voter it would be missed; start it, then promote it",
+                "node {id} does not answer at {}, and as a voter it would count towards the quorum; start it, then promote it",
                 address.map_or("its address", String::as_str)
             ));
         }
@@ -353,7 +353,7 @@ fn quorum(when: &str, voters: &BTreeSet<u64>, silent: &BTreeSet<u64>) -> Result<
         return Ok(());
     }
     Err(format!(
-        "{when} the voters would be {voters:?}, and no majority of them answers: {silent:?} do not"
+        "{when} the voters would be {voters:?}, which would have no quorum: {silent:?} do not answer"
     ))
 }
 

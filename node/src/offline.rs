@@ -14,14 +14,14 @@ use raft_store::backup::{Backup, DirectoryError, Found};
 use raft_store::env::{Env, RealEnv};
 use raft_store::{IdentityError, SnapshotError};
 
-/// What to look at.
+/// The flags of `ipamd verify`.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Verify {
     /// Data directory of a stopped node
     #[arg(long, env = "IPAMD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Backup, or - for standard input
+    /// Backup file, or - for standard input
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
 }
@@ -40,18 +40,18 @@ pub(crate) struct Save {
 /// `ipamd restore …`
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// Backup, a folder with backups of which the newest is taken, or - for standard input
+    /// Backup file, a directory of backups (the newest is used), or - for standard input
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
     /// Empty data directory of the node with the lowest id
     #[arg(long, env = "IPAMD_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
-    /// Let the tokens of the old cluster count in the new one
+    /// Keep the old cluster's tokens valid in the new one
     #[arg(long)]
     keep_tokens: bool,
 }
 
-/// Why it was not done.
+/// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OfflineError {
     /// A file or stream.
@@ -80,7 +80,7 @@ pub(crate) enum OfflineError {
     Target(#[from] IdentityError),
     /// The records contradict each other.
     #[error(
-        "the state contradicts itself: {0}; restore an older backup, or rebuild the node from another one"
+        "the state is inconsistent: {0}; restore an older backup, or rebuild the node from another one"
     )]
     Wrong(String),
 }
@@ -94,7 +94,7 @@ fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Offl
     }
 }
 
-/// Reads everything and checks it; what was found.
+/// Reads and checks all data, and returns a report.
 pub(crate) async fn verify(what: Verify) -> Result<String, OfflineError> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let (backup, mut told) = match (what.data_dir, what.from) {
@@ -115,11 +115,11 @@ pub(crate) async fn verify(what: Verify) -> Result<String, OfflineError> {
     told.push_str(&of_state(&backup));
     let audited = backup.state().verify();
     audited.map_err(|failure| OfflineError::Wrong(failure.to_string()))?;
-    told.push_str("All of it was read and is consistent.\n");
+    told.push_str("All data was read and is consistent.\n");
     Ok(told)
 }
 
-/// Writes what a stopped node has.
+/// Writes a backup of a stopped node's data.
 pub(crate) async fn save(save: Save) -> Result<String, OfflineError> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let found = Backup::of_directory(&env, &save.data_dir).await;
@@ -149,7 +149,7 @@ pub(crate) async fn save(save: Save) -> Result<String, OfflineError> {
     Ok(told)
 }
 
-/// Puts a backup where a new cluster begins with it.
+/// Restores a backup into a data directory, from which a new cluster forms.
 pub(crate) fn restore(restore: Restore) -> Result<String, OfflineError> {
     let env = RealEnv::new();
     let from = newest(restore.from)?;
@@ -163,7 +163,7 @@ pub(crate) fn restore(restore: Restore) -> Result<String, OfflineError> {
     backup.restore_into(&env, &restore.data_dir)?;
     let mut tell = |line: String| told.push_str(&(line + "\n"));
     tell(format!(
-        "All pools ({}) are closed: addresses may have changed hands after the backup. `ipamctl cluster recover` records what is in use and opens them.",
+        "All pools ({}) are closed: addresses may have been reallocated after the backup. `ipamctl cluster recover` records what is in use and opens them.",
         restored.closed
     ));
     if backup.state().awaits_first_token() {
@@ -225,14 +225,18 @@ fn of_directory(found: &Found) -> String {
     let mut told = format!("Node:      {}", identity.node);
     match identity.cluster {
         Some(cluster) => writeln!(told, " of the cluster {cluster:032x}"),
-        None => writeln!(told, " of no cluster yet"),
+        None => writeln!(told, ", not in a cluster yet"),
     }
     .expect("writing to a string does not fail");
     let unsure = log.last.saturating_sub(log.committed);
-    writeln!(told, "Log:       up to entry {}; of the last {unsure} this node does not know whether a quorum has them", log.last)
-        .expect("writing to a string does not fail");
+    writeln!(
+        told,
+        "Log:       up to entry {}; the last {unsure} are not known to be committed",
+        log.last
+    )
+    .expect("writing to a string does not fail");
     if let Some(damaged) = copy_damaged {
-        writeln!(told, "Warning:   the copy of the state in `applied` is {damaged}; the state was made of a snapshot and the log, as a start does")
+        writeln!(told, "Warning:   the checkpoint in `applied` is {damaged}; the state was rebuilt from a snapshot and the log, as it would be at startup")
             .expect("writing to a string does not fail");
     }
     told

@@ -60,6 +60,6 @@ pub(crate) fn exit_with_parent(parent: u32) -> io::Result<()> {
     if current == Some(parent) {
         Ok(())
     } else {
-        Err(io::Error::other("the parent process has ended"))
+        Err(io::Error::other("the parent process has exited"))
     }
 }

@@ -36,7 +36,7 @@ const QUEUE_COMMANDS_MAX: usize = 16_384;
 pub enum ServeError {
     /// The HTTP port cannot be bound.
     #[error(
-        "cannot listen for HTTP on {address}; end what uses that port, or choose another with --listen"
+        "cannot listen for HTTP on {address}; stop the process that uses that port, or choose another with --listen"
     )]
     Listen {
         /// The address.
@@ -57,13 +57,13 @@ pub enum ServeError {
     #[error("the node cannot start")]
     Metrics(#[source] MetricsError),
     /// Something failed that cannot be repaired while running.
-    #[error("the node has stopped itself")]
+    #[error("the node stopped after a fatal error")]
     Fatal(#[source] FatalError),
     /// The process that this one belongs to has ended.
-    #[error("the node was started for another process, which has ended")]
+    #[error("the parent process given by --exit-with-parent has exited")]
     Parent(#[source] io::Error),
     /// Signals cannot be received.
-    #[error("the node cannot receive signals")]
+    #[error("cannot install signal handlers")]
     Signals(#[source] io::Error),
 }
 
@@ -77,7 +77,7 @@ pub async fn serve(settings: Settings, log: &Log) -> Result<(), ServeError> {
     tokio::select! {
         stopped = serve_until(signals, settings, log) => stopped,
         () = repeated.next_two() => {
-            tracing::warn!("told to stop twice: stopping at once");
+            tracing::warn!("second shutdown signal: stopping immediately");
             Ok(())
         }
     }
@@ -163,7 +163,7 @@ async fn serve_until(
     );
     let stopping = async {
         signals.next().await;
-        tracing::info!("told to stop");
+        tracing::info!("shutdown requested");
         replica.leave_in_turn(settings.stop_wait).await;
         tracing::info!("stopping");
         // Another node leads before requests are drained, so that none of them fails.
@@ -179,7 +179,7 @@ async fn serve_until(
         .is_err()
     {
         tracing::warn!(
-            "the replica did not stop in time; what is on disk decides at the next start"
+            "the replica did not stop in time; the next start recovers from the data on disk"
         );
     }
     tracing::info!("stopped");

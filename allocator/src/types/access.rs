@@ -75,10 +75,10 @@ macro_rules! permissions {
 }
 
 permissions! {
-    Read Viewer "see pools, claims, allocations, history and events";
+    Read Viewer "read pools, claims, allocations, history and events";
     Claim User "claim, confirm, renew, edit and release; release and reconcile owners";
-    Manage Operator "create, edit and delete pools; free kept blocks early";
-    Administer Admin "tenants and quotas, tokens and bindings, the cluster";
+    Manage Operator "create, edit and delete pools; reclaim released blocks early";
+    Administer Admin "manage tenants, quotas, tokens, bindings and the cluster";
 }
 
 /// What a pass lets its bearer do.

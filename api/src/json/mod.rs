@@ -1,4 +1,4 @@
-//! JSON bodies of requests: bytes become a tree, the tree a struct.
+//! Strict JSON decoding of request bodies: bytes are parsed into a tree, and the tree is deserialized into a struct.
 //!
 //! `serde_json` alone reads an array as a struct, keeps the last of two equal keys, and reports errors as text. So a document
 //! becomes a tree first, and the tree is its own [`serde::Deserializer`]:
@@ -49,9 +49,7 @@ pub(crate) fn parse(body: &[u8]) -> Result<Tree<'_>, Problem> {
         }
     };
     if text.trim().is_empty() {
-        return Err(Problem::invalid_json(
-            "it is empty; a JSON object is wanted",
-        ));
+        return Err(Problem::invalid_json("it is empty; expected a JSON object"));
     }
     serde_json::from_str(text).map_err(Problem::invalid_json)
 }

@@ -1,4 +1,4 @@
-//! A deserializer for a [`Tree`]. Its errors have a path, what is wrong there and what is allowed.
+//! A serde deserializer for a parsed JSON [`Tree`]. Its errors carry the field's path, the problem and the allowed values.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -1,15 +1,14 @@
-//! Changes to the schemas that generated clients need. The meaning stays.
+//! Adjusts the `OpenAPI` schemas for client code generators, without changing their meaning.
 //!
-//! 1. A patch has no defaults: a client would send them with every edit and reset fields that nobody named.
-//! 2. What a merge patch removes by `null` may be `null`.
-//! 3. A text has a format only if all generators know it.
-//! 4. The first branch of a choice that fits a document is the one that is meant.
-//! 5. Whole numbers have the largest value that readers keep exact; prefix lengths end at 128. Where all 32 bits count, the
-//!    format is `int64`, because `int32` has a sign.
-//! 6. The words of an enumeration have unique names: some languages have all of them in one scope.
-//! 7. An answer may have more fields than are named: a later version adds some, and generators for Go and Java refuse what
-//!    the schema does not let in. The parts that requests have, too, are open for that, although a node refuses what it does
-//!    not know in a request.
+//! 1. A patch has no defaults: a client would send them with every edit and reset fields that the user did not set.
+//! 2. A field that a merge patch resets with `null` is nullable.
+//! 3. A string has a format only if all generators support it.
+//! 4. The first branch of a union that fits a document is the intended one.
+//! 5. Integers have the largest maximum that JSON parsers keep exact; prefix lengths end at 128. A field that needs all 32 bits has
+//!    the format `int64`, because `int32` is signed.
+//! 6. Enum values have unique names, because some languages put them all in one scope.
+//! 7. Response schemas allow additional properties: later versions add fields, and the Go and Java generators reject any that the
+//!    schema does not allow. Schemas shared with requests are open too, although a node rejects unknown fields in a request.
 
 use std::collections::BTreeMap;
 
@@ -29,12 +28,12 @@ const SHARED: &[&str] = &[
     "Route",
 ];
 
-/// The greatest whole number that every reader of JSON has exactly.
+/// The largest integer that every JSON parser represents exactly.
 pub(super) const WHOLE_MAX: u64 = (1 << 53) - 1;
 /// The length of a single IPv6 address.
 const LENGTH_MAX: u8 = 128;
 
-/// Takes schemas, as the types give them, to what clients are generated from.
+/// Converts the schemas derived from the Rust types to those that client generators need.
 pub(super) fn adapt(schemas: &mut BTreeMap<String, Value>) {
     for (name, schema) in schemas.iter_mut() {
         if name.ends_with("Patch") {
@@ -52,7 +51,7 @@ pub(super) fn adapt(schemas: &mut BTreeMap<String, Value>) {
     }
     let changes = json!({
         "type": "object",
-        "description": "Keys and their new values; one that is `null` goes, and those that are not named stay.",
+        "description": "Keys and their new values. `null` removes a key; keys that are not listed are unchanged.",
         "additionalProperties": { "type": ["string", "null"] },
     });
     schemas.insert("LabelsPatch".to_owned(), changes);
@@ -64,7 +63,7 @@ pub(super) fn adapt(schemas: &mut BTreeMap<String, Value>) {
         // More than one may fit, since each may have more fields.
         schemas.insert(
             "WatchObject".to_owned(),
-            json!({ "description": "What an event concerns: its `type` tells which.", "anyOf": branches }),
+            json!({ "description": "The affected object. The event's `type` determines its kind.", "anyOf": branches }),
         );
     }
     for (name, schema) in schemas {
@@ -72,7 +71,7 @@ pub(super) fn adapt(schemas: &mut BTreeMap<String, Value>) {
     }
 }
 
-/// Lets in further fields where nothing forbids them, or `anyway`.
+/// Allows additional properties unless the schema forbids them, or always with `anyway`.
 fn open(value: &mut Value, anyway: bool) {
     match value {
         Value::Object(members) => {

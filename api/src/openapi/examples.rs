@@ -1,4 +1,4 @@
-//! Examples of what is sent and answered. A test sends the bodies to a node, in an order in which each finds what it needs.
+//! Example requests and responses for the `OpenAPI` document. A test sends the request bodies to a node, in dependency order.
 
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
-//! Problems: every failure, as RFC 9457 `application/problem+json`.
+//! Error responses: every failure is an RFC 9457 problem document (`application/problem+json`).
 //!
-//! 1. Every problem has a code of the catalogue, which gives its status and title, and `retryable` unless more is known.
+//! 1. Every problem has a code from the catalogue, which determines its status, its title and the default of `retryable`.
 //! 2. `type` is `urn:ipamd:problem:<code>`, which is stable and needs no host.
-//! 3. `detail` shows nothing internal: no path, no address of a peer, no source of an error.
+//! 3. `detail` reveals nothing internal: no file path, peer address or underlying error.
 
 mod code;
 mod rejection;
@@ -24,15 +24,15 @@ pub use code::{CATALOGUE, Code, CodeEntry};
 /// The media type of a problem.
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
-/// Most pools that a sentence names.
+/// Maximum number of pools named in a `detail`.
 const POOLS_TOLD_MAX: usize = 8;
 
-/// Who asks, for what may be shown of other tenants' objects.
+/// The caller, which determines how much of other tenants' objects is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Viewer<'a> {
-    /// One who may see all tenants.
+    /// A caller who may see all tenants.
     Admin,
-    /// One who may see this tenant.
+    /// A caller who may see this tenant.
     Tenant(&'a Name),
 }
 
@@ -57,16 +57,16 @@ pub struct Problem {
     pub title: String,
     /// The HTTP status.
     pub status: u16,
-    /// What happened this time, in a sentence.
+    /// A human-readable explanation of this occurrence.
     pub detail: String,
-    /// The word to match on; see the catalogue.
+    /// The machine-readable error code.
     pub code: String,
     /// The same request may succeed later.
     pub retryable: bool,
-    /// The revision of the state by which it was decided; absent only where a node has no state yet.
+    /// The revision of the state against which the request was evaluated. Absent only if the node has no state yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// The facts of this code as further members.
+    /// Additional fields specific to the error code.
     #[serde(flatten)]
     #[schema(value_type = std::collections::BTreeMap<String, Value>)]
     pub facts: Box<Map<String, Value>>,
@@ -88,7 +88,7 @@ impl Problem {
         }
     }
 
-    /// With a fact as a further member; one that is `null` is left out.
+    /// Adds a code-specific field, unless its value is `null`.
     #[must_use]
     pub fn with(mut self, fact: &str, value: impl Into<Value>) -> Self {
         let value = value.into();
@@ -98,19 +98,19 @@ impl Problem {
         self
     }
 
-    /// With the revision at which it was decided.
+    /// Sets the revision at which the request was evaluated.
     #[must_use]
     pub fn at_revision(mut self, revision: u64) -> Self {
         self.revision = Some(revision);
         self
     }
 
-    /// Its code, where the catalogue of this build has it.
+    /// The code, if this build's catalogue has it.
     pub fn known_code(&self) -> Option<Code> {
         Code::of_name(&self.code)
     }
 
-    /// Seconds for the header `Retry-After`; `None` where the same request would only fail again.
+    /// The value for `Retry-After`; `None` if the same request would fail again.
     pub fn retry_after_seconds(&self) -> Option<u32> {
         matches!(self.status, 429 | 503).then_some(1)
     }
@@ -123,7 +123,7 @@ impl Problem {
             .unwrap_or_default()
     }
 
-    /// The body is not JSON: why, with line and column where they are known.
+    /// The body is not valid JSON. `reason` includes line and column if they are known.
     pub fn invalid_json(reason: impl fmt::Display) -> Self {
         Self::new(
             Code::InvalidJson,
@@ -145,12 +145,12 @@ impl Problem {
         .with("allowed", allowed.to_string())
     }
 
-    /// Fields that are wrong; at least one.
+    /// One or more invalid fields.
     pub fn invalid_fields(fields: &[FieldProblem]) -> Self {
         Self::invalid_fields_of(fields, fields.len())
     }
 
-    /// The first of more fields that are wrong, and how many they are.
+    /// Lists the first invalid fields and counts the rest.
     pub(crate) fn invalid_fields_of(fields: &[FieldProblem], total: usize) -> Self {
         let sentences: Vec<String> = fields.iter().take(3).map(sentence).collect();
         let more = match total.saturating_sub(sentences.len()) {
@@ -165,7 +165,7 @@ impl Problem {
         problem
     }
 
-    /// Nobody knows who asks: why, as a sentence.
+    /// The caller is not authenticated; the argument becomes the `detail`.
     pub fn unauthenticated(reason: impl Into<String>) -> Self {
         Self::new(Code::Unauthenticated, reason)
     }
@@ -178,49 +178,49 @@ impl Problem {
         );
         let beside = match role {
             Role::User => {
-                " A token with the role node does it for its own machine alone, from its pools."
+                " A token with the role node may do this only for its own host and its allowed pools."
             }
             _ => "",
         };
         Self::new(
             Code::Forbidden,
-            format!("This takes the role {role} in {place}.{beside}"),
+            format!("This requires the role {role} in {place}.{beside}"),
         )
         .with("role", role.as_str())
         .with("tenant", tenant.map(Name::as_str))
     }
 
-    /// No path of the API.
+    /// The path does not exist.
     pub fn not_found(path: &str) -> Self {
         Self::new(Code::NotFound, format!("There is nothing at {path}.")).with("path", path)
     }
 
-    /// Not a method of that path; `allowed` are those that are.
+    /// The path does not support the method; `allowed` lists those that it supports.
     pub fn method_not_allowed(method: &str, allowed: &[&str]) -> Self {
         Self::new(
             Code::MethodNotAllowed,
-            format!("{method} is not a method of this path."),
+            format!("The method {method} is not allowed for this path."),
         )
         .with("allowed", allowed)
     }
 
-    /// Nothing is held at that block, or nothing that the caller may see.
+    /// The block is not allocated, or the caller may not see the allocation.
     pub fn allocation_not_found(block: impl fmt::Display, space: &Name) -> Self {
         Self::new(
             Code::AllocationNotFound,
-            format!("Nothing is held at {block} in space {space}."),
+            format!("Nothing is allocated at {block} in space {space}."),
         )
         .with("cidr", block.to_string())
         .with("space", space.as_str())
     }
 
-    /// What was at that revision is not remembered any more.
+    /// The revision is older than the retained history.
     pub fn compacted(asked: u64, oldest_revision: u64) -> Self {
         let moment = format_args!("revision {asked}");
         Self::past_compacted(moment, oldest_revision).with("asked", asked)
     }
 
-    /// What was then is not remembered any more: a moment in words.
+    /// Like [`Problem::compacted`], for a revision or time given as text.
     pub fn past_compacted(moment: impl fmt::Display, oldest_revision: u64) -> Self {
         let detail = format!(
             "The state at {moment} is no longer kept; the oldest revision is {oldest_revision}."
@@ -237,7 +237,7 @@ impl Problem {
         .with("limitBytes", limit_bytes)
     }
 
-    /// The body is announced as something else than JSON; `accepted` are the media types that are taken.
+    /// The `Content-Type` is not JSON; `accepted` lists the supported media types.
     pub fn unsupported_media_type(given: Option<&str>, accepted: &[&str]) -> Self {
         let detail = match given {
             Some(given) => format!("The content type {given:?} is not application/json in UTF-8."),
@@ -246,27 +246,29 @@ impl Problem {
         Self::new(Code::UnsupportedMediaType, detail).with("accepted", accepted)
     }
 
-    /// The body is encoded.
+    /// The body has a `Content-Encoding`.
     pub fn unsupported_content_encoding(given: &str) -> Self {
         Self::new(
             Code::UnsupportedMediaType,
-            format!("The content encoding {given:?} is not taken; send the body as it is."),
+            format!("The content encoding {given:?} is not supported; send the body unencoded."),
         )
     }
 
-    /// The node's state is older than the caller allows; `staleness_ms` where it is known.
+    /// The node's state is older than the caller allows; `staleness_ms` is its age, if known.
     pub fn stale(staleness_ms: Option<u64>) -> Self {
         let detail = match staleness_ms {
             Some(ms) => {
                 format!("This node's state may be {ms} ms old, older than the request allows.")
             }
-            None => "This node has heard from no leader and cannot tell how old its state is."
-                .to_owned(),
+            None => {
+                "This node has had no contact with a leader, so the age of its state is unknown."
+                    .to_owned()
+            }
         };
         Self::new(Code::Stale, detail).with("stalenessMs", staleness_ms)
     }
 
-    /// A version of the state is not switched on, or cannot be: why, as a sentence.
+    /// A state version is not active, or cannot be activated; the argument becomes the `detail`.
     pub fn version_refused(reason: impl Into<String>) -> Self {
         Self::new(Code::VersionRefused, reason)
     }
@@ -281,41 +283,38 @@ impl Problem {
         .at_revision(revision)
     }
 
-    /// The same of a request that is not to be sent again as it is: it may find something newer and end that.
+    /// `outcome_unknown` for a request that is unsafe to retry, because the retry could end a newer object.
     pub fn outcome_unknown_once() -> Self {
         let mut problem = Self::new(
             Code::OutcomeUnknown,
-            "The outcome was not known before the deadline: the write may yet happen. \
-             Look whether it did before you repeat it: without a generation or revision, a repeat could undo what somebody else \
-             has done meanwhile.",
+            "The outcome was not known before the deadline: the write may still be applied. Check whether it was before you retry: without a generation or revision, a retry could undo another client's change.",
         );
         problem.retryable = false;
         problem
     }
 
-    /// The same of a claim that was given its name here.
+    /// `outcome_unknown` for a claim whose name the server generated.
     pub fn outcome_unknown_of(claim: &Name) -> Self {
         let mut problem = Self::new(
             Code::OutcomeUnknown,
             format!(
-                "The outcome was not known before the deadline: the write may yet happen. \
-                 Send the request again with the name {claim}: without it, a second claim would be made."
+                "The outcome was not known before the deadline: the write may still be applied. Retry with the name {claim}; without it, a second claim would be created."
             ),
         );
         problem.retryable = false;
         problem.with("claim", claim.as_str())
     }
 
-    /// With what a full pool will have again by itself, and when.
+    /// Adds which blocks of a full pool will become free, and when.
     #[must_use]
     pub fn with_coming_free(mut self, coming: ComingFree) -> Self {
         let kept = match coming.kept {
             0 => String::new(),
-            1 => " One block is kept for a holder that left; reclaiming it frees it at once."
+            1 => " One released block is still kept for its previous holder; reclaim it to free it now."
                 .to_owned(),
             kept => {
                 format!(
-                    " {kept} blocks are kept for holders that left; reclaiming one frees it at once."
+                    " {kept} released blocks are still kept for their previous holders; reclaim one to free it now."
                 )
             }
         };
@@ -333,7 +332,7 @@ impl Problem {
         self
     }
 
-    /// With all the pools that a claim by selector has tried.
+    /// Adds the pools that a claim with a selector tried.
     #[must_use]
     pub fn with_pools_tried(mut self, pools: &[(Name, Name)]) -> Self {
         if pools.len() > 1 {
@@ -348,7 +347,7 @@ impl Problem {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };
-            let tried = format!(" All that match were tried: {shown}{more}.");
+            let tried = format!(" All matching pools were tried: {shown}{more}.");
             self.detail.push_str(&tried);
             self = self.with("pools", names.as_slice());
         }
@@ -374,13 +373,13 @@ impl Problem {
         .with("address", address)
     }
 
-    /// The membership cannot change so: why, as a sentence.
+    /// A membership change was refused; the argument becomes the `detail`.
     pub fn membership_refused(reason: impl Into<String>) -> Self {
         Self::new(Code::MembershipRefused, reason)
     }
 }
 
-/// Problems that say the same each time.
+/// Defines constructors for problems with a fixed `detail`.
 macro_rules! constant_problems {
     ($($(#[$doc:meta])* $name:ident $code:ident $detail:literal;)*) => {
         impl Problem {$(
@@ -393,28 +392,28 @@ macro_rules! constant_problems {
 }
 
 constant_problems! {
-    /// The node was not started to let the clock be moved.
+    /// The node was started without `--test-clock`.
     test_clock_off TestClockOff "This node was started without --test-clock.";
     /// The operation was not at fault, but its atomic batch was refused.
     not_applied NotApplied "Another operation of the atomic batch was refused, so nothing was applied.";
-    /// As many watch this node as it takes.
-    too_many_watches TooBusy "This node has no room for another watch. Try again later, or ask another node.";
+    /// The node has reached its limit of watches.
+    too_many_watches TooBusy "This node has reached its limit of watches. Try again later, or try another node.";
     /// The rest of the request did not come in time.
     request_timeout RequestTimeout "The rest of the request did not arrive in time.";
-    /// The node is full, or a share or rate is used up.
-    too_busy TooBusy "This node has no room for another request, or none for your tenant or token. Try again later, or ask another node.";
-    /// A fault of the server. What it was stands in its log only.
-    internal_error InternalError "The server failed to answer. Its log says why.";
+    /// The node is overloaded, or a share or rate limit is exceeded.
+    too_busy TooBusy "This node is overloaded, or your tenant or token has reached its limit. Try again later, or try another node.";
+    /// A server fault. The cause appears only in the log.
+    internal_error InternalError "An internal error occurred. The node's log has the cause.";
     /// No leader before the deadline; nothing was proposed.
-    no_leader NoLeader "The cluster had no leader before the deadline. Nothing was done.";
-    /// The node's state is not what it should be; nothing is answered from it.
-    state_damaged Stale "This node's state is damaged, so it answers nobody. Ask another node.";
-    /// The node's disk takes no copy of the state.
-    backup_failed BackupFailed "This node could not write a copy of the state to its disk. Its log says why; another node may have room.";
+    no_leader NoLeader "The cluster had no leader before the deadline. Nothing was changed.";
+    /// The node's state is damaged and must not be served.
+    state_damaged Stale "This node's state is damaged, so it serves no requests. Try another node.";
+    /// The node could not write a backup to its disk.
+    backup_failed BackupFailed "This node could not write a copy of the state to its disk. Its log has the cause; another node may have enough space.";
     /// The node is stopping; nothing was done.
-    stopping Stopping "This node is stopping and takes no new requests. Ask another node.";
+    stopping Stopping "This node is stopping and accepts no new requests. Try another node.";
     /// The write was proposed and its outcome was not known before the deadline.
-    outcome_unknown OutcomeUnknown "The outcome was not known before the deadline: the write may yet happen. Send the same request with the same name.";
+    outcome_unknown OutcomeUnknown "The outcome was not known before the deadline: the write may still be applied. Send the same request with the same name.";
 }
 
 /// A field's problem as a sentence.
@@ -423,7 +422,7 @@ fn sentence(field: &FieldProblem) -> String {
     format!("{told}; allowed: {}.", field.allowed)
 }
 
-/// A field and what is wrong with it: most problems go on from the field's name, the others are clauses of their own.
+/// Joins a field name and its problem. Most problems continue the name ("is missing"); a full clause follows a colon.
 pub fn field_told(field: &str, problem: &str) -> String {
     let clauses = ["it ", "its ", "the ", "their ", "no ", "none "];
     if clauses.iter().any(|clause| problem.starts_with(clause)) {

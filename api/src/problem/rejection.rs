@@ -1,6 +1,6 @@
-//! The state machine's refusals as problems, and other problems that show allocations.
+//! Converts the state machine's rejections to problem documents, and builds the other problems that show allocations.
 //!
-//! Invariant: every [`Rejection`] has its own arm, so a new one does not compile until it is mapped.
+//! Invariant: every [`Rejection`] has its own match arm, so a new one does not compile until it is mapped.
 
 use allocator::access::CredentialKind;
 use allocator::answer::{Clash, ObjectKind, Rejection};
@@ -16,7 +16,7 @@ use crate::scalar::{Hex128, Time, saturated};
 use crate::views;
 
 impl Problem {
-    /// A refusal at `revision`, as far as `viewer` may know of it.
+    /// Converts a rejection at `revision`, showing only what `viewer` may see.
     pub fn from_rejection(rejection: &Rejection, revision: u64, viewer: Viewer<'_>) -> Self {
         match rejection {
             Rejection::BatchRefused {
@@ -44,7 +44,7 @@ impl Problem {
         Self::new(
             Code::DeleteTheClaim,
             format!(
-                "The allocation {} cannot be deleted alone: {way_out}.",
+                "The allocation {} cannot be deleted directly: {way_out}.",
                 held.cidr
             ),
         )
@@ -53,8 +53,8 @@ impl Problem {
         .with("allowed", ["GET", "HEAD"].as_slice())
     }
 
-    /// An atomic batch that was refused at `revision`. The whole takes status, code and facts of its
-    /// first culprit; `results` has a problem for each operation, in order.
+    /// An atomic batch that was refused at `revision`. It takes the status, code and fields of the first refused operation;
+    /// `results` has a problem for each operation, in order.
     pub fn batch_refused(failed_index: u32, problems: Vec<Self>, revision: u64) -> Self {
         let culprit = usize::try_from(failed_index).ok();
         let culprit = culprit.and_then(|index| problems.get(index)).cloned();
@@ -74,7 +74,7 @@ impl Problem {
     }
 }
 
-/// A problem with its sentence and its facts; one that is `null` is left out.
+/// Builds a problem from its code, `detail` and additional fields. Fields that are `null` are omitted.
 macro_rules! problem {
     ($code:ident, $detail:literal; $($fact:literal: $value:expr),*) => {
         problem!($code, format!($detail); $($fact: $value),*)
@@ -110,7 +110,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         } => {
             let detail = match ended {
                 Some(ended) => format!(
-                    "There is no claim {claim} in tenant {tenant}. Its last holding was {} with generation {}; there was none with a later generation.",
+                    "There is no claim {claim} in tenant {tenant}. Its last allocation was {} with generation {}; there was none with a later generation.",
                     ended.block, ended.generation
                 ),
                 None => format!("There is no claim {claim} in tenant {tenant}."),
@@ -141,13 +141,13 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             let detail = match current {
                 // Generations only grow.
                 Some(current) if given > current => format!(
-                    "Its holding has generation {current}; there was none with generation {given}."
+                    "The allocation has generation {current}; there was none with generation {given}."
                 ),
                 Some(current) => {
                     format!("The generation is {current}, not {given}.")
                 }
                 None => {
-                    format!("No claim of that name holds anything with generation {given}.")
+                    format!("No claim of that name has an allocation with generation {given}.")
                 }
             };
             problem!(GenerationStale, detail; "given": given, "current": current)
@@ -269,7 +269,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
                 "field": field, "cidr": cidr.to_string())
         }
         Rejection::PoolDraining { tenant, pool } => {
-            problem!(PoolDraining, "The pool {pool} of tenant {tenant} is draining: it hands out nothing new.";
+            problem!(PoolDraining, "The pool {pool} of tenant {tenant} is draining: it accepts no new claims.";
                 "tenant": tenant, "pool": pool)
         }
         Rejection::PoolClosed { tenant, pool } => {
@@ -277,7 +277,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
                 "tenant": tenant, "pool": pool)
         }
         Rejection::EpochStale { given, current } => {
-            problem!(EpochStale, "Epoch {given} is too old: the last one of the scope is {current}.";
+            problem!(EpochStale, "Epoch {given} is too old: the scope's latest epoch is {current}.";
                 "given": given, "current": current)
         }
         Rejection::TooManySuspects { count, limit } => {
@@ -315,7 +315,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
     }
 }
 
-/// What an operation of an atomic batch cannot have beside those before it.
+/// The problem for an operation that conflicts with an earlier one in the same atomic batch.
 fn not_together(clash: &Clash) -> Problem {
     match clash {
         Clash::Block { cidr, taken, claim } => {
@@ -351,7 +351,7 @@ fn not_together(clash: &Clash) -> Problem {
     }
 }
 
-/// The holders that stand in the way.
+/// The conflicting allocations, as `viewer` may see them.
 fn shown(holders: &[AllocationView], viewer: Viewer<'_>) -> Value {
     let holders = holders.iter();
     let shown: Vec<_> = holders

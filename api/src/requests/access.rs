@@ -1,4 +1,4 @@
-//! Makes tokens and bindings.
+//! Request bodies that create tokens and role bindings.
 
 use allocator::access::{
     Bearer, CredentialSpec, GRANTS_MAX, Grant, Identity, NodeGrant, Role, TokenHash,
@@ -14,30 +14,31 @@ use crate::validation::{Check, Checked};
 use crate::views::access::RoleRequest;
 use crate::{json, parse};
 
-/// Longest life of a token: a hundred years.
+/// Maximum lifetime of a token: a hundred years.
 const LIFE_SECONDS_MAX: u64 = 100 * 365 * 86_400;
-/// Longest name that an issuer may have, or give.
+/// Maximum length of an issuer, subject or group name.
 const IDENTITY_BYTES_MAX: usize = 1_024;
 
-/// A token to make.
+/// A request to create a token.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TokenCreate {
-    /// Its name. It may be used again when the token is revoked or has ended.
+    /// The token's name. It can be reused after the token is revoked or has expired.
     #[schema(schema_with = crate::scalar::name_schema)]
     pub name: String,
-    /// What it lets its bearer do.
+    /// The roles that the token grants.
     pub roles: Vec<RoleRequest>,
-    /// How long it counts; for ever by default.
+    /// The token's lifetime in seconds. By default it never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in_seconds: Option<u64>,
-    /// Accepted and ignored: what was read can be sent back.
+    /// Accepted and ignored, so that a response can be sent back as a request.
     #[serde(default, skip_serializing)]
     #[schema(value_type = Object)]
     pub status: Ignored,
 }
 
-/// Gives roles to somebody whom an issuer of tokens or certificates knows. State one of `subject`, `group` and `certificate`.
+/// A request to grant roles to an identity from an external token issuer or a client certificate. Set exactly one of `subject`,
+/// `group` and `certificate`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BindingCreate {
@@ -56,16 +57,16 @@ pub struct BindingCreate {
     /// The common name of a client's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// What it lets them do.
+    /// The roles that the binding grants.
     pub roles: Vec<RoleRequest>,
-    /// Accepted and ignored: what was read can be sent back.
+    /// Accepted and ignored, so that a response can be sent back as a request.
     #[serde(default, skip_serializing)]
     #[schema(value_type = Object)]
     pub status: Ignored,
 }
 
 impl TokenCreate {
-    /// The command that a body asks for; the token has this hash, and begins at this Unix time.
+    /// Parses the body into a command, given the token's hash and the current Unix time.
     pub fn parse(body: &[u8], hash: TokenHash, now_ms: u64) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -86,7 +87,7 @@ impl TokenCreate {
 }
 
 impl BindingCreate {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8]) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -124,7 +125,7 @@ impl BindingCreate {
             (None, None, None, Some(name)) => Ok(Bearer::Certificate(name)),
             _ => check.refuse(
                 "subject",
-                "does not say for whom the binding is",
+                "does not identify the binding's subject",
                 "`issuer` with `subject`, `issuer` with `group`, or `certificate`",
             ),
         }
@@ -180,12 +181,12 @@ fn grant(check: &mut Check, field: &str, asked: &RoleRequest) -> Checked<Grant> 
         return check.refuse(&format!("{field}.role"), format!("is {given}"), allowed);
     };
     if node.is_some() || !pools.is_empty() || asked.make_pools {
-        let allowed = "only `tenant` beside the role";
-        return check.refuse(field, "has what belongs to the role node", allowed);
+        let allowed = "only `tenant` with this role";
+        return check.refuse(field, "has fields that only the role node accepts", allowed);
     }
     if role == Role::Admin && tenant.is_some() {
-        let allowed = "no tenant: an admin is one of all tenants";
-        return check.refuse(&format!("{field}.tenant"), "is stated", allowed);
+        let allowed = "no tenant: the role admin applies to all tenants";
+        return check.refuse(&format!("{field}.tenant"), "is set", allowed);
     }
     Ok(Grant::Role { role, tenant })
 }

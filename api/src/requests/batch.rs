@@ -1,7 +1,7 @@
-//! Batches.
+//! The request body of a batch of claims and releases.
 //!
-//! An error in the document itself refuses the whole batch. An error inside an operation refuses that operation, as the state
-//! machine would: an atomic batch fails with it, the other operations of any other batch go on.
+//! An error in the document itself rejects the whole batch. An error inside an operation rejects that operation, as the state
+//! machine would: an atomic batch then fails, and any other batch applies its remaining operations.
 
 use std::collections::BTreeMap;
 
@@ -21,22 +21,22 @@ use crate::views::BatchResult;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Batch {
-    /// All or none, in one write; otherwise each on its own, in order.
+    /// If true, all operations are applied in one write, or none is. Otherwise each is applied independently, in order.
     pub atomic: bool,
-    /// 1 to 1,000.
+    /// The operations: 1 to 1,000.
     #[schema(min_items = 1, max_items = 1000)]
     pub operations: Vec<BatchOperation>,
 }
 
-/// One operation: exactly one of the fields.
+/// One operation of a batch. Set exactly one field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schema(min_properties = 1, max_properties = 1)]
 pub struct BatchOperation {
-    /// Takes a block.
+    /// Creates a claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_claim: Option<ClaimCreate>,
-    /// Gives a block back; one that has already ended counts as done.
+    /// Releases a claim. Succeeds if the allocation has already ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_claim: Option<ClaimRelease>,
 }
@@ -48,12 +48,13 @@ pub struct ClaimRelease {
     /// The claim.
     #[schema(schema_with = crate::scalar::name_schema)]
     pub name: String,
-    /// The holding that is meant. Without it, whatever the name holds by then: not safe to retry.
+    /// The generation of the allocation to release. Without it, the claim's current allocation is released, which is not safe to
+    /// retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }
 
-/// A batch as it was read: what is wrong with one operation is known of that one only.
+/// A parsed batch, with a separate validation result for each operation.
 #[derive(Debug)]
 pub struct BatchRead {
     tenant: Name,
@@ -61,11 +62,11 @@ pub struct BatchRead {
     operations: Vec<Result<Operation, Problem>>,
 }
 
-/// The operations of a batch that were refused before it was proposed, by their place.
+/// The operations of a batch that failed validation, by index.
 #[derive(Debug, Default)]
 pub struct RefusedOperations(BTreeMap<usize, Problem>);
 
-/// The document, with its operations still to be read.
+/// The batch document, with its operations not yet parsed.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document<'a> {
@@ -83,18 +84,18 @@ struct DocumentOperation<'a> {
     release_claim: Option<Tree<'a>>,
 }
 
-/// What an operation asks for, still to be read.
+/// An operation whose kind is known and whose body is not yet parsed.
 enum Asked<'a> {
     CreateClaim(Tree<'a>),
     ReleaseClaim(Tree<'a>),
 }
 
 impl Batch {
-    /// Reads a batch of `tenant`. A claim without a name gets one from `random`, 128 random bits.
+    /// Parses a batch for `tenant`. A claim without a name gets one from `random`, 128 random bits.
     ///
     /// # Errors
-    /// `invalid_json`, `invalid_field`: the document as a whole. An operation that is one of those
-    /// there are and is wrong in itself is told by [`BatchRead::split`].
+    /// `invalid_json` or `invalid_field` for the document as a whole. Errors inside an operation are reported by
+    /// [`BatchRead::split`].
     pub fn parse(body: &[u8], tenant: &Name, random: u128) -> Result<BatchRead, Problem> {
         let document: Document<'_> = json::decode(body)?;
         let mut check = Check::default();
@@ -112,10 +113,10 @@ impl Batch {
 }
 
 impl BatchRead {
-    /// The command for the operations that are in order, and those that are not.
+    /// Splits the batch into a command for the valid operations, and the invalid operations.
     ///
     /// # Errors
-    /// The refusal of an atomic batch that has one that is not, at `revision`.
+    /// A problem at `revision` if the batch is atomic and has an invalid operation.
     pub fn split(self, revision: u64) -> Result<(Command, RefusedOperations), Problem> {
         let culprit = self.operations.iter().position(Result::is_err);
         if let Some(failed) = culprit.filter(|_| self.atomic) {
@@ -153,8 +154,7 @@ impl BatchRead {
 }
 
 impl RefusedOperations {
-    /// The results of all operations, in the order in which they were asked for; `answered` are those
-    /// of the operations that were proposed.
+    /// Merges the results into request order. `answered` holds those of the proposed operations.
     pub fn merge<R: From<BatchResult>>(mut self, answered: Vec<R>) -> Vec<R> {
         let mut answered = answered.into_iter();
         let mut results = Vec::with_capacity(answered.len() + self.0.len());
@@ -169,7 +169,7 @@ impl RefusedOperations {
     }
 }
 
-/// Which operations there are; looks at all of them, also after the first that is none.
+/// Determines the kind of each operation, reporting every malformed one.
 fn asked<'a>(check: &mut Check, operations: Vec<DocumentOperation<'a>>) -> Checked<Vec<Asked<'a>>> {
     let count = operations.len();
     if count == 0 || count > BATCH_OPERATIONS_MAX {
@@ -188,7 +188,7 @@ fn asked<'a>(check: &mut Check, operations: Vec<DocumentOperation<'a>>) -> Check
                 (Some(create), None) => return Ok(Asked::CreateClaim(create)),
                 (None, Some(release)) => return Ok(Asked::ReleaseClaim(release)),
                 (None, None) => "is empty",
-                (Some(_), Some(_)) => "states two operations",
+                (Some(_), Some(_)) => "has two operations",
             };
             check.refuse(
                 &format!("operations[{index}]"),

@@ -1,4 +1,4 @@
-//! Creates and edits claims, and names those that state no name.
+//! Request bodies that create and edit claims, and name generation for claims without a name.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::validation::{Check, Checked};
 pub use crate::views::claim::ClaimCreate;
 use crate::{headers, json, parse};
 
-/// What gives a name to a claim that states none.
+/// The sources of a name for a claim that has none.
 #[derive(Clone, Copy)]
 pub struct Naming<'a> {
     /// The header `Idempotency-Key`.
@@ -37,10 +37,10 @@ pub fn generated_name(random: u128) -> Name {
 }
 
 impl ClaimCreate {
-    /// The command that a body asks for in `tenant`.
+    /// Parses the body into a command for `tenant`.
     ///
     /// # Errors
-    /// `invalid_json`, `invalid_field`; `invalid_parameter` for an `Idempotency-Key` beside a name.
+    /// `invalid_json`, `invalid_field`; `invalid_parameter` for an `Idempotency-Key` together with a name.
     pub fn parse(body: &[u8], tenant: &Name, naming: Naming<'_>) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let by_key = match (&document.name, naming.idempotency_key) {
@@ -77,11 +77,11 @@ impl ClaimCreate {
             }
             (None, None, None) => check.refuse("pool", "is missing", ONE_OF_THEM),
             (Some(_), Some(_), _) => {
-                check.refuse("poolSelector", "is stated beside pool", ONE_OF_THEM)
+                check.refuse("poolSelector", "is set together with pool", ONE_OF_THEM)
             }
             (_, _, Some(_)) => check.refuse(
                 "nodeBlock",
-                "is stated beside another pool",
+                "is set together with another pool field",
                 "nodeBlock alone, or absent",
             ),
         };
@@ -98,7 +98,7 @@ impl ClaimCreate {
         });
         if self.prefix_length.is_some() && self.cidr.is_some() {
             let allowed = "either prefixLength or cidr";
-            check.note("cidr", "is stated beside prefixLength", allowed);
+            check.note("cidr", "is set together with prefixLength", allowed);
         }
         let name = name.map(|name| name.unwrap_or_else(fallback));
         Ok(ClaimSpec {
@@ -151,7 +151,7 @@ impl ClaimCreate {
 pub struct ClaimPatch;
 
 impl ClaimPatch {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8], tenant: &Name, claim: &Name) -> Result<Command, Problem> {
         let (document, stated) = patch::decode::<ClaimCreate>(body, &[])?;
         let mut check = Check::default();
@@ -184,10 +184,10 @@ impl ClaimCreate {
         });
         if stated.has("nodeBlock") && !stated.is_null("nodeBlock") {
             let allowed = "only for a new claim";
-            check.note("nodeBlock", "is stated for an edit", allowed);
+            check.note("nodeBlock", "is set in an edit", allowed);
         }
         if self.recovery {
-            check.note("recovery", "is stated for an edit", "only for a new claim");
+            check.note("recovery", "is set in an edit", "only for a new claim");
         }
         let spec = self.spec(check, tenant, Ok(claim.clone()), Ok(from));
         let (name, pool, selector, spec) = (name?, pool?, selector?, spec?);

@@ -1,4 +1,4 @@
-//! Adds members.
+//! The request body that adds a member to the cluster.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -15,17 +15,17 @@ const ADDRESS_BYTES_MAX: usize = 512;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberAdd {
-    /// Where the other nodes reach its peer port: `host:port`.
+    /// The `host:port` at which the other nodes reach its peer port.
     #[schema(example = "10.0.0.4:7401")]
     pub address: String,
-    /// Where clients reach it; the node's own word for it when absent.
+    /// The URL at which clients reach it. Defaults to the URL that the node advertises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://10.0.0.4:7400")]
     pub http_url: Option<String>,
 }
 
 impl MemberAdd {
-    /// The member that a body describes, checked.
+    /// Parses and validates the body.
     pub fn parse(body: &[u8]) -> Result<Self, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();

@@ -1,4 +1,4 @@
-//! Confirms and renews claims, reclaims blocks, and moves the clock of a test cluster.
+//! Request bodies that confirm and renew claims, reclaim released blocks, and advance a test cluster's clock.
 
 use allocator::command::{self, Command, SPACE_DEFAULT};
 use allocator::name::Name;
@@ -11,59 +11,59 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::validation::Check;
 
-/// Furthest that the log's clock is moved at once: a hundred years.
+/// Maximum step of the replicated clock in one request: a hundred years.
 const ADVANCE_MS_MAX: u64 = 100 * 365 * 86_400_000;
 
-/// Tells that a holder uses its block.
+/// A confirmation that the holder uses its block.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimConfirm {
-    /// The claim's owner, where it has one.
+    /// The claim's owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The holding that is meant; without it, whatever the name holds now.
+    /// The generation of the allocation. Defaults to the claim's current allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }
 
-/// Begins a lease anew, from now.
+/// A request to restart a lease from now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRenew {
-    /// The claim's owner, where it has one.
+    /// The claim's owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The holding that is meant; without it, whatever the name holds now.
+    /// The generation of the allocation. Defaults to the claim's current allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// The length of the lease from now on; without it, the length that it has.
+    /// The new lease duration in seconds. Defaults to the current duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds: Option<u32>,
 }
 
-/// Ends the grace of a released block before its time.
+/// A request to free a released block before its grace period ends.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AllocationReclaim {
     /// The block.
     pub cidr: String,
-    /// The routing domain; `default` when absent.
+    /// The address space (routing domain). Defaults to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<String>,
-    /// The holding that was released.
+    /// The generation of the released allocation.
     pub generation: u64,
 }
 
-/// Moves the log's clock, in a cluster under test.
+/// A request to advance the replicated clock of a test cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClockAdvance {
-    /// Forward by so many milliseconds.
+    /// The step, in milliseconds.
     #[schema(minimum = 1)]
     pub ms: u64,
 }
 
-/// A body of which nothing need be said: none at all is an empty document.
+/// Parses an optional body: a missing one counts as an empty document.
 fn document<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, Problem> {
     if body.is_empty() {
         return Ok(T::default());
@@ -72,7 +72,7 @@ fn document<T: DeserializeOwned + Default>(body: &[u8]) -> Result<T, Problem> {
 }
 
 impl ClaimConfirm {
-    /// The command that a body asks for of a claim of `tenant`.
+    /// Parses the body into a command for a claim of `tenant`.
     pub fn parse(body: &[u8], tenant: &Name, claim: &Name) -> Result<Command, Problem> {
         let document: Self = document(body)?;
         let mut check = Check::default();
@@ -87,7 +87,7 @@ impl ClaimConfirm {
 }
 
 impl ClaimRenew {
-    /// The command that a body asks for of a claim of `tenant`.
+    /// Parses the body into a command for a claim of `tenant`.
     pub fn parse(body: &[u8], tenant: &Name, claim: &Name) -> Result<Command, Problem> {
         let document: Self = document(body)?;
         let mut check = Check::default();
@@ -103,7 +103,7 @@ impl ClaimRenew {
 }
 
 impl AllocationReclaim {
-    /// The command that a body asks for in the pools of `tenant`.
+    /// Parses the body into a command for `tenant`.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -122,7 +122,7 @@ impl AllocationReclaim {
 }
 
 impl ClockAdvance {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8]) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();

@@ -1,11 +1,11 @@
-//! Requests: how bodies, queries, paths and headers become commands.
+//! Request parsing: converts bodies, query strings, paths and headers to the allocator's commands.
 //!
-//! 1. Unknown fields are refused, so that a typing error is never taken for a default. `status` is accepted and ignored, so that
-//!    what was read can be sent back.
-//! 2. All errors in a document are reported at once, each with its field and what is allowed.
-//! 3. Only what the types of a command need is checked here. What depends on the state, or on two fields together, is decided by
-//!    the state machine, and so is the same on every node.
-//! 4. A refused body is `invalid_json` or `invalid_field`; a refused query, path or header is `invalid_parameter`.
+//! 1. Unknown fields are rejected, so that a typo never silently selects a default. `status` is accepted and ignored, so that a
+//!    response can be sent back as a request.
+//! 2. All errors in a document are reported at once, each with its field and the allowed values.
+//! 3. Only the checks that a command's types need happen here. Checks that depend on the state, or on two fields together, are made
+//!    by the state machine, so they are the same on every node.
+//! 4. An invalid body is `invalid_json` or `invalid_field`; an invalid query, path or header is `invalid_parameter`.
 
 #![expect(
     clippy::missing_errors_doc,

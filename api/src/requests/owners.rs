@@ -1,4 +1,4 @@
-//! Releases the blocks of an owner.
+//! The request body that releases all blocks of an owner, or a list of allocations.
 
 use allocator::command::{Command, SPACE_DEFAULT};
 use allocator::name::Name;
@@ -15,52 +15,50 @@ use crate::validation::{Check, Checked, each};
 /// Most pools that a release names.
 const POOLS_MAX: usize = 64;
 
-/// Gives back what an owner holds (`owner` or `ownerPrefix`, with `asOfRevision`), or some holdings.
+/// A request to release an owner's blocks (`owner` or `ownerPrefix`, with `asOfRevision`), or a list of allocations (`holdings`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnerRelease {
-    /// What this owner holds.
+    /// Release the blocks of exactly this owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// What this owner holds, and all whose first segments it is: `node-1` covers `node-1/eth0`, never
-    /// `node-10/eth0`.
+    /// Release the blocks of this owner and of the owners below it: `node-1` matches `node-1/eth0`, but not `node-10/eth0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_prefix: Option<String>,
-    /// Only what was given at or before this revision, so that a late repeat frees nothing newer.
-    /// Required beside `owner` and `ownerPrefix`.
+    /// Release only blocks allocated at or before this revision, so that a late retry frees nothing newer. Required with `owner`
+    /// and `ownerPrefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of_revision: Option<u64>,
-    /// At most so many blocks, the first in order of address. Without it all, unless they are more than
-    /// 10,000.
+    /// Release at most this many blocks, lowest address first. If omitted, all are released, unless there are more than 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 10_000)]
     pub limit: Option<u32>,
-    /// Only what is held from these pools, and not from those under them; 1 to 64.
+    /// Release only blocks from these pools (1 to 64), not from their child pools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pools: Option<Vec<PoolRef>>,
-    /// Exactly these holdings, at most 10,000. One that has already ended counts as done.
+    /// Release exactly these allocations, at most 10,000. One that has already ended counts as released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holdings: Option<Vec<HoldingRef>>,
 }
 
-/// One holding: a block, and the generation that fences it.
+/// Identifies one allocation by its block and generation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HoldingRef {
-    /// Tenant of the pool, where it is another's.
+    /// The pool's tenant, if the pool is shared by another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
-    /// The routing domain; `default` when absent.
+    /// The address space (routing domain). Defaults to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<String>,
     /// The block.
     pub cidr: String,
-    /// The holding.
+    /// The allocation's generation.
     pub generation: u64,
 }
 
 impl OwnerRelease {
-    /// The command that a body asks for in `tenant`.
+    /// Parses the body into a command for `tenant`.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -84,8 +82,14 @@ impl OwnerRelease {
             }
             (None, None, Some(holdings)) => self.listed(check, holdings),
             (None, None, None) => check.refuse("owner", "is missing", ONE_OF),
-            (_, _, Some(_)) => check.refuse("holdings", "is not alone", ONE_OF),
-            (_, _, None) => check.refuse("ownerPrefix", "is not alone", ONE_OF),
+            (_, _, Some(_)) => {
+                check.refuse("holdings", "is set together with another selector", ONE_OF)
+            }
+            (_, _, None) => check.refuse(
+                "ownerPrefix",
+                "is set together with another selector",
+                ONE_OF,
+            ),
         }
     }
 
@@ -95,7 +99,7 @@ impl OwnerRelease {
             None => check.refuse(
                 "asOfRevision",
                 "is missing",
-                "the revision at which the owner's holdings were read",
+                "the revision at which the owner's allocations were read",
             ),
         };
         let limit = check.number("limit", self.limit, 1..=RELEASE_BLOCKS_MAX);
@@ -127,8 +131,8 @@ impl OwnerRelease {
         for (field, _) in beside.into_iter().filter(|(_, stated)| *stated) {
             check.note(
                 field,
-                "means nothing beside holdings",
-                "owner or ownerPrefix beside it",
+                "has no effect with holdings",
+                "only with owner or ownerPrefix",
             );
         }
         let holdings = each(holdings, |place, holding| {

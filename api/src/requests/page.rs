@@ -1,14 +1,14 @@
-//! Page tokens: where a list continues, opaque to the caller.
+//! Opaque page tokens for paginated lists.
 //!
-//! A token is `1.<list>.<key>`: its version, a fingerprint of the list (operation, tenant, filters) and the last key in hex. So
-//! a token of another list is refused, and a token reveals nothing that its page did not show.
+//! A token is `1.<list>.<key>`: a version, a fingerprint of the list (operation, tenant, filters) and the last key in hex. A token
+//! of another list is therefore rejected, and a token reveals nothing that its page did not show.
 
 use sha2::{Digest, Sha256};
 
 use crate::problem::Problem;
 use crate::scalar::hex_pair;
 
-/// The version of the form.
+/// The version of the token format.
 const VERSION: &str = "1";
 
 /// The identity of one list: operation, tenant and filters, not its limit.
@@ -25,7 +25,7 @@ impl ListIdentity {
         Self(hex(hasher.finalize().iter().take(8)))
     }
 
-    /// The token that goes on after `key`.
+    /// The token for the page that starts after `key`.
     pub(crate) fn token(&self, key: &str) -> String {
         format!("{VERSION}.{}.{}", self.0, hex(key.as_bytes()))
     }
@@ -56,7 +56,7 @@ pub(crate) fn not_a_token() -> Problem {
     Problem::invalid_parameter(
         "pageToken",
         "is not a page token",
-        "nextPageToken of the page before",
+        "nextPageToken of the previous page",
     )
 }
 

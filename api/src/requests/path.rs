@@ -1,4 +1,4 @@
-//! The variable parts of a path. The router has percent-decoded them.
+//! Parsers for path parameters: names, member ids and CIDRs. The router has already percent-decoded them.
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;

@@ -1,4 +1,5 @@
-//! Declares which owners or claims still exist.
+//! The request body of a reconcile, which lists the owners or claims that still exist so that the blocks of the others can be
+//! released.
 
 use allocator::command::Command;
 use allocator::name::Name;
@@ -13,32 +14,29 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::validation::{Check, Checked};
 
-/// In how many calls a holder has to be a suspect where it is not stated.
+/// Default number of calls from which a holder must be missing before its blocks are released.
 const SIGHTINGS_DEFAULT: u8 = 2;
 
-/// Declares who is there in a scope. What the others hold there is released, once they were not there
-/// in enough calls and for long enough.
+/// Declares which holders in a scope still exist. The blocks of the others are released once they have been missing from enough
+/// calls and for long enough.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnersReconcile {
-    /// The claims that it is about.
+    /// The claims to reconcile.
     pub scope: ReconcileScope,
-    /// The owners that are there, each exactly as its claims state it; at most 5,000, and none is
-    /// meaningful. Claims without an owner are left alone.
+    /// The owners that still exist, spelled exactly as in their claims; at most 5,000. An empty list means that none exists. Claims
+    /// without an owner are not affected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live: Option<Vec<String>>,
-    /// In place of `live`: the claims that are there. An owner is there as long as one of its claims is.
+    /// Alternative to `live`: the names of the claims that still exist. An owner is live if any of its claims is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live_claims: Option<Vec<String>>,
-    /// Grows from call to call of one scope. A repeat of the last one changes nothing; an older one is
-    /// 412.
+    /// A number that must increase with each call for a scope. Repeating the latest epoch changes nothing; an older one gets 412.
     pub epoch: u64,
-    /// For how many seconds, by the log's clock, a holder has to be a suspect before it is released; 0
-    /// where it is not stated.
+    /// How long a holder must have been missing before its blocks are released, in seconds of the replicated clock. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_seconds: Option<u32>,
-    /// In how many calls a holder has to be a suspect before it is released: 1 or 2, which is the
-    /// default.
+    /// From how many calls a holder must be missing before its blocks are released: 1 or 2. Defaults to 2.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -46,32 +44,32 @@ pub struct OwnersReconcile {
     )]
     #[schema(minimum = 1, maximum = 2)]
     pub sightings: Option<u8>,
-    /// Rather nothing than more blocks than this: 409 `too_many_suspects`.
+    /// If more than this many blocks would be released, release nothing and return 409 `too_many_suspects`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_at_most: Option<u64>,
-    /// The revision that the caller had seen when it listed who is there: who was given something or
-    /// did something later is no suspect in this call.
+    /// The revision that the caller had seen when it listed the live holders. A holder with any later allocation or activity does
+    /// not count as missing in this call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of_revision: Option<u64>,
-    /// As the parameter `dryRun`: the exact answer, and nothing changes.
+    /// Like the `dryRun` parameter: return the result, but change nothing.
     #[serde(default)]
     pub dry_run: bool,
 }
 
-/// The claims that a live set is about: `{ownerPrefix}` or `{labels}`.
+/// The claims that a reconcile covers. Set either `ownerPrefix` or `labels`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReconcileScope {
-    /// Those of this owner and of all whose first segments it is.
+    /// The claims of this owner and of the owners below it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_prefix: Option<String>,
-    /// Those that have all these labels; at least one.
+    /// The claims that have all these labels. Give at least one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<Labels>,
 }
 
 impl OwnersReconcile {
-    /// The command that a body asks for in `tenant`, and whether it is to be tried only.
+    /// Parses the body into a command for `tenant`, and whether it is a dry run.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<(Command, bool), Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -118,7 +116,7 @@ impl OwnersReconcile {
             check.refuse(
                 field,
                 format_args!("has {} entries", live.len()),
-                format_args!("at most {LIVE_MAX}; divide the scope"),
+                format_args!("at most {LIVE_MAX}; split the scope"),
             )
         };
         match (&self.live, &self.live_claims) {
@@ -133,12 +131,12 @@ impl OwnersReconcile {
                     .map(Live::Claims)
             }
             (None, None) => check.refuse("live", "is missing", ONE_OF),
-            (Some(_), Some(_)) => check.refuse("liveClaims", "stands beside live", ONE_OF),
+            (Some(_), Some(_)) => check.refuse("liveClaims", "is set together with live", ONE_OF),
         }
     }
 }
 
-/// A whole number of one byte is otherwise a prefix length.
+/// Has its own parser, because the JSON reader treats any other `u8` as a prefix length.
 fn one_or_two<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
     match Option::<u64>::deserialize(deserializer)? {
         None => Ok(None),

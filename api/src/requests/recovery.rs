@@ -1,4 +1,4 @@
-//! A host's report after a restore.
+//! The request body with which a host reports its recovered addresses after a restore.
 
 use allocator::command::Command;
 use allocator::name::Name;
@@ -26,7 +26,7 @@ pub struct RecoveryReport {
 }
 
 impl RecoveryReport {
-    /// The command that a body asks for in `tenant`.
+    /// Parses the body into a command for `tenant`.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();

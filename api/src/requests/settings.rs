@@ -1,4 +1,4 @@
-//! Edits the cluster's settings.
+//! The request body that edits the cluster-wide settings for event retention.
 
 use allocator::command::Command;
 use allocator::settings::{SettingChange, SettingsEdit};
@@ -8,23 +8,23 @@ use utoipa::ToSchema;
 use crate::patch;
 use crate::problem::Problem;
 
-/// An edit of the cluster's settings, as a merge patch: one that is `null` is what it was at first.
+/// An edit of the cluster's settings, as a merge patch. `null` resets a setting to its default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SettingsPatch {
-    /// For how long events are kept at most, in seconds by the log's clock: 60 to 315360000.
+    /// Maximum age of retained events, in seconds of the replicated clock: 60 to 315360000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_age_seconds: Option<u64>,
-    /// Most events that are kept: 1000 to 100000000.
+    /// Maximum number of retained events: 1000 to 100000000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_count: Option<u64>,
-    /// Most bytes of events and of what they refer to: 1048576 to 17179869184.
+    /// Maximum size in bytes of retained events and the records that they refer to: 1048576 to 17179869184.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_bytes: Option<u64>,
 }
 
 impl SettingsPatch {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8]) -> Result<Command, Problem> {
         let (document, stated) = patch::decode::<Self>(body, &[])?;
         let change = |field: &str, value: Option<u64>| match value {

@@ -1,4 +1,4 @@
-//! Creates and edits tenants.
+//! Parses the request bodies that create and edit tenants.
 
 use allocator::command::{self, Command, TenantSpec};
 use allocator::edit::{TenantChange, TenantEdit};
@@ -11,7 +11,7 @@ pub use crate::views::tenant::{QuotaRequest as Quota, TenantCreate};
 use crate::{json, parse, patch};
 
 impl TenantCreate {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8]) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -50,7 +50,7 @@ impl TenantCreate {
 pub struct TenantPatch;
 
 impl TenantPatch {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<Command, Problem> {
         let (document, stated) = patch::decode::<TenantCreate>(body, &["name"])?;
         let mut check = Check::default();

@@ -1,4 +1,4 @@
-//! Tokens, bindings, and who somebody is.
+//! Response types for access control: tokens, role bindings and the caller's identity.
 
 use allocator::access::{Bearer, CredentialView, Grant};
 use serde::{Deserialize, Serialize};
@@ -8,25 +8,26 @@ use allocator::name::Name;
 
 use crate::scalar::Time;
 
-/// Makes a role, for the request and for the view.
+/// Defines the role struct twice, for requests and for responses.
 macro_rules! roles {
     ($($(#[$meta:meta])+ $name:ident;)+) => {$(
-        /// What somebody may do.
+        /// A role, and the tenant in which it applies.
         #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
         $(#[$meta])+
         pub struct $name {
-            /// `viewer`, `user`, `operator`, `admin` or `node`; each of the first four may do what those before it may.
+            /// `viewer`, `user`, `operator`, `admin` or `node`. Each of the first four includes the permissions of those before it.
             pub role: String,
-            /// In this tenant; in all by default.
+            /// The tenant in which the role applies. Defaults to all tenants.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub tenant: Option<String>,
-            /// For `node`: the machine whose blocks it claims and releases; by default the one that its token names.
+            /// For the role `node`: the host whose blocks it may claim and release. Defaults to the host named in the caller's
+            /// token.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub node: Option<String>,
-            /// For `node`: the pools that it may use; all of the tenant by default.
+            /// For the role `node`: the pools that it may use. Defaults to all pools of the tenant.
             #[serde(default, skip_serializing_if = "Vec::is_empty")]
             pub pools: Vec<String>,
-            /// For `node`: it may create root pools.
+            /// For the role `node`: whether it may create root pools.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             #[schema(default = false)]
             pub make_pools: bool,
@@ -43,26 +44,26 @@ roles! {
     Role;
 }
 
-/// A token. The secret itself is shown once, when the token is made.
+/// An API token. Its secret is shown only when it is created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
     /// Its name.
     #[schema(schema_with = crate::scalar::name_schema)]
     pub name: Name,
-    /// What it lets its bearer do.
+    /// The roles that the token grants.
     pub roles: Vec<Role>,
-    /// The secret, for `Authorization: Bearer`. Nobody can show it again.
+    /// The secret, for `Authorization: Bearer`. It cannot be retrieved again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// What the system assigned.
+    /// Fields set by the server.
     pub status: PassStatus,
     /// What the operator should know about this change. Only in the response to a write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// A binding.
+/// A role binding: grants roles to an external subject, group or client certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Binding {
@@ -81,46 +82,46 @@ pub struct Binding {
     /// The common name of a client's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// What it lets them do.
+    /// The roles that the binding grants.
     pub roles: Vec<Role>,
-    /// What the system assigned.
+    /// Fields set by the server.
     pub status: PassStatus,
     /// What the operator should know about this change. Only in the response to a write.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// What the system knows of a token or binding.
+/// The status of a token or binding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PassStatus {
-    /// When it was made.
+    /// When it was created.
     pub created_at: Time,
-    /// Who made it.
+    /// Who created it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
-    /// When it ends; absent where it does not.
+    /// When it expires. Absent if it never does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
     /// When it was last used, to the hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
-    /// The revision at which it was made.
+    /// The revision at which it was created.
     pub revision: u64,
 }
 
-/// Who the node takes the caller for.
+/// The caller's identity and roles.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WhoAmI {
-    /// Only those are let in whom the cluster knows. Otherwise everyone may do everything.
+    /// Whether access control is enabled. If not, every caller may do everything.
     pub access_control: bool,
-    /// As history and audit write it: `token:NAME`, `subject:NAME` or `certificate:NAME`.
+    /// The caller's name in the history and the audit log: `token:NAME`, `subject:NAME` or `certificate:NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
-    /// What the caller may do.
+    /// The caller's roles.
     pub roles: Vec<Role>,
-    /// When that ends.
+    /// When the caller's credential expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
 }
@@ -157,7 +158,7 @@ impl From<&CredentialView> for PassStatus {
 }
 
 impl Token {
-    /// As it is; with the secret where it was just made.
+    /// Builds the response. The secret is included only for a new token.
     pub fn of(view: &CredentialView, secret: Option<&str>) -> Self {
         Self {
             name: view.spec.name.clone(),

@@ -1,4 +1,4 @@
-//! Allocations.
+//! The response type for an allocation: a block together with its pool, holder and phase.
 
 use allocator::name::{Name, Owner};
 use allocator::prefix::Family;
@@ -11,21 +11,21 @@ use crate::fields::PoolRef;
 use crate::problem::Viewer;
 use crate::scalar::{Cidr, Time};
 
-/// The system's record that a block is held.
+/// An allocated or reserved block, with its holder.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Allocation {
     /// The block.
     pub cidr: Cidr,
-    /// Its family.
+    /// The address family.
     #[schema(schema_with = crate::scalar::family_schema)]
     pub family: Family,
-    /// The routing domain.
+    /// The address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// The pool that it is held from.
+    /// The pool that the block is from.
     pub pool: PoolRef,
-    /// Why it is held.
+    /// Whether the block is held by a claim or a child pool, or is reserved.
     #[schema(schema_with = purpose_schema)]
     pub purpose: Purpose,
     /// The claim, for purpose `Claim`.
@@ -36,32 +36,32 @@ pub struct Allocation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The holder's tenant: in a list over all tenants, and where it is another one, whose name and
-    /// owner are not shown then. Of what is withheld, the pool's.
+    /// The holder's tenant; for a reservation, the pool's. Present in lists across tenants, and if the holder belongs to another
+    /// tenant, in which case its name and owner are hidden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// Why, for purpose `Reservation`, where a reason was stated.
+    /// The reason for a reservation, if one was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Key of the holder.
+    /// The holder's owner key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// Where the holding is in its life.
+    /// The allocation's lifecycle phase.
     #[schema(schema_with = phase_schema)]
     pub phase: Phase,
-    /// Fences this holding.
+    /// Identifies this allocation. Use it as a fencing token.
     pub generation: u64,
-    /// When it was given.
+    /// When the block was allocated.
     pub allocated_at: Time,
-    /// When it was given back, where it is kept for the holder that left.
+    /// When the block was released, if it is still kept for its previous holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub released_at: Option<Time>,
-    /// When its lease ends: not before, but perhaps later.
+    /// When the lease expires. It may end later than this, but never earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// Until when it is kept: not before, but perhaps later. Absent where an operator has to reclaim
+    /// When the grace period ends. The block may be freed later than this, but never earlier. Absent if an operator must reclaim
     /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim_at: Option<Time>,
@@ -127,7 +127,7 @@ pub(super) fn purpose_schema() -> Object {
     words(&["Claim", "Child", "Reservation"])
 }
 
-/// Schema of one of some words.
+/// The schema of a string enum.
 pub(super) fn words(words: &[&str]) -> Object {
     ObjectBuilder::new()
         .schema_type(SchemaType::Type(Type::String))

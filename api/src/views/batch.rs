@@ -1,4 +1,4 @@
-//! Results of a batch.
+//! Response types for a batch: one result for each operation.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 use super::Claim;
 use crate::problem::Problem;
 
-/// What came of a batch: one result for each operation, in the same order.
+/// The results of a batch: one for each operation, in request order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Batch {
@@ -14,13 +14,13 @@ pub struct Batch {
     pub results: Vec<BatchResult>,
 }
 
-/// What came of one operation: `body` or `problem`.
+/// The result of one operation: either `body` or `problem`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchResult {
-    /// The status that the operation alone would have been answered with.
+    /// The HTTP status that the operation would have had as a single request.
     pub status: u16,
-    /// The claim as it is, or as it last was.
+    /// The claim, or its last state if it was released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Box<Claim>>,
     /// Why it was refused.

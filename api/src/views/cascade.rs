@@ -1,4 +1,4 @@
-//! Results of a pool deletion.
+//! Response types for deleting a pool, with or without `cascade`.
 
 use allocator::cascade;
 use serde::{Deserialize, Serialize};
@@ -6,36 +6,35 @@ use utoipa::ToSchema;
 
 use super::Pool;
 
-/// What came of a removal: the pool as it last was, or with `cascade` what came of that.
+/// The result of a pool deletion: the pool's last state or, with `cascade`, a progress report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum PoolDeletion {
     /// With `cascade`.
     Cascade(PoolCascaded),
-    /// Without.
+    /// Without `cascade`.
     Pool(Box<Pool>),
 }
 
-/// What a cascade came to.
+/// The result of a cascading pool deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolCascaded {
-    /// Blocks that were held under the pool and are no longer: of claims, kept for holders that had
-    /// left, and of child pools.
+    /// Number of blocks released in the pool and below it: claims, blocks in their grace period, and child pools.
     pub released: u64,
-    /// Blocks that are meant and are left: repeat with the same `asOfRevision` until it is 0.
+    /// Number of blocks still to release. Repeat the request with the same `asOfRevision` until this is 0.
     pub remaining: u64,
-    /// Blocks that stay, and the pool with them, because they or something in them were given after
-    /// `asOfRevision`; the pool itself where it was made after it.
+    /// Number of blocks that stay, and prevent the deletion, because they or something in them were allocated after `asOfRevision`.
+    /// Counts the pool itself if it was created after that revision.
     pub newer: u64,
-    /// The pool is gone.
+    /// Whether the pool was deleted.
     pub deleted: bool,
-    /// The revision after it.
+    /// The revision after this request.
     pub revision: u64,
 }
 
 impl PoolCascaded {
-    /// As answered at a revision.
+    /// Builds the response for an outcome at a revision.
     pub fn of(cascaded: &cascade::PoolCascaded, revision: u64) -> Self {
         Self {
             released: cascaded.released,

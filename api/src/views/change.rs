@@ -1,4 +1,4 @@
-//! Who did what.
+//! The response type for an audit log entry: a change and the actor who made it.
 
 use allocator::history::ChangeView;
 use allocator::name::Name;
@@ -9,18 +9,18 @@ use utoipa::ToSchema;
 use super::WatchType;
 use crate::scalar::{Cidr, Time};
 
-/// A change, and who asked for it.
+/// An audit log entry: a change, and who requested it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// The revision that it brought.
+    /// The revision of the change.
     pub revision: u64,
-    /// When.
+    /// When it happened.
     pub at: Time,
     /// What happened.
     #[serde(rename = "type")]
     pub kind: WatchType,
-    /// Who asked for it; absent where the log's clock did it, or access control was off.
+    /// Who requested it. Absent if a timer caused it, such as a lease expiry, or if access control was disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
     /// The address that the request came from.
@@ -38,10 +38,10 @@ pub struct Change {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// Its block.
+    /// The claim's block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cidr: Option<Cidr>,
-    /// Its holding.
+    /// The generation of the claim's allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
     /// The token or binding.
@@ -50,7 +50,7 @@ pub struct Change {
     pub name: Option<Name>,
 }
 
-/// A text, where there is one.
+/// The text, unless it is empty.
 pub(crate) fn stated(text: &str) -> Option<String> {
     Some(text.to_owned()).filter(|text| !text.is_empty())
 }

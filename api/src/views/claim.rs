@@ -1,4 +1,4 @@
-//! Claims: the fields of requests and views, and their status.
+//! The claim resource: the fields shared by requests and responses, and the claim's status.
 
 use std::fmt::Write;
 
@@ -21,16 +21,16 @@ use crate::scalar::{Cidr, ScalarText, Time};
 const MESSAGE_BYTES: usize = 64;
 
 resource! {
-    /// A claim for a block. The name is the idempotency key: repeating the request answers 200 with the same block, unless a
-    /// stated field differs from the claim. Fields that are left out are not compared, except `owner`.
+    /// A request for a block. The name is the idempotency key: repeating the request returns 200 with the same block, unless a
+    /// field differs from the existing claim. Omitted fields are not compared, except `owner`.
     request ClaimCreate {
-        /// Its name, unique in its tenant. If absent, it is derived from the header `Idempotency-Key`; without that, the
-        /// server makes one up.
+        /// The claim's name, unique in its tenant. If omitted, it is derived from the `Idempotency-Key` header, or else generated
+        /// by the server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(schema_with = crate::scalar::name_schema)]
         pub name: Option<String>,
-        /// Take the block from what one machine has of a pool, instead of `pool` or `poolSelector`. The claim then shows the
-        /// machine's pool that it got.
+        /// Allocate from a host's own child pools (node blocks) of a pool, instead of from `pool` or `poolSelector`. The response
+        /// shows the child pool that was used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub node_block: Option<NodeBlock>,
         /// The holder is using `cidr` now. A pool that is closed after a restore accepts only such claims; they replace what the
@@ -38,42 +38,42 @@ resource! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub recovery: bool,
     }
-    /// A claim, or one of its holdings that has ended: at the top what was asked for, in `status` what it got.
+    /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {
         /// Its name, unique in its tenant.
         #[schema(schema_with = crate::scalar::name_schema)]
         pub name: Name,
-        /// Its tenant, in a list over all tenants.
+        /// Its tenant. Present in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(value_type = Option<String>)]
         pub tenant: Option<Name>,
     } status ClaimStatus;
 
-    /// The pool to take the block from; either this or `poolSelector`. It never changes.
+    /// The pool to allocate from. Set either this or `poolSelector`. Immutable.
     pool: Option<PoolRef>,
-    /// Which pools may serve the claim: the first by `priority` and name that can. It never changes.
+    /// Selects the pool by labels: the first matching pool, by `priority` and name, that can serve the claim. Immutable.
     pool_selector: Option<PoolSelector>,
-    /// `Reservation` withholds the block: the pool's length bounds do not apply, the block counts as reserved, and it is free
-    /// as soon as the claim is released. It never changes.
+    /// `Reservation` reserves the block: the pool's length bounds do not apply, the block counts as reserved, and it is free as
+    /// soon as the claim is released. Immutable.
     purpose: Option<ClaimPurpose>,
-    /// The prefix length of the block; the pool's default if neither this nor `cidr` is stated. It never changes.
+    /// The prefix length of the block. Defaults to the pool's default length, unless `cidr` is set. Immutable.
     prefix_length: Option<u8>,
-    /// The exact block. It never changes.
+    /// The exact block to allocate. Immutable.
     cidr: Option<String> as Option<Cidr>,
-    /// Where the block must lie: at most 16 CIDRs, addresses or ranges `first-last`. It never changes.
+    /// Restricts the block to these CIDRs, addresses or `first-last` ranges; at most 16. Immutable.
     within: Vec<String>,
-    /// The address family, as a check. It never changes.
+    /// The expected address family; the claim is refused if the pool's differs. Immutable.
     #[schema(schema_with = crate::scalar::family_schema)]
     family: Option<Family>,
-    /// The owner: a key, `/`-separated, the widest part first. It never changes.
+    /// The owner: a `/`-separated key with the broadest part first, such as `node-1/pod-1`. Immutable.
     #[schema(value_type = Option<String>)]
     owner: Option<String> as Option<Owner>,
-    /// The length of its lease, which ends the claim unless it is renewed; the pool's longest if absent. An edit to another
-    /// length starts a new lease.
+    /// The lease duration in seconds. The claim ends unless it is renewed in time. Defaults to the pool's maximum. Changing it
+    /// starts a new lease.
     ttl_seconds: Option<u32>,
-    /// How long its block is kept for its holder after the release, in seconds; the pool's if absent.
+    /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to the pool's.
     grace_seconds: Option<u32>,
-    /// What becomes of its block after that; the pool's policy if absent.
+    /// What happens to the block after the grace period. Defaults to the pool's policy.
     #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
     reclaim_policy: Option<ReclaimPolicy>,
     /// Its labels.
@@ -84,17 +84,17 @@ resource! {
     description: String,
 }
 
-/// What the system assigned to a claim.
+/// The status of a claim: its block, network configuration and lifecycle.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimStatus {
-    /// Where the holding is in its life.
+    /// The allocation's lifecycle phase.
     #[schema(schema_with = super::allocation::phase_schema)]
     pub phase: Phase,
     /// The block.
     #[serde(rename = "allocatedCIDR")]
     pub allocated_cidr: Cidr,
-    /// For a single address: with the subnet's length, as it goes on the interface.
+    /// For a single address: the address with the subnet's prefix length, as configured on an interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "10.244.0.5/24")]
     pub address: Option<String>,
@@ -104,53 +104,53 @@ pub struct ClaimStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,
-    /// Routes that the holder adds, in order, as the pool or the next one above it says now. So with the
-    /// next three; a holding that has ended has none of them.
+    /// The routes that the holder adds, in order. Like `dns`, `mtu` and `parameters`, this is the current value of the pool or its
+    /// nearest ancestor, and is absent once the allocation has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<Vec<Route>>,
-    /// The resolver.
+    /// The DNS resolver configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Dns>,
     /// The MTU of the holder's interface, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
-    /// Strings that mean something to holders only.
+    /// Key-value pairs for the holder. The server does not interpret them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
-    /// The pool that it was taken from.
+    /// The pool that the block is from.
     pub pool: PoolRef,
-    /// Fences this holding: send it with the release.
+    /// Identifies this allocation. Send it with the release as a fencing token.
     pub generation: u64,
-    /// The same block came back to the same holder.
+    /// Whether the holder got back a block that it had released.
     pub returned: bool,
-    /// When this generation was given.
+    /// When this generation was allocated.
     pub allocated_at: Time,
-    /// When the block was given first, before it came back to its holder.
+    /// When the block was first allocated to this holder, before any release and return.
     pub first_allocated_at: Time,
-    /// When a block that came back had been given back last.
+    /// For a returned block: when it was last released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previously_released_at: Option<Time>,
     /// When its use was confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_use_at: Option<Time>,
-    /// When its lease ends: not before, but perhaps later.
+    /// When the lease expires. It may end later than this, but never earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// When it was given back.
+    /// When the block was released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub released_at: Option<Time>,
-    /// Until when it is kept for its holder: not before, but perhaps later. Absent where an operator
-    /// has to reclaim it, and where it is kept no longer.
+    /// When the grace period ends. The block may be freed later than this, but never earlier. Absent if an operator must reclaim
+    /// it, or if it is already free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim_at: Option<Time>,
     /// The revision of its last change.
     pub revision: u64,
-    /// What holds of it.
+    /// Kubernetes-style conditions.
     pub conditions: Vec<Condition>,
 }
 
 impl Claim {
-    /// As it stands in a list over all tenants.
+    /// Adds the tenant, for a list across tenants.
     pub fn with_tenant(view: &ClaimView) -> Self {
         Self {
             tenant: Some(view.spec.tenant.clone()),

@@ -1,4 +1,4 @@
-//! The cluster, its digest and a node's health.
+//! Response types for the cluster's status and members, the state digest, and a node's health.
 
 use std::fmt;
 
@@ -11,49 +11,49 @@ use crate::scalar::{Hex128, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
-    /// Drawn when the cluster formed; absent before.
+    /// A random id generated when the cluster formed. Absent before that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<Hex128>,
-    /// The node that answers.
+    /// The id of the responding node.
     pub node: u64,
-    /// The leader that it knows; absent while it knows none.
+    /// The leader's id. Absent if the node knows no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
-    /// Its term.
+    /// The node's Raft term.
     pub term: u64,
-    /// The last entry in its log.
+    /// The index of the last entry in its log.
     pub last_log_index: u64,
-    /// The last entry that it has applied.
+    /// The index of the last entry that it has applied.
     pub applied_index: u64,
     /// The revision of its state.
     pub revision: u64,
-    /// The version of its rules and records; see `POST /v1/cluster/upgrade`.
+    /// The active state version, which determines the rules and the record format. See `POST /v1/cluster/upgrade`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version: Option<u32>,
-    /// The revision at which that version was switched on: it counts for what came after. Absent for the first one.
+    /// The revision at which that version was activated. It applies to later revisions. Absent for the first version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version_revision: Option<u64>,
-    /// When that was.
+    /// When that version was activated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version_at: Option<Time>,
-    /// By how many milliseconds tests have moved the log's clock; absent where none ever did.
+    /// The total by which tests have advanced the replicated clock, in milliseconds. Absent if they never did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_advanced_ms: Option<u64>,
-    /// The node that answers takes such moves.
+    /// Whether the responding node was started with `--test-clock`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_clock: bool,
     /// The members, by id.
     pub members: Vec<Member>,
-    /// What the operator has to do now that this is done, if anything.
+    /// A follow-up step for the operator, if one is needed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
-/// The log's clock after a test has moved it.
+/// The result of advancing the replicated clock in a test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClockAdvanced {
-    /// By how many milliseconds tests have moved it in all.
+    /// The total by which tests have advanced the clock, in milliseconds.
     pub clock_advanced_ms: u64,
     /// The revision.
     pub revision: u64,
@@ -67,18 +67,18 @@ pub struct Member {
     pub id: u64,
     /// Whether it votes.
     pub role: MemberRole,
-    /// Where the other nodes reach it.
+    /// The peer address at which the other nodes reach it.
     pub address: String,
-    /// Where clients reach it.
+    /// The URL at which clients reach it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_url: Option<String>,
-    /// The last entry that the leader knows to be in its log; only the leader knows it.
+    /// The index of the last entry known to be replicated to it. Only the leader reports this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matched_index: Option<u64>,
     /// How long ago the answering node last heard from it, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_contact_ms: Option<u64>,
-    /// The newest `stateVersion` that its program knows; absent where the answering node was not told.
+    /// The newest `stateVersion` that its binary supports. Absent if the responding node does not know.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knows_state_version: Option<u32>,
     /// The version of its binary; absent while the answering node is not connected to it.
@@ -94,13 +94,13 @@ impl Member {
     pub const NAME_UNRESOLVED: &str = "the host name does not resolve";
 }
 
-/// A member's state on its way to being made anew.
+/// The progress of rebuilding a member's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rebuild {
     /// The member.
     pub id: u64,
-    /// It has its new state and serves from it. While this is false it goes on.
+    /// Whether the member serves from its rebuilt state. While this is false, the rebuild is still running.
     pub done: bool,
 }
 
@@ -123,13 +123,13 @@ impl fmt::Display for MemberRole {
     }
 }
 
-/// A hash of the state after an entry, equal on every node.
+/// A hash of the state after a log entry. It must be equal on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Digest {
     /// The revision of the state.
     pub revision: u64,
-    /// The entry after which it was taken.
+    /// The index of the log entry after which it was computed.
     pub index: u64,
     /// The hash.
     pub digest: Hex128,
@@ -141,15 +141,15 @@ pub struct Digest {
 pub struct Health {
     /// `ok` or `failing`.
     pub status: String,
-    /// Why it fails; empty where it does not.
+    /// Why the check fails. Empty if it passes.
     pub reasons: Vec<String>,
-    /// What somebody should do something about, though it works.
+    /// Conditions that need attention, but do not fail the check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
 impl Health {
-    /// Healthy exactly where there is no reason against it.
+    /// Healthy if and only if `reasons` is empty.
     pub fn of(reasons: Vec<String>) -> Self {
         let status = if reasons.is_empty() { "ok" } else { "failing" };
         Self {
@@ -159,7 +159,7 @@ impl Health {
         }
     }
 
-    /// There is no reason against it.
+    /// Whether the check passes.
     pub fn is_ok(&self) -> bool {
         self.reasons.is_empty()
     }

@@ -1,4 +1,5 @@
-//! Events for an archive. Each is complete without the cluster, and a page names everything that interrupts them.
+//! Response types of `GET /v1/events`, the feed for archives. Each event is self-contained, and a page reports gaps, restores and
+//! time corrections.
 
 use allocator::clock::{Correction, Instant};
 use allocator::history::{FeedEvent, HoldingView};
@@ -17,11 +18,11 @@ use crate::scalar::{Cidr, Hex128, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
-    /// The events that are kept after `after`, the oldest first.
+    /// The retained events after `after`, oldest first.
     pub items: Vec<LoggedEvent>,
-    /// More events follow.
+    /// Whether more events follow.
     pub more: bool,
-    /// The cluster.
+    /// The cluster's id.
     pub cluster_id: Hex128,
     /// The time of the hosts' clocks when the page was read.
     pub now: Time,
@@ -37,7 +38,7 @@ pub struct EventPage {
     /// Why recent events may carry the wrong date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// The revision that the page shows.
+    /// The revision at which the page was read.
     pub revision: u64,
 }
 
@@ -49,9 +50,9 @@ pub struct LoggedEvent {
     pub at: Time,
     /// Its revision.
     pub revision: u64,
-    /// Its place among the events of that revision, from 0.
+    /// Its position among the events of that revision, from 0.
     pub ordinal: u32,
-    /// The log's clock at the event, in milliseconds.
+    /// The replicated clock at the event, in milliseconds.
     pub clock_ms: u64,
     /// What happened.
     #[serde(rename = "type")]
@@ -67,7 +68,7 @@ pub struct LoggedEvent {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub recovery: bool,
-    /// Who asked for it; absent if the log's clock did it, or access control was off.
+    /// Who requested it. Absent if a timer caused it, such as a lease expiry, or if access control was disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
     /// The address that the request came from.
@@ -93,7 +94,7 @@ pub struct LoggedEvent {
 pub struct LoggedAllocation {
     /// The block.
     pub cidr: Cidr,
-    /// The routing domain.
+    /// The address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
     /// The tenant of the pool.
@@ -142,7 +143,7 @@ pub struct LoggedAllocation {
 pub struct Dropped {
     /// Its revision.
     pub revision: u64,
-    /// Its place in that revision.
+    /// Its position among the events of that revision.
     pub ordinal: u32,
     /// When it happened.
     pub at: Time,
@@ -172,19 +173,20 @@ pub struct EventRestore {
 pub struct TimeCorrection {
     /// When it was made.
     pub at: Time,
-    /// The log's clock then.
+    /// The replicated clock at the correction, in milliseconds.
     pub clock_ms: u64,
     /// By how much the time was set back.
     pub step_ms: u64,
     /// The last moment whose date was right, if one is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_at: Option<Time>,
-    /// The log's clock at that moment.
+    /// The replicated clock at `anchorAt`, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_clock_ms: Option<u64>,
     /// The first revision that was redated.
     pub first_revision: u64,
-    /// Events from this revision on are dated back from `at` by the log's clock, earlier ones forward from `anchorAt`.
+    /// Events from this revision on are dated backwards from `at` using the replicated clock; earlier ones are dated forwards from
+    /// `anchorAt`.
     pub exact_revision: u64,
     /// The last revision that was redated.
     pub last_revision: u64,

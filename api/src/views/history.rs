@@ -1,4 +1,4 @@
-//! Holdings, past and present.
+//! Response types for the allocation history: who held which block, and when.
 
 use allocator::history::{EndReason, FreedBy, HoldingView};
 use allocator::name::{Name, Owner};
@@ -12,33 +12,33 @@ use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
 use crate::scalar::{Cidr, Time};
 
-/// One page of a list about the past.
+/// One page of a history list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryPage<L> {
     /// The page.
     #[serde(flatten)]
     pub list: L,
-    /// How far back the history reaches. Nodes of 0.2.0 do not say.
+    /// The start of the retained history. Nodes of version 0.2.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
 }
 
-/// One holding of a block, by a claim or a child pool: from when to when, and why it ended.
+/// One allocation of a block to a claim or child pool: when it began, when it ended, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Holding {
     /// The block.
     pub cidr: Cidr,
-    /// Its family.
+    /// The address family.
     #[schema(schema_with = crate::scalar::family_schema)]
     pub family: Family,
-    /// The routing domain.
+    /// The address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// The pool that it was held from.
+    /// The pool that the block is from.
     pub pool: PoolRef,
-    /// By a claim or by a child pool.
+    /// Whether the holder is a claim or a child pool.
     #[schema(schema_with = super::allocation::purpose_schema)]
     pub purpose: Purpose,
     /// The claim, for purposes `Claim` and `Reservation`.
@@ -49,12 +49,12 @@ pub struct Holding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The holder's tenant: in a list over all tenants, and where it is another one, whose name, owner
-    /// and labels are not shown then.
+    /// The holder's tenant. Present in lists across tenants, and if the holder belongs to another tenant, in which case its name,
+    /// owner and labels are hidden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// Key of the holder.
+    /// The holder's owner key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
@@ -64,23 +64,23 @@ pub struct Holding {
     /// Its description, as last edited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Fences this holding.
+    /// Identifies this allocation. Use it as a fencing token.
     pub generation: u64,
-    /// Where it is in its life; `Released` once it has ended.
+    /// The lifecycle phase; `Released` once the allocation has ended.
     #[schema(schema_with = super::allocation::phase_schema)]
     pub phase: Phase,
     /// When it began.
     pub from: Time,
-    /// The revision with which it began; absent where the events do not reach back so far.
+    /// The revision at which it began. Absent if that is before the retained history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_revision: Option<u64>,
-    /// Who asked for it.
+    /// Who requested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_by: Option<String>,
-    /// When it ended; absent while it goes on.
+    /// When it ended. Absent while it is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Time>,
-    /// The revision with which it ended.
+    /// The revision at which it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_revision: Option<u64>,
     /// Who ended it.
@@ -90,22 +90,22 @@ pub struct Holding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = reason_schema)]
     pub reason: Option<HoldingReason>,
-    /// The revision since which its block is not kept for its holder; absent while it is.
+    /// The revision at which the block stopped being kept for its holder. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gone_revision: Option<u64>,
 }
 
-/// Why a holding ended; of one whose block was kept, what came of that.
+/// Why an allocation ended or, if its block was kept for a grace period, how that period ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HoldingReason {
-    /// The claim gave its block back.
+    /// The claim was released.
     Released,
-    /// Its lease was over.
+    /// The lease expired.
     Expired,
-    /// It was released or expired, and the block was reclaimed after its grace or by an operator.
+    /// After a release or expiry, the block was freed by the end of its grace period or by an operator.
     Reclaimed,
-    /// It was released or expired, and the block went back to its holder as another holding.
+    /// After a release or expiry, the same holder got the block back as a new allocation.
     Returned,
     /// The child pool was deleted.
     PoolDeleted,

@@ -1,4 +1,4 @@
-//! The holder of an address, and pools as a tree.
+//! Response types for an address lookup and for a pool tree.
 
 use allocator::name::Name;
 use allocator::view::{self, LookupView};
@@ -11,42 +11,42 @@ use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
-/// Who has an address or block, at present.
+/// The result of looking up an address or block: its pools and its holder.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Lookup {
-    /// What was asked.
+    /// The address or block that was looked up.
     pub cidr: Cidr,
-    /// In which routing domain.
+    /// The address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// The pools that contain it, the root first; empty where none does.
+    /// The pools that contain it, root first. Empty if there are none.
     pub pools: Vec<PoolRef>,
-    /// The allocation that contains it in the innermost pool; for exactly a child pool's block, that
-    /// of the child. Absent where nothing holds it as a whole.
+    /// The allocation that contains it in the innermost pool. For exactly a child pool's block, this is the child pool's
+    /// allocation. Absent if no single allocation covers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocation: Option<Allocation>,
-    /// `true` where nothing holds it as a whole, but something inside it is held; absent otherwise.
+    /// `true` if no single allocation covers the block, but part of it is allocated. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub held_in_part: bool,
     /// The claim that holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Claim>,
-    /// Who asked for that.
+    /// Who requested the allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// The same for the other routing domains in which a pool of the tenant has it.
+    /// The results for the tenant's other address spaces in which a pool contains it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(no_recursion)]
     pub elsewhere: Vec<Lookup>,
-    /// With `at`: how far back the history reaches.
+    /// With `at`: the start of the retained history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
     /// With `at`: why the answer may be wrong, if the dates of events around that time are uncertain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// The revision that is shown.
+    /// The revision at which the result was read.
     pub revision: u64,
 }
 
@@ -93,7 +93,7 @@ pub struct PoolTree {
     /// The pool itself.
     #[serde(flatten)]
     pub pool: TreeNode,
-    /// The revision that is shown.
+    /// The revision at which the result was read.
     pub revision: u64,
 }
 
@@ -105,24 +105,24 @@ pub struct TreeNode {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
-    /// Its tenant, where it is another one.
+    /// Its tenant, if that is another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
     /// Its blocks.
     pub cidrs: Vec<Cidr>,
-    /// Its addresses.
+    /// Its address counts.
     pub capacity: Capacity,
     /// (allocated + released) / (total − reserved).
     pub utilization: Ratio,
-    /// Addresses that claims really hold, in it and below it.
+    /// Number of addresses allocated to claims in this pool and its descendants.
     pub held_below: Decimal,
     /// Its labels.
     #[serde(default)]
     pub labels: Labels,
     /// How many child pools it has.
     pub children_total: u64,
-    /// Its child pools, by address; fewer than `childrenTotal` where the tree would be too large.
+    /// Its child pools, by address. Fewer than `childrenTotal` if the tree was truncated.
     #[schema(no_recursion)]
     pub children: Vec<TreeNode>,
 }

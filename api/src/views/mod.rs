@@ -1,9 +1,10 @@
-//! Views: the documents of answers.
+//! Views: the JSON response bodies of the HTTP API.
 //!
-//! 1. What the user stated is at the top, what the system assigned is in `status`. So a view can be sent back as a request.
-//! 2. Absent and empty members are left out, except `labels`, `strategy` and `quota`.
-//! 3. Clients read views with the same types and skip unknown members, so that an older client can read a newer server.
-//! 4. Of another tenant's object, a view shows tenant, purpose and phase, but no names or labels.
+//! 1. Fields set by the user are at the top level, and fields set by the server are in `status`, so a view can be sent back as a
+//!    request.
+//! 2. Absent and empty fields are omitted, except `labels`, `strategy` and `quota`.
+//! 3. Clients parse views with the same types and skip unknown fields, so that an older client can read a newer server.
+//! 4. A view of another tenant's object shows tenant, purpose and phase, but no names or labels.
 
 pub(crate) mod access;
 mod allocation;
@@ -57,21 +58,21 @@ pub use watch::{EVENT_STREAM, WatchEvent, WatchObject, WatchType};
 /// One page of a list.
 pub type List<T> = ListOf<Vec<T>>;
 
-/// One page of a list, with the items as they are at hand.
+/// One page of a list, generic over the container of its items.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListOf<I> {
     /// The items, in the order of their keys.
     pub items: I,
-    /// Where the next page begins; absent at the end.
+    /// The token for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
-    /// The revision that the page shows.
+    /// The revision at which the page was read.
     pub revision: u64,
 }
 
-/// Items each of which becomes a document when it is written, and is none any more when the next one is:
-/// a thousand at a time cost several times as much memory, and most of the time of a page.
+/// Converts each item to its view only while serializing it. Converting a thousand at once would take several times the memory, and
+/// most of a page's time.
 #[derive(Debug)]
 pub struct Shown<'a, V, F>(pub &'a [V], pub F);
 
@@ -85,16 +86,16 @@ impl<V, T: Serialize, F: Fn(&V) -> T> Serialize for Shown<'_, V, F> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Free {
-    /// The blocks: of the length that was asked for, by address, or the maximal ones, largest first.
+    /// The free blocks: by address if a prefix length was requested, otherwise the maximal blocks, largest first.
     pub items: Vec<Cidr>,
-    /// How many there are in all, where it was asked for.
+    /// The total number of such blocks, if `count` was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<Decimal>,
-    /// The revision that is shown.
+    /// The revision at which the result was read.
     pub revision: u64,
 }
 
-/// One aspect of an object's state, as Kubernetes writes it.
+/// One aspect of an object's state, in the format of a Kubernetes condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
@@ -103,21 +104,21 @@ pub struct Condition {
     pub kind: Cow<'static, str>,
     /// `True` or `False`.
     pub status: Cow<'static, str>,
-    /// Why, in one word.
+    /// A machine-readable reason.
     pub reason: Cow<'static, str>,
-    /// Why, for people.
+    /// A human-readable explanation.
     pub message: String,
-    /// Since when.
+    /// When the status last changed.
     pub last_transition_time: Time,
 }
 
 impl Condition {
-    /// A condition that holds.
+    /// A condition with status `True`.
     fn holds(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
         Self::new(kind, "True", reason, message, since_ms)
     }
 
-    /// A condition that does not hold any more.
+    /// A condition with status `False`.
     fn fails(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
         Self::new(kind, "False", reason, message, since_ms)
     }

@@ -1,26 +1,26 @@
-//! Results of an owner release.
+//! The response type for releasing an owner's blocks in bulk.
 
 use allocator::owners;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What an owner release came to.
+/// The result of releasing an owner's blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnerReleased {
-    /// Holdings that it ended.
+    /// Number of allocations that this request released.
     pub released: u64,
-    /// Holdings that are meant and are left: repeat with the same `asOfRevision` until it is 0.
+    /// Number of matching allocations still to release. Repeat the request with the same `asOfRevision` until this is 0.
     pub remaining: u64,
-    /// Of listed holdings: those that had ended before.
+    /// Number of allocations in `holdings` that had already ended.
     #[serde(default)]
     pub already_ended: u64,
-    /// The revision after it.
+    /// The revision after this request.
     pub revision: u64,
 }
 
 impl OwnerReleased {
-    /// As answered at a revision.
+    /// Builds the response for an outcome at a revision.
     pub fn of(released: &owners::OwnerReleased, revision: u64) -> Self {
         Self {
             released: released.released,

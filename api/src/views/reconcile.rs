@@ -1,4 +1,4 @@
-//! Results of a reconcile.
+//! Response types for a reconcile: the holders missing from the live list, and the blocks released.
 
 use allocator::name::Name;
 use allocator::reconcile::{self, SuspectHolder};
@@ -8,53 +8,53 @@ use utoipa::ToSchema;
 use crate::fields::PoolRef;
 use crate::scalar::{Cidr, name_schema};
 
-/// What a live set came to.
+/// The result of a reconcile.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reconciled {
-    /// Who holds something in the scope, is not there, and keeps it for now: the first 1,000.
+    /// The first 1,000 suspects: holders that are missing from the live list, but whose blocks are not released yet.
     pub suspects: Vec<Suspect>,
     /// How many suspects there are.
     pub suspects_total: u64,
-    /// What was released, by address.
+    /// The released allocations, by address.
     pub released: Vec<ReleasedHolding>,
-    /// Who is there and holds nothing.
+    /// The entries of the live list that hold no block.
     pub missing: Vec<String>,
-    /// The epoch was the last one already: nothing was counted and nothing released.
+    /// Whether the request repeated the latest epoch, and so changed nothing.
     pub repeated: bool,
-    /// The revision after it.
+    /// The revision after this request.
     pub revision: u64,
 }
 
-/// A holder that is not there: an owner, or a claim that has none.
+/// A holder that is missing from the live list: an owner, or a claim without an owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Suspect {
     /// The owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The claim, where it has no owner.
+    /// The claim, if it has no owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = name_schema)]
     pub claim: Option<Name>,
-    /// Blocks that it holds in the scope.
+    /// Number of blocks that it holds in the scope.
     pub blocks: u64,
-    /// In how many calls it was one.
+    /// Number of calls from which it was missing.
     pub sightings: u32,
-    /// For how many seconds it has been one, by the log's clock.
+    /// How long it has been missing, in seconds of the replicated clock.
     pub suspect_for_seconds: u64,
 }
 
-/// A holding that was released: as `owners/release` takes it in `holdings`, and whose it was.
+/// A released allocation with its holder. The format is that of `holdings` in `owners/release`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleasedHolding {
     /// The block.
     pub cidr: Cidr,
-    /// The routing domain.
+    /// The address space (routing domain).
     #[schema(schema_with = name_schema)]
     pub space: Name,
-    /// The holding.
+    /// The allocation's generation.
     pub generation: u64,
     /// The claim.
     #[schema(schema_with = name_schema)]
@@ -62,12 +62,12 @@ pub struct ReleasedHolding {
     /// Its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The pool that it was held from.
+    /// The pool that the block is from.
     pub pool: PoolRef,
 }
 
 impl Reconciled {
-    /// As answered at a revision to somebody of tenant `own`.
+    /// Builds the response at a revision, for a caller in tenant `own`.
     pub fn of(reconciled: &reconcile::Reconciled, own: Option<&Name>, revision: u64) -> Self {
         let released = reconciled.released.iter();
         Self {

@@ -1,4 +1,4 @@
-//! The recovery after a restore.
+//! Response types for the recovery after a restore from backup: closed pools, past restores and hosts' reports.
 
 use allocator::name::Name;
 use allocator::recovery;

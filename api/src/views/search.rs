@@ -1,4 +1,4 @@
-//! Search results.
+//! Response types for the text search over tenants, pools and claims.
 
 use allocator::name::{Name, Owner};
 use allocator::search::Found;
@@ -19,13 +19,13 @@ pub enum FoundKind {
     Claim,
 }
 
-/// Something that a search has found: enough to recognise it, and to ask for the whole.
+/// A search result: a summary of the object, with the names needed to fetch it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SearchHit {
-    /// What it is.
+    /// The kind of object.
     pub kind: FoundKind,
-    /// Whose it is.
+    /// Its tenant.
     #[schema(value_type = String)]
     pub tenant: Name,
     /// Its name.
@@ -34,7 +34,7 @@ pub struct SearchHit {
     /// Its blocks.
     #[serde(default)]
     pub cidrs: Vec<Cidr>,
-    /// Its routing domain.
+    /// Its address space (routing domain).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub space: Option<Name>,
@@ -45,7 +45,7 @@ pub struct SearchHit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// What it is for.
+    /// Its description.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
     /// Its labels.

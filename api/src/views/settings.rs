@@ -1,17 +1,17 @@
-//! The cluster's settings.
+//! The response type for the cluster-wide settings, which limit event retention.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The cluster's settings: how far back events reach, by whichever bound is passed first.
+/// The cluster's settings. Old events are dropped as soon as any of these limits is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
-    /// For how long events are kept at most, in seconds by the log's clock.
+    /// Maximum age of retained events, in seconds of the replicated clock.
     pub events_max_age_seconds: u64,
-    /// Most events that are kept.
+    /// Maximum number of retained events.
     pub events_max_count: u64,
-    /// Most bytes of events and of what they refer to.
+    /// Maximum size in bytes of retained events and the records that they refer to.
     pub events_max_bytes: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Tenants: the fields of requests and views, and their status.
+//! The tenant resource: the fields shared by requests and responses, and the tenant's quota and usage.
 
 use allocator::name::Name;
 use allocator::view::{self, TenantView};
@@ -10,7 +10,7 @@ use crate::resource::resource;
 use crate::scalar::{Time, saturated};
 
 resource! {
-    /// A tenant to make. Repeating the request with the same content answers 200.
+    /// A request to create a tenant. Repeating it with the same content returns 200.
     request TenantCreate {
         /// Its name.
         #[schema(schema_with = crate::scalar::name_schema)]
@@ -29,27 +29,27 @@ resource! {
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
-    /// Its limits.
+    /// Its quota.
     quota: QuotaRequest as always Quota,
 }
 
-/// Makes the limits of a tenant, for the request and for the view.
+/// Defines the quota struct twice, for requests and for responses.
 macro_rules! quotas {
     ($($(#[$meta:meta])+ $name:ident;)+) => {$(
-        /// Limits on what a tenant may hold; one that is absent is no limit.
+        /// Limits on what a tenant may hold. An absent field means no limit.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
         $(#[$meta])+
         pub struct $name {
-            /// Pools.
+            /// Maximum number of pools.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub pools: Option<u64>,
-            /// Claims.
+            /// Maximum number of claims.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub claims: Option<u64>,
-            /// IPv4 addresses in claims.
+            /// Maximum number of IPv4 addresses in claims.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub ipv4_addresses: Option<u64>,
-            /// IPv6 claims in units of a /64: max(1, 2^(64-length)) each.
+            /// Maximum IPv6 space in claims, in units of a /64. Each claim counts as max(1, 2^(64-length)).
             #[serde(default, rename = "ipv6Prefixes64", skip_serializing_if = "Option::is_none")]
             pub ipv6_prefixes_64: Option<u64>,
         }
@@ -65,31 +65,31 @@ quotas! {
     Quota;
 }
 
-/// What the system knows of a tenant.
+/// The status of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantStatus {
-    /// What it holds, in the units of its quota.
+    /// Its current usage, in the units of its quota.
     pub usage: Usage,
-    /// The revision at which it was made or last edited.
+    /// The revision at which it was created or last edited.
     pub revision: u64,
-    /// When it was made.
+    /// When it was created.
     pub created_at: Time,
     /// When it was last edited.
     pub updated_at: Time,
 }
 
-/// What a tenant holds, in the units of its quota.
+/// A tenant's current usage, in the units of its quota.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Usage {
-    /// Pools.
+    /// Number of pools.
     pub pools: u64,
-    /// Claims.
+    /// Number of claims.
     pub claims: u64,
-    /// IPv4 addresses in claims.
+    /// Number of IPv4 addresses in claims.
     pub ipv4_addresses: u64,
-    /// IPv6 claims in units of a /64; told as at most 2^53−1.
+    /// IPv6 space in claims, in units of a /64, capped at 2^53−1.
     #[serde(rename = "ipv6Prefixes64")]
     pub ipv6_prefixes_64: u64,
 }

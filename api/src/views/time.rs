@@ -1,4 +1,4 @@
-//! A correction of the cluster's wall time.
+//! The response type for a correction of the cluster's wall time, and the warning about redated events.
 
 use allocator::clock::Correction;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Events of a watch: server-sent events with one JSON document each.
+//! The events of a watch stream, encoded as server-sent events with one JSON document each.
 
 use allocator::name::Name;
 use allocator::view::{EventId, EventKind};
@@ -13,91 +13,90 @@ use crate::scalar::Time;
 /// The media type of a stream of events.
 pub const EVENT_STREAM: &str = "text/event-stream";
 
-/// What a watch tells of one event. Its id in the stream is `revision.ordinal`; that of a bookmark is
-/// `revision`.
+/// One event of a watch. Its id in the stream is `revision.ordinal`, or `revision` for a bookmark.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WatchEvent {
-    /// The revision that it belongs to; of a bookmark, the one up to which everything has been told.
+    /// The event's revision. For a bookmark, all events up to this revision have been sent.
     pub revision: u64,
     /// When it happened.
     pub at: Time,
     /// What happened.
     #[serde(rename = "type")]
     pub kind: WatchType,
-    /// The tenant whose object it is, in a watch over all tenants.
+    /// The object's tenant. Present in a watch across tenants.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// What it concerns; absent in a bookmark.
+    /// The affected object. Absent in a bookmark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<WatchObject>,
 }
 
-/// What an event tells.
+/// The type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum WatchType {
-    /// A block was given to a claim.
+    /// A block was allocated to a claim.
     Allocated,
-    /// The holder of a block said that it uses it.
+    /// The holder confirmed that it uses its block.
     Confirmed,
-    /// A lease began anew.
+    /// A lease was renewed.
     Renewed,
-    /// A lease is about to end.
+    /// A lease is about to expire.
     Expiring,
-    /// A lease was over: the claim's block was given back.
+    /// A lease expired, and the claim's block was released.
     Expired,
-    /// A claim gave its block back.
+    /// A claim was released.
     Released,
-    /// A block that was kept for its holder went back to it.
+    /// A released block was returned to its previous holder.
     Returned,
-    /// A block that was kept for its holder is free again.
+    /// A released block that was kept for its previous holder is free again.
     Reclaimed,
-    /// What a claim says of itself was edited.
+    /// A claim was edited.
     ClaimChanged,
-    /// A pool was made.
+    /// A pool was created.
     PoolCreated,
     /// A pool was edited.
     PoolChanged,
-    /// A pool was removed.
+    /// A pool was deleted.
     PoolDeleted,
-    /// A tenant was made.
+    /// A tenant was created.
     TenantCreated,
     /// A tenant was edited.
     TenantChanged,
-    /// A tenant was removed.
+    /// A tenant was deleted.
     TenantDeleted,
-    /// A token was made; told by an audit alone, like the next three.
+    /// A token was created. Token and binding events appear only in the audit log.
     TokenCreated,
     /// A token was revoked.
     TokenRevoked,
-    /// A binding was made.
+    /// A binding was created.
     BindingCreated,
-    /// A binding was removed.
+    /// A binding was deleted.
     BindingDeleted,
-    /// Nothing happened: everything up to the revision has been told.
+    /// No change: all events up to the revision have been sent.
     Bookmark,
-    /// The reader fell behind what is kept; the stream ends. The object is the problem.
+    /// The client fell behind the retained history, and the stream ends. The object is a problem document.
     Compacted,
-    /// Something that this reader does not know.
+    /// An event type that this client does not know.
     #[serde(other)]
     Other,
 }
 
-/// What an event concerns.
+/// The object that an event affects.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum WatchObject {
-    /// A holding of a claim: phase and times as they were, labels as last edited.
+    /// A claim's allocation: phase and times as of the event, labels as last edited.
     Claim(Box<Claim>),
-    /// The pool as it is.
+    /// The pool's current state.
     Pool(Box<Pool>),
-    /// The tenant as it is.
+    /// The tenant's current state.
     Tenant(Box<Tenant>),
     /// Why a stream ends.
     Problem(Box<Problem>),
-    /// A pool or tenant that is gone.
+    /// A pool or tenant that has been deleted.
     Gone {
         /// Its name.
         #[schema(value_type = String)]
@@ -106,7 +105,7 @@ pub enum WatchObject {
 }
 
 impl WatchEvent {
-    /// As `viewer` may see it; the tenant is told to one who sees all.
+    /// Builds the event as `viewer` may see it. The tenant is included for a viewer of all tenants.
     pub fn of(event: &WatchedEvent, viewer: Viewer<'_>) -> Self {
         let object = match &event.object {
             WatchedObject::Claim(view) => WatchObject::Claim(Box::new(Claim::from(&**view))),
@@ -128,7 +127,7 @@ impl WatchEvent {
         }
     }
 
-    /// All up to a revision has been told.
+    /// A bookmark: all events up to a revision have been sent.
     pub fn bookmark(revision: u64, at_ms: u64) -> Self {
         Self {
             revision,
@@ -139,7 +138,7 @@ impl WatchEvent {
         }
     }
 
-    /// What comes next is not kept any more.
+    /// The last event of a stream whose next events are no longer retained.
     pub fn compacted(revision: u64, at_ms: u64, problem: Problem) -> Self {
         Self {
             kind: WatchType::Compacted,
@@ -148,8 +147,7 @@ impl WatchEvent {
         }
     }
 
-    /// As it stands in the stream, at the end of `into`. Without an id a reader that comes again asks
-    /// for what follows the event before.
+    /// Appends the event to `into` in stream format. If it has no id, a reconnecting client resumes after the previous event.
     pub fn write(&self, id: Option<EventId>, into: &mut Vec<u8>) {
         if let Some(id) = id {
             into.extend_from_slice(format!("id: {}\n", id_text(id)).as_bytes());

@@ -1,4 +1,4 @@
-//! Merge patches.
+//! Tests of JSON merge patches, applied to a real state machine.
 
 use allocator::name::Name;
 use api::requests::{PoolCreate, PoolPatch};

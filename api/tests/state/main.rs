@@ -1,4 +1,4 @@
-//! Documents in, the state machine, documents out: the three beats without a server.
+//! Tests that decode a request, apply it to the state machine and encode the response, without a server.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod edits;

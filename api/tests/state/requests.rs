@@ -1,4 +1,4 @@
-//! What is made, repeated and released.
+//! Tests of create, repeat and release requests, applied to a real state machine.
 
 use allocator::command::Command;
 use allocator::name::Name;

@@ -1,4 +1,4 @@
-//! Views as clients read them: their exact JSON, back again, and sent back as the request.
+//! Tests of the response types: their exact JSON, the round trip through parsing, and sending them back as requests.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod pools;

@@ -1,4 +1,4 @@
-//! Pools and trees of pools.
+//! Tests of the JSON responses for pools and pool trees.
 
 use allocator::count::Count;
 use allocator::view::TreeNode;

@@ -1,4 +1,4 @@
-//! What a mutation answers with.
+//! Tests of the status and body of responses to writes.
 
 use allocator::answer::{Answer, Outcome, Rejection};
 use api::problem::Viewer;

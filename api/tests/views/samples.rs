@@ -1,4 +1,4 @@
-//! One of each, as the allocator answers it.
+//! Test fixtures: one sample of each object that the allocator returns.
 
 use allocator::command::{
     ChildBlock, ClaimSpec, Exclusion, Gateway, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota,

@@ -1,4 +1,4 @@
-//! Events as they stand in a stream.
+//! Tests of how watch events are encoded as server-sent events.
 
 use allocator::view::{EventId, EventKind};
 use allocator::watch::{WatchedEvent, WatchedObject};

@@ -396,7 +396,7 @@ impl Driver {
                 })
             })),
             Err(error) => {
-                tracing::warn!(%error, "an entry was not taken");
+                tracing::warn!(%error, "Raft did not accept a proposed entry");
                 self.intake.queue().finish();
                 end_all(commands, Unanswered::NotProposed(NotProposed::NotLeader));
             }
@@ -483,7 +483,7 @@ impl Waiting {
 fn own_command(command: Command) -> Option<Item<Waiting>> {
     let envelope = Envelope::of_node(command);
     let command = EncodedCommand::encode(&envelope)
-        .inspect_err(|error| tracing::error!(%error, "a command of the node's own has no encoding"))
+        .inspect_err(|error| tracing::error!(%error, "an internal command could not be encoded"))
         .ok()?;
     Some(Item {
         bytes: command.size(),

@@ -146,7 +146,7 @@ impl<T> Queue<T> {
 
     /// An entry is no longer out.
     pub(crate) fn finish(&mut self) {
-        assert!(self.entries > 0, "an entry that ends was out");
+        assert!(self.entries > 0, "a finished entry was in flight");
         self.entries -= 1;
     }
 

@@ -11,67 +11,67 @@ use crate::logging::LogFormat;
 use crate::memory::ByteSize;
 use crate::text_file;
 
-/// What the operator said; `None` where nothing was.
+/// The settings that the operator gave; `None` for those left unset.
 ///
-/// One struct for all three sources, so that none can have a switch that the others lack.
+/// Flags, environment variables and the file share this struct, so all three support the same settings.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, serde::Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ServeFlags {
-    /// TOML file with the same keys as these switches
+    /// TOML configuration file, whose keys are the names of these flags
     #[arg(long, env = "IPAMD_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
-    /// Id of this node, from 1 [default with --cluster-dns: the ordinal in the host name, plus 1]
+    /// Id of this node, 1 or more [default with --cluster-dns: the ordinal in the host name, plus 1]
     #[arg(long, env = "IPAMD_NODE_ID", value_name = "N")]
     pub node_id: Option<u64>,
-    /// Directory for all that the node keeps; made if it is not there
+    /// Data directory; created if it does not exist
     #[arg(long, env = "IPAMD_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// Address and port of the HTTP API
     #[arg(long, env = "IPAMD_LISTEN", value_name = "ADDR")]
     pub listen: Option<SocketAddr>,
-    /// Address and port for the other nodes
+    /// Address and port for connections from the other nodes
     #[arg(long, env = "IPAMD_PEER_LISTEN", value_name = "ADDR")]
     pub peer_listen: Option<SocketAddr>,
-    /// The members that form the cluster: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT (peer addresses)
+    /// Initial members and their peer addresses: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, env = "IPAMD_CLUSTER", value_name = "MEMBERS")]
     pub cluster: Option<Members>,
-    /// In place of --cluster: the headless service of the pods that form it, and their port for each other
+    /// Instead of --cluster: the StatefulSet's headless service and the peer port
     #[arg(long, env = "IPAMD_CLUSTER_DNS", value_name = "NAME:PORT")]
     pub cluster_dns: Option<HeadlessService>,
-    /// With --cluster-dns: how many pods, from the first ordinal, form the cluster; those beyond wait to be added
+    /// With --cluster-dns: number of pods that form the initial cluster; pods with higher ordinals wait to be added
     #[arg(long, env = "IPAMD_REPLICAS", value_name = "N")]
     pub replicas: Option<u64>,
-    /// With --cluster-dns: the set's `spec.ordinals.start` [default: 0]
+    /// With --cluster-dns: the StatefulSet's `spec.ordinals.start` [default: 0]
     #[arg(long, env = "IPAMD_ORDINALS_START", value_name = "N")]
     pub ordinals_start: Option<u64>,
     /// URL at which clients reach this node [default: http:// and the address of --listen]
     #[arg(long, env = "IPAMD_ADVERTISE", value_name = "URL")]
     pub advertise: Option<String>,
-    /// Certificate of the HTTP port, with its chain, which then speaks HTTPS; or a folder with tls.crt and tls.key
+    /// Serve HTTPS with this certificate chain, or with a directory that contains tls.crt and tls.key
     #[arg(long, env = "IPAMD_TLS_CERT", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
-    /// Its key [default: tls.key in the folder of --tls-cert]
+    /// Private key for --tls-cert [default: tls.key in the directory of --tls-cert]
     #[arg(long, env = "IPAMD_TLS_KEY", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
-    /// Authorities of clients that show a certificate; one of another authority is refused
+    /// CA certificates for verifying client certificates; a certificate from any other CA is refused
     #[arg(long, env = "IPAMD_CLIENT_CA", value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Certificate that this node shows to the others, and they to it; it names the host at which they reach it. Or a
-    /// folder with tls.crt, tls.key and ca.crt
+    /// Certificate for mutual TLS between nodes, or a directory that contains tls.crt, tls.key and ca.crt. It must name the host at
+    /// which peers reach this node
     #[arg(long, env = "IPAMD_PEER_CERT", value_name = "FILE")]
     pub peer_cert: Option<PathBuf>,
-    /// Its key [default: tls.key in the folder of --peer-cert]
+    /// Private key for --peer-cert [default: tls.key in the directory of --peer-cert]
     #[arg(long, env = "IPAMD_PEER_KEY", value_name = "FILE")]
     pub peer_key: Option<PathBuf>,
-    /// Authorities of the nodes' certificates [default: ca.crt in the folder of --peer-cert]
+    /// CA certificates for verifying peers [default: ca.crt in the directory of --peer-cert]
     #[arg(long, env = "IPAMD_PEER_CA", value_name = "FILE")]
     pub peer_ca: Option<PathBuf>,
-    /// File with the first administrator's token: switches access control on for the whole cluster, for good
+    /// File that contains the first admin token. Permanently enables access control for the whole cluster
     #[arg(long, env = "IPAMD_BOOTSTRAP_TOKEN_FILE", value_name = "FILE")]
     pub bootstrap_token_file: Option<PathBuf>,
-    /// Issuer whose tokens (JWT) count, and for whom they are: ISSUER,audience=A and, after more commas, keys=FILE or keys=URL, ca=FILE, token=FILE or groups=CLAIM.
-    /// May be repeated; in the variable `;` stands between two
+    /// Accept JWTs from this issuer: ISSUER,audience=AUDIENCE, optionally followed by comma-separated keys=FILE or keys=URL,
+    /// ca=FILE, token=FILE and groups=CLAIM. May be repeated; in the environment variable, separate issuers with `;`
     #[arg(
         long,
         env = "IPAMD_JWT_ISSUER",
@@ -79,67 +79,66 @@ pub struct ServeFlags {
         value_delimiter = ';'
     )]
     pub jwt_issuer: Option<Vec<Issuer>>,
-    /// On ports that have certificates, also let in who speaks without TLS, and speak so with nodes that have none yet: while
-    /// a running cluster is being closed
+    /// Accept plaintext on TLS ports, and use it with peers that have no certificate yet, while you migrate a cluster to TLS
     #[arg(long, env = "IPAMD_ALLOW_PLAIN", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub allow_plain: Option<bool>,
-    /// Listen elsewhere than on loopback although nothing protects the API
+    /// Allow listening on non-loopback addresses without TLS and access control
     #[arg(long, env = "IPAMD_INSECURE", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub insecure: Option<bool>,
-    /// Let requests move the log's clock, for tests: grace and leases end when they say. Needs
-    /// --insecure; the cluster shows it for ever
+    /// For tests: let requests advance the clock that expires leases and grace periods. Requires --insecure; the cluster status
+    /// shows any advance permanently
     #[arg(long, env = "IPAMD_TEST_CLOCK", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub test_clock: Option<bool>,
-    /// Timers: for a disk that syncs quickly, or for a slow one
+    /// Raft timing profile, chosen by disk speed
     #[arg(long, env = "IPAMD_PROFILE", value_name = "PROFILE")]
     pub profile: Option<Profile>,
-    /// Form of the log on stderr
+    /// Format of the log on stderr
     #[arg(long, env = "IPAMD_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
-    /// Which log lines are kept, such as info or warn,node=debug [default: `info,openraft=off,sled::config=error`]
+    /// Log filter, such as info or warn,node=debug [default: `info,openraft=off,sled::config=error`]
     #[arg(long, env = "IPAMD_LOG_FILTER", value_name = "FILTER")]
     pub log_filter: Option<String>,
-    /// How long a node that was told to stop waits until the others can do without it: while another one is away, or has not
-    /// caught up [default: 60000]
+    /// Maximum time to delay a shutdown while another member is down or catching up, so that the cluster keeps its quorum [default:
+    /// 60000]
     #[arg(long, env = "IPAMD_STOP_WAIT_MS", value_name = "MS")]
     pub stop_wait_ms: Option<u64>,
-    /// Time after which a request that waits is given up [default: 5000]
+    /// Request timeout [default: 5000]
     #[arg(long, env = "IPAMD_REQUEST_TIMEOUT_MS", value_name = "MS")]
     pub request_timeout_ms: Option<u64>,
-    /// Answer local reads with 503 once this node has had no contact with the leader for this long.
-    /// Bounds how long a revoked token can read from a node that is cut off [default: no limit]
+    /// Return 503 for local reads once this node has had no contact with the leader for this long. Limits how long a revoked token
+    /// can read from a partitioned node [default: no limit]
     #[arg(long, env = "IPAMD_READ_STALENESS_MS_MAX", value_name = "MS")]
     pub read_staleness_ms_max: Option<u64>,
-    /// Requests worked on at once; more are answered 429 [default: 1024]
+    /// Maximum concurrent requests; further ones get 429 [default: 1024]
     #[arg(long, env = "IPAMD_REQUESTS_IN_FLIGHT_MAX", value_name = "COUNT")]
     pub requests_in_flight_max: Option<usize>,
-    /// Requests a second of one tenant, at each node; more are answered 429 [default: no bound]
+    /// Maximum requests per second for each tenant, on each node; further ones get 429 [default: no limit]
     #[arg(long, env = "IPAMD_TENANT_RATE_MAX", value_name = "COUNT")]
     pub tenant_rate_max: Option<u32>,
-    /// Requests a second of one token in one tenant, at each node; more are answered 429 [default: no bound]
+    /// Maximum requests per second for each token in a tenant, on each node; further ones get 429 [default: no limit]
     #[arg(long, env = "IPAMD_TOKEN_RATE_MAX", value_name = "COUNT")]
     pub token_rate_max: Option<u32>,
-    /// HTTP connections open at once; more wait to be accepted [default: 16384]
+    /// Maximum open HTTP connections; further ones wait to be accepted [default: 16384]
     #[arg(long, env = "IPAMD_CONNECTIONS_MAX", value_name = "COUNT")]
     pub connections_max: Option<usize>,
-    /// Watches open at once; more are answered 429 [default: 10000]
+    /// Maximum open watches; further ones get 429 [default: 10000]
     #[arg(long, env = "IPAMD_WATCHES_MAX", value_name = "COUNT")]
     pub watches_max: Option<usize>,
-    /// Memory that this process may use, such as 1GiB; the cluster refuses growth well before it runs out [default, and at
-    /// most: the smallest of the cgroup's limit, the resource limits and physical memory]
+    /// Memory limit of this process, such as 1GiB; the cluster refuses growth well before reaching it [default and maximum: the
+    /// smallest of the cgroup limit, the resource limits and physical memory]
     #[arg(long, env = "IPAMD_MEMORY_LIMIT", value_name = "SIZE")]
     pub memory_limit: Option<ByteSize>,
-    /// Stop when the process with this id, the parent, ends
+    /// Stop when the parent process with this id exits
     #[arg(long, hide = true, value_name = "PID")]
     #[serde(skip)]
     pub exit_with_parent: Option<u32>,
 }
 
 impl ServeFlags {
-    /// What a configuration file says.
+    /// Reads the settings from a configuration file.
     pub(super) fn of_file(path: &Path) -> Result<Self, ConfigError> {
         let text = text_file::read(path);
         let text = text.map_err(|source| ConfigError::FileUnreadable {
@@ -158,7 +157,7 @@ impl ServeFlags {
             .map_err(|error| api::confusables::explain(&error.to_string(), text, error.span()))
     }
 
-    /// What these say, and `other` where these say nothing.
+    /// Fills the unset fields from `other`.
     #[must_use]
     pub(super) fn or(self, other: Self) -> Self {
         // Without `..`, so that a new switch which is not merged does not compile.

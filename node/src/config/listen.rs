@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::{ConfigError, ServeFlags, required};
 
-/// The part of the switches that tells it.
+/// The subset of the `serve` flags that locates the HTTP listener.
 #[derive(Debug)]
 pub(crate) struct ListenFlags {
     pub(crate) listen: Option<SocketAddr>,
@@ -13,7 +13,7 @@ pub(crate) struct ListenFlags {
 }
 
 impl ListenFlags {
-    /// The same, and what the file says where these say nothing.
+    /// Fills the unset fields from the configuration file.
     pub(crate) fn or_of_file(self, file: Option<&Path>) -> Result<Self, ConfigError> {
         let Some(file) = file else { return Ok(self) };
         let file = ServeFlags::of_file(file)?;

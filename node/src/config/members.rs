@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-/// Peer addresses by node id. At least one member; ids and addresses are each there once.
+/// Peer addresses by node id. There is at least one member, and ids and addresses are unique.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(try_from = "String")]
 pub struct Members(BTreeMap<u64, String>);
 
 /// What the list of members may be, for messages.
-const ALLOWED: &str =
-    "ID=HOST:PORT, divided by commas, such as 1=10.0.0.1:7401,2=10.0.0.2:7401,3=10.0.0.3:7401";
+const ALLOWED: &str = "a comma-separated list of ID=HOST:PORT, such as 1=10.0.0.1:7401,2=10.0.0.2:7401,3=10.0.0.3:7401";
 
 /// The text is not a list of members.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem}; allowed is {ALLOWED}")]
+#[error("{problem}; expected {ALLOWED}")]
 pub struct InvalidMembers {
     problem: String,
 }
@@ -48,12 +47,12 @@ impl FromStr for Members {
             let (id, address) = member(item.trim())?;
             if members.values().any(|other| *other == address) {
                 return Err(InvalidMembers {
-                    problem: format!("{address} is there twice"),
+                    problem: format!("{address} is listed twice"),
                 });
             }
             if members.insert(id, address).is_some() {
                 return Err(InvalidMembers {
-                    problem: format!("node {id} is there twice"),
+                    problem: format!("node {id} is listed twice"),
                 });
             }
         }
@@ -78,7 +77,7 @@ fn member(item: &str) -> Result<(u64, String), InvalidMembers> {
         .parse::<u64>()
         .ok()
         .filter(|id| *id > 0)
-        .ok_or_else(|| wrong("has no id from 1"))?;
+        .ok_or_else(|| wrong("has no id of 1 or more"))?;
     host_and_port(address).map_err(wrong)?;
     Ok((id, address.to_owned()))
 }
@@ -93,7 +92,7 @@ pub(super) fn host_and_port(address: &str) -> Result<(&str, u16), &'static str> 
         && host.bytes().all(|byte| byte.is_ascii_graphic());
     let port = port.ok_or("has no port from 1 to 65535")?;
     if !host_fits {
-        return Err("has no host; an IPv6 address stands in brackets");
+        return Err("has no valid host; put an IPv6 address in brackets");
     }
     Ok((host, port))
 }

@@ -29,11 +29,11 @@ use crate::logging::LogFormat;
 use crate::memory::{self, ByteSize};
 use crate::tls::Files;
 
-/// Our own lines: the consensus library tells some forty times a second that a member is away. sled does not sync the file with its
-/// settings, finds it empty after a power loss, writes it anew, and calls that corrupt.
+/// Silences noisy dependencies. openraft logs an unreachable member about forty times a second. sled does not sync its settings
+/// file, so after a power loss it reports the file as corrupt and rewrites it.
 const LOG_FILTER_DEFAULT: &str = "info,openraft=off,sled::config=error";
 
-/// A member that hangs is started again by then, where a liveness probe or a watchdog sees to it.
+/// Long enough for a liveness probe or a watchdog to restart a member that hangs.
 const STOP_WAIT_MS: u64 = 60_000;
 const STOP_WAIT_MS_MAX: u64 = 3_600_000;
 
@@ -49,27 +49,27 @@ pub struct Settings {
     pub data_dir: PathBuf,
     /// Where HTTP is served.
     pub listen: SocketAddr,
-    /// Where the other nodes are heard.
+    /// The address of the peer listener.
     pub peer_listen: SocketAddr,
     /// The members that form the cluster.
     pub cluster: Members,
     /// URL at which clients reach this node's HTTP.
     pub advertise: String,
-    /// Certificates of the HTTP port, where it speaks HTTPS.
+    /// Certificate files of the HTTP port, if it serves HTTPS.
     pub tls: Option<Files>,
-    /// Certificates between nodes, where they show them.
+    /// Certificate files for mutual TLS between nodes, if it is enabled.
     pub peer_tls: Option<Files>,
     /// File with the first administrator's token.
     pub bootstrap_token_file: Option<PathBuf>,
-    /// Issuers whose tokens count.
+    /// The issuers whose JWTs are accepted.
     pub jwt_issuers: Vec<Issuer>,
     /// How stale the state may be for a local read.
     pub read_staleness_ms_max: Option<u64>,
-    /// Beside both also without.
+    /// Whether TLS ports also accept plaintext.
     pub allow_plain: bool,
-    /// Timers for the disk at hand.
+    /// The Raft timing profile.
     pub profile: Profile,
-    /// Form of the log.
+    /// The log format.
     pub log_format: LogFormat,
     /// Which log lines are kept, in the syntax of `tracing`'s filter.
     pub log_filter: String,
@@ -83,18 +83,18 @@ pub struct Settings {
     pub exit_with_parent: Option<u32>,
 }
 
-/// Timers of the consensus, by the speed of the disk.
+/// Raft timing profile, chosen by disk speed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Profile {
-    /// A disk that syncs within a few milliseconds.
+    /// For disks that sync within a few milliseconds.
     #[default]
     Default,
-    /// A disk that may take hundreds of milliseconds: slower heartbeats and elections.
+    /// For disks that may take hundreds of milliseconds: longer heartbeat interval and election timeout.
     SlowDisk,
 }
 
-/// Why there are no settings.
+/// Why the configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -106,39 +106,39 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// The file has an unknown key, a value of the wrong kind, or is no TOML.
-    #[error("the configuration file {path} is not understood: {reason}")]
+    #[error("the configuration file {path} is invalid: {reason}")]
     FileInvalid {
         /// The file.
         path: PathBuf,
         /// What is wrong in it, and where.
         reason: String,
     },
-    /// Something that has no default was not told.
+    /// A required setting is missing.
     #[error(
-        "{switch} is missing; give it as --{switch}, as the variable {variable}, or as the key `{switch}` of the configuration file"
+        "{switch} is missing; set the flag --{switch}, the environment variable {variable}, or the key `{switch}` in the configuration file"
     )]
     Missing {
-        /// The switch without its dashes.
+        /// The flag's name without dashes.
         switch: &'static str,
-        /// Its variable.
+        /// Its environment variable.
         variable: String,
     },
     /// A value is of the right kind but out of bounds.
-    #[error("{switch} is {given}; allowed is {allowed}")]
+    #[error("{switch} is {given}; expected {allowed}")]
     OutOfBounds {
-        /// The switch without its dashes.
+        /// The flag's name without dashes.
         switch: &'static str,
         /// What was given.
         given: String,
         /// What would be right.
         allowed: &'static str,
     },
-    /// Two ways to say the same, or one that lacks the other.
+    /// Two settings conflict, or one requires another.
     #[error("{0}")]
     Contradiction(&'static str),
     /// The host name says nothing about which node this is.
     #[error(
-        "the host name `{host_name}` does not end in -ORDINAL, so that --cluster-dns cannot tell which node this is; run it as a pod of a StatefulSet, or give --node-id"
+        "the host name `{host_name}` does not end in -ORDINAL, so --cluster-dns cannot derive the node id; run it as a pod of a StatefulSet, or set --node-id"
     )]
     NoOrdinal {
         /// The host name.
@@ -146,26 +146,26 @@ pub enum ConfigError {
     },
     /// Open to the network without TLS and tokens.
     #[error(
-        "{switch} is {address}, which others than this machine can reach, and nothing says who may use it; give clients --tls-cert and --bootstrap-token-file, and nodes --peer-cert, or listen on 127.0.0.1 or [::1], or say --insecure if the network itself is trusted"
+        "{switch} is {address}, which other hosts can reach, but that port has no authentication; set --tls-cert and --bootstrap-token-file for clients and --peer-cert for peers, or listen on 127.0.0.1 or [::1], or set --insecure if you trust the network"
     )]
     Insecure {
-        /// The switch without its dashes.
+        /// The flag's name without dashes.
         switch: &'static str,
         /// The address.
         address: SocketAddr,
     },
     /// Anyone could end every grace and lease.
     #[error(
-        "--test-clock lets every request move the time by which leases and grace end; it is for tests, and taken only beside --insecure"
+        "--test-clock lets any request advance the clock that expires leases and grace periods; it is only for tests, and requires --insecure"
     )]
     TestClock,
 }
 
 impl Settings {
-    /// Completes what switches and variables say with the file and the defaults.
+    /// Merges flags and environment variables with the configuration file and the defaults, and validates the result.
     ///
     /// # Errors
-    /// [`ConfigError`]: the file, a missing or wrong value, or a listener that others can reach.
+    /// [`ConfigError`]: an unusable file, a missing or invalid value, or an unprotected listener that other hosts can reach.
     pub fn resolve(flags: ServeFlags) -> Result<Self, ConfigError> {
         let told = match &flags.config {
             None => flags,
@@ -190,7 +190,7 @@ impl Settings {
         let allow_plain = told.allow_plain.unwrap_or(false);
         if allow_plain && tls.is_none() && peer_tls.is_none() {
             return Err(ConfigError::Contradiction(
-                "allow-plain is given without certificates; it says that who has none is let in, too",
+                "allow-plain is set without certificates; it only makes TLS ports accept plaintext too",
             ));
         }
         if !told.insecure.unwrap_or(false) {
@@ -345,8 +345,8 @@ fn limits(
     Ok(limits)
 }
 
-/// The listener's own address where it is one; behind `0.0.0.0` and `[::]`, the host that the other
-/// members use for this node.
+/// The default for `--advertise`: the listener's address or, for `0.0.0.0` and `[::]`, the host that the other members use for this
+/// node.
 fn advertise_default(is_secure: bool, listen: SocketAddr, host: Option<&str>) -> String {
     let scheme = if is_secure { "https" } else { "http" };
     if listen.ip().is_unspecified()
@@ -376,7 +376,7 @@ fn out_of_bounds(
     }
 }
 
-/// The variable of a switch: `node-id` is `IPAMD_NODE_ID`.
+/// The environment variable of a flag: `node-id` is `IPAMD_NODE_ID`.
 fn variable(switch: &str) -> String {
     format!("IPAMD_{}", switch.to_ascii_uppercase().replace('-', "_"))
 }

@@ -3,7 +3,7 @@
 use super::service::Pods;
 use super::{ConfigError, HeadlessService, Members, ServeFlags, out_of_bounds, required};
 
-/// Most members of a first formation: each write waits for a majority of them.
+/// Maximum number of initial members. Each write waits for a majority of them.
 const REPLICAS_MAX: u64 = 9;
 
 /// This node's place among the members.
@@ -22,15 +22,15 @@ impl NodeIdentity {
         }
         if told.ordinals_start.is_some() && told.cluster_dns.is_none() {
             return Err(ConfigError::Contradiction(
-                "ordinals-start is given without cluster-dns; it tells the number of the first pod",
+                "ordinals-start is set without cluster-dns; it gives the ordinal of the first pod of a StatefulSet",
             ));
         }
         match (&told.cluster_dns, &told.cluster, told.replicas) {
             (Some(_), Some(_), _) => Err(ConfigError::Contradiction(
-                "cluster and cluster-dns are both given; name the members by one of them",
+                "cluster and cluster-dns are both set; use only one of them",
             )),
             (None, _, Some(_)) => Err(ConfigError::Contradiction(
-                "replicas is given without cluster-dns; give both, or name the members with --cluster",
+                "replicas is set without cluster-dns; set both, or list the members with --cluster",
             )),
             (Some(service), None, replicas) => {
                 let start = told.ordinals_start.unwrap_or(0);
@@ -71,7 +71,7 @@ impl NodeIdentity {
         };
         if by_name.is_some_and(|by_name| by_name != node_id) {
             return Err(ConfigError::Contradiction(
-                "node-id is not the ordinal in the host name plus 1, under which the other pods reach this one; leave it out, or name the members with --cluster",
+                "node-id must be the ordinal in the host name plus 1, because the other pods expect that id; leave it out, or list the members with --cluster",
             ));
         }
         Ok(Self {

@@ -8,8 +8,7 @@ use std::str::FromStr;
 
 use super::members::{Members, host_and_port};
 
-/// A headless service and the port at which its pods hear each other, as the operator gives it:
-/// `NAME:PORT`.
+/// A headless service and the peer port of its pods: `NAME:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Deserialize)]
 #[serde(try_from = "String")]
 pub struct HeadlessService {
@@ -19,7 +18,7 @@ pub struct HeadlessService {
 
 /// The text is not a service and a port.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` {problem}; allowed is NAME:PORT, such as ipamd.default.svc.cluster.local:7401")]
+#[error("`{text}` {problem}; expected NAME:PORT, such as ipamd.default.svc.cluster.local:7401")]
 pub struct InvalidService {
     text: String,
     problem: &'static str,

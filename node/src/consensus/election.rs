@@ -68,7 +68,7 @@ impl ElectionTimer {
                         node = self.node_id,
                         term = seen.term,
                         silent_ms,
-                        "standing for election"
+                        "starting an election"
                     );
                     if self.consensus.elect().await.is_err() {
                         return;

@@ -13,7 +13,7 @@ use super::{Consensus, Stopped};
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum ChangeError {
     /// An earlier change is not committed yet.
-    #[error("an earlier change is under way")]
+    #[error("an earlier change is in progress")]
     InProgress,
     /// The change contradicts the membership.
     #[error("{0}")]

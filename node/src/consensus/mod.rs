@@ -391,7 +391,7 @@ impl Consensus {
     /// Ends Raft on this node.
     pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::error!(%error, "Raft ended badly");
+            tracing::error!(%error, "Raft did not shut down cleanly");
         }
     }
 }

@@ -309,7 +309,7 @@ impl Way {
     /// could get nothing committed, and whoever hears it would elect no other.
     async fn append(&self, append: Append, limit: Duration) -> Result<AppendReply, CallError> {
         if append.entries.is_empty() && self.stalls() {
-            return Err(CallError::NotSent("this node's disk stalls".to_owned()));
+            return Err(CallError::NotSent("this node's disk is stalled".to_owned()));
         }
         let sent = Instant::now();
         let deadline = sent + limit;
@@ -370,7 +370,7 @@ fn matched(reply: &AppendReply, last: Option<LogIdRecord>) -> Option<LogIdRecord
 fn unexpected(reply: &Reply) -> CallError {
     let reason = match reply {
         Reply::Unable { reason } => reason.clone(),
-        _ => "the reply is to something else".to_owned(),
+        _ => "unexpected reply type".to_owned(),
     };
     CallError::NoReply(reason)
 }

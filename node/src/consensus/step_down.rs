@@ -45,7 +45,9 @@ impl StepDown {
             let stalled = synced.under_way() > timers.sync_max();
             if stalled != was_stalled {
                 if stalled {
-                    tracing::warn!("the disk takes longer for a write or a sync than an election");
+                    tracing::warn!(
+                        "a disk write or sync is taking longer than the election timeout"
+                    );
                 }
                 self.change(|reasons| reasons.stalled = stalled);
                 was_stalled = stalled;

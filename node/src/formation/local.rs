@@ -100,7 +100,7 @@ impl LocalNode {
     pub(crate) fn note_version(&self) {
         let noted = self.directory.note_version(self.applied.version());
         if let Err(error) = noted {
-            tracing::warn!(%error, "the data directory does not say yet which version of the state it has");
+            tracing::warn!(%error, "cannot record the active state version in the data directory");
         }
     }
 
@@ -180,7 +180,7 @@ impl Local for LocalNode {
         if before == Some(cluster) {
             return Ok(());
         }
-        tracing::info!(cluster = %format_args!("{cluster:032x}"), node = self.node_id, "this directory belongs to a cluster now");
+        tracing::info!(cluster = %format_args!("{cluster:032x}"), node = self.node_id, "the data directory has joined a cluster");
         self.cluster.send_replace(Some(cluster));
         Ok(())
     }

@@ -147,14 +147,14 @@ impl Formation {
         }
         if !missing.is_empty() {
             return Err(format!(
-                "waiting for every named member to start: {}",
+                "waiting for all initial members to start: {}",
                 missing.join("; ")
             ));
         }
         let named: Vec<u64> = self.named.keys().copied().collect();
         if let Some(card) = cards.iter().find(|card| card.named != named) {
             return Err(format!(
-                "node {} was told of the members {:?}, this node of {named:?}; give all of them the same list",
+                "node {} is configured with the members {:?}, but this node with {named:?}; give all nodes the same list",
                 card.node, card.named
             ));
         }
@@ -188,7 +188,7 @@ impl Formation {
             Ok(Some(cluster)) => cluster,
             Ok(None) => {
                 return Ok(Some(
-                    "taken into a cluster; waiting for its leader".to_owned(),
+                    "added to a cluster; waiting for its leader".to_owned(),
                 ));
             }
             Err(error) => {
@@ -257,7 +257,7 @@ fn not_named(me: u64, named: &BTreeMap<u64, String>) -> String {
         _ => String::new(),
     };
     format!(
-        "node {me} is not named for a first formation; {}{other_cause}",
+        "node {me} is not one of the initial members; {}{other_cause}",
         way_in(me)
     )
 }

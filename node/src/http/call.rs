@@ -127,7 +127,7 @@ impl Call {
             Ok(text) => Ok(Some(text)),
             Err(_) => Err(Problem::invalid_parameter(
                 name,
-                "has other bytes than printable ASCII",
+                "contains bytes other than printable ASCII",
                 "printable ASCII",
             )),
         }
@@ -303,7 +303,7 @@ async fn read_body(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut joined = BytesMut::new();
     while let Some(frame) = body.frame().await {
         let Ok(frame) = frame else {
-            return Err(Problem::invalid_json("the body broke off"));
+            return Err(Problem::invalid_json("the body is incomplete"));
         };
         let Ok(data) = frame.into_data() else {
             continue;

@@ -62,7 +62,7 @@ fn refused(kind: &LogThrottle, from: SocketAddr, reason: impl Display) {
 
 /// The answer to HTTP on a port of HTTPS.
 fn speaks_https() -> String {
-    let detail = "This port speaks HTTPS: begin the URL with https.";
+    let detail = "This port requires HTTPS: use an https:// URL.";
     let problem = serde_json::to_string(&Problem::new(Code::InvalidParameter, detail));
     let body = problem.unwrap_or_default();
     format!(
@@ -128,7 +128,7 @@ pub(super) async fn run(
     {
         tracing::warn!(
             connections = tasks.len(),
-            "connections did not end in time and are cut off"
+            "closing connections that did not finish in time"
         );
     }
     tasks.shutdown().await;
@@ -200,7 +200,7 @@ async fn opened(
             None
         }
         Err(Refused::Plain(mut stream)) => {
-            refused(&refusals.protocol, from, "it speaks without TLS");
+            refused(&refusals.protocol, from, "it does not use TLS");
             let told = stream.write_all(speaks_https().as_bytes()).await;
             if told.is_ok() && stream.shutdown().await.is_ok() {
                 // Closed with something unread, the connection would be reset, and the answer lost.
@@ -268,7 +268,7 @@ async fn serve(
                 let error = error.downcast_ref::<hyper::Error>();
                 let is_no_http = error.is_some_and(|error| error.is_parse() && !error.is_parse_too_large());
                 if is_no_http && is_plain && !has_asked.load(Ordering::Relaxed) {
-                    refused(&refusals.protocol, from, "it does not speak HTTP; for HTTPS a node needs --tls-cert");
+                    refused(&refusals.protocol, from, "it did not send HTTP; to serve HTTPS, start the node with --tls-cert");
                 }
             }
         }

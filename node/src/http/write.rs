@@ -189,7 +189,7 @@ fn undecided(error: &ProposeError) -> Problem {
         ProposeError::TooLarge { limit, .. } => Problem::too_large(*limit),
         ProposeError::Stopping => Problem::stopping(),
         ProposeError::NotActive { needed, active } => Problem::version_refused(format!(
-            "This needs version {needed} of the state, and version {active} is active. Run `ipamctl cluster upgrade`."
+            "This needs state version {needed}, but version {active} is active. Run `ipamctl cluster upgrade`."
         )),
     }
 }

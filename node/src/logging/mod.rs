@@ -25,14 +25,14 @@ pub const AUDIT: &str = "ipamd::audit";
 /// So long after a write the next one follows.
 const REST: Duration = Duration::from_millis(10);
 
-/// Form of the log.
+/// The log format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -41,7 +41,7 @@ pub enum LogFormat {
 pub enum LogError {
     /// The filter has another syntax.
     #[error(
-        "log-filter is `{filter}`, which is not a filter; allowed are levels and targets such as `info` or `warn,node=debug`"
+        "log-filter is `{filter}`, which is not a valid filter; expected levels and targets such as `info` or `warn,node=debug`"
     )]
     Filter {
         /// As given.
@@ -54,7 +54,7 @@ pub enum LogError {
     StartedTwice(#[source] tracing_subscriber::util::TryInitError),
 }
 
-/// Where the thread writes that writes. It rests after each write: a line then wakes nobody while others come.
+/// A buffered stderr for the log thread. It pauses after each write, so that lines arriving meanwhile do not wake it.
 struct Gathered(BufWriter<Stderr>);
 
 impl Write for Gathered {

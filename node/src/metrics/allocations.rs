@@ -171,12 +171,12 @@ fn allocations(
 pub(super) fn describe() {
     metrics::describe_counter!(
         ALLOCATIONS,
-        "Claims answered by this node; reason is the problem's code."
+        "Claim requests handled by this node; the reason label is the error code."
     );
-    metrics::describe_counter!(RELEASES, "Blocks given back through this node.");
+    metrics::describe_counter!(RELEASES, "Blocks released through this node.");
     metrics::describe_histogram!(
         LATENCY,
         Unit::Seconds,
-        "Time from a claim's arrival to its answer."
+        "Time from receiving a claim request to sending its response."
     );
 }

@@ -17,10 +17,13 @@ pub(crate) fn set(reach: &Reach, ahead_ms: Option<u64>) {
 }
 
 pub(super) fn describe() {
-    metrics::describe_gauge!(OLDEST, "The Unix time to which the history reaches back.");
+    metrics::describe_gauge!(
+        OLDEST,
+        "Start of the retained history, as a Unix timestamp."
+    );
     metrics::describe_gauge!(
         SHORTFALL,
-        "By how much the limits on the number and size of events cut the history below its configured age."
+        "How much shorter the history is than its configured age, because of the limits on event count and size."
     );
     metrics::describe_gauge!(
         AHEAD,

@@ -84,16 +84,19 @@ pub(crate) fn anonymous() {
 pub(super) fn describe() {
     metrics::describe_counter!(
         ANONYMOUS,
-        "Requests without a token that counts, let in while access control is off."
+        "Requests without a valid token that were accepted because access control is disabled."
     );
     metrics::describe_counter!(
         REQUESTS,
-        "HTTP requests answered by this node, by route and status."
+        "HTTP requests handled by this node, by route and status."
     );
     metrics::describe_histogram!(
         SECONDS,
         Unit::Seconds,
-        "Time from a request's head to its answer."
+        "Time from receiving a request's headers to sending its response."
     );
-    metrics::describe_counter!(CONFLICTS, "Requests answered 409 or 412 by this node.");
+    metrics::describe_counter!(
+        CONFLICTS,
+        "Requests to which this node returned 409 or 412."
+    );
 }

@@ -18,6 +18,6 @@ pub(super) fn describe() {
     );
     metrics::describe_gauge!(
         KEYS,
-        "Signing keys of a JWT issuer that this node has. At 0 it answers that issuer's tokens with 503."
+        "Signing keys loaded for a JWT issuer. At 0, requests with that issuer's tokens get 503."
     );
 }

@@ -27,14 +27,14 @@ pub(crate) fn swept(swept: &Swept) {
 }
 
 pub(super) fn describe() {
-    metrics::describe_counter!(EXPIRATIONS, "Leases that were over.");
+    metrics::describe_counter!(EXPIRATIONS, "Leases that expired.");
     metrics::describe_counter!(
         RECLAIMS,
-        "Kept blocks that are free again: their grace was over, or an operator reclaimed them."
+        "Released blocks that were freed, by the end of their grace period or by an operator."
     );
     metrics::describe_counter!(
         RETURNS,
-        "Blocks that went back to the holder that they were kept for."
+        "Released blocks that were returned to their previous holder."
     );
     // A counter that nothing has happened to is there, and is zero.
     metrics::counter!(EXPIRATIONS).increment(0);

@@ -16,18 +16,24 @@ pub(super) fn describe() {
         LIMIT,
         "This node's memory limit: the smallest of its cgroup's, its resource limits, physical memory and --memory-limit."
     );
-    describe_gauge!(RESIDENT, "Anonymous memory that this process has resident.");
-    describe_gauge!(STATE, "Memory of the state that counts towards the alarm.");
+    describe_gauge!(RESIDENT, "Resident anonymous memory of this process.");
+    describe_gauge!(
+        STATE,
+        "Memory used by the state, as counted for the memory alarm."
+    );
     describe_gauge!(
         STATE_LIMIT,
-        "Memory of the state at which the alarm begins; the voter with the least memory sets it."
+        "State size at which the memory alarm is raised; set by the voter with the least memory."
     );
     describe_gauge!(
         UTILIZATION,
-        "Memory of the state / its limit. At 1 the alarm begins."
+        "State size divided by its limit. The memory alarm is raised at 1."
     );
-    describe_gauge!(HISTORY, "Memory of events and ended allocations.");
-    describe_gauge!(ALARM, "1 while growth is refused with memory_full.");
+    describe_gauge!(HISTORY, "Memory used by events and ended allocations.");
+    describe_gauge!(
+        ALARM,
+        "1 while the memory alarm is active and writes that grow the state are refused with memory_full."
+    );
     describe_gauge!(
         HISTORY_TRIMMED,
         "1 while history is trimmed below its configured size for lack of memory."

@@ -54,7 +54,7 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The process has another recorder of metrics already, or the buckets are wrong.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("the recorder of metrics cannot be installed: {reason}")]
+#[error("the metrics recorder cannot be installed: {reason}")]
 pub struct MetricsError {
     reason: String,
 }

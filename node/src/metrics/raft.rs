@@ -12,57 +12,54 @@ pub(super) fn describe() {
         ),
         (
             "ipam_raft_applied_index",
-            "The last entry that this node has applied.",
+            "Index of the last log entry that this node has applied.",
         ),
         (
             "ipam_raft_checkpoints_wait_for_room",
-            "1 while the disk has no room for a checkpoint or a snapshot of the state.",
+            "1 while the disk has too little free space for a checkpoint or a snapshot.",
         ),
         (
             "ipam_raft_clock_apart_seconds",
-            "How far the clock of this machine is from that of the log.",
+            "Offset between this host's clock and the cluster's time.",
         ),
         (
             "ipam_raft_is_leader",
-            "1 while this node leads and has heard from a majority within 3 s.",
+            "1 while this node is the leader and has heard from a majority within 3 s.",
         ),
         (
             "ipam_raft_last_log_index",
-            "The last entry in this node's log.",
+            "Index of the last entry in this node's log.",
         ),
         (
             "ipam_raft_peer_lag",
             "How many entries each member is behind the leader.",
         ),
-        ("ipam_raft_term", "The term of leadership."),
+        ("ipam_raft_term", "The current Raft term."),
         (
             "ipam_state_damaged",
-            "1 while this node's state is damaged and serves nobody.",
+            "1 while this node's state is damaged and it serves no requests.",
         ),
     ] {
         metrics::describe_gauge!(name, help);
     }
     for (name, help) in [
-        ("ipam_raft_batch_commands", "Commands in an entry."),
+        ("ipam_raft_batch_commands", "Commands per log entry."),
         (
             "ipam_raft_checkpoint_seconds",
-            "How long a checkpoint of the state took.",
+            "Time to write a checkpoint of the state.",
         ),
         (
             "ipam_raft_commit_latency_seconds",
-            "From the proposal of an entry until it was committed.",
+            "Time from proposing a log entry to its commit.",
         ),
-        (
-            "ipam_raft_fsync_seconds",
-            "How long a sync of the log took.",
-        ),
+        ("ipam_raft_fsync_seconds", "Time to sync the log to disk."),
         (
             LOCK,
-            "For how long the state's lock was held by a reader or to apply, or applying waited for it.",
+            "Time for which the state lock was held to read or to apply entries, or was waited for to apply them.",
         ),
         (
             "ipam_raft_snapshot_seconds",
-            "How long a snapshot of the state took.",
+            "Time to write a snapshot of the state.",
         ),
     ] {
         metrics::describe_histogram!(name, help);

@@ -35,27 +35,27 @@ type Gauge = (&'static str, &'static str, fn(&PoolGauges) -> Option<f64>);
 const GAUGES: &[Gauge] = &[
     (
         "ipam_total_blocks",
-        "Blocks of the pool's default length, held and free.",
+        "Capacity of the pool in blocks of its default length, allocated or free.",
         |pool| pool.total_blocks,
     ),
     (
         "ipam_available_blocks",
-        "How many more claims of the default length succeed now.",
+        "Blocks of the pool's default length that can still be claimed.",
         |pool| pool.available_blocks,
     ),
     (
         "ipam_allocated_blocks",
-        "Blocks of any length that claims and child pools hold.",
+        "Blocks of any length allocated to claims and child pools.",
         |pool| Some(pool.allocated_blocks),
     ),
     (
         "ipam_released_blocks",
-        "Blocks that were given back and are within their grace.",
+        "Released blocks that are in their grace period.",
         |pool| Some(pool.released_blocks),
     ),
     (
         "ipam_largest_free_prefix_length",
-        "Length of the largest free block; no sample where nothing is free.",
+        "Prefix length of the largest free block; absent if nothing is free.",
         |pool| pool.largest_free_prefix_length.map(f64::from),
     ),
     (
@@ -70,7 +70,7 @@ const GAUGES: &[Gauge] = &[
     ),
     (
         "ipam_draining",
-        "1 while the pool hands out nothing new because it is drained.",
+        "1 while the pool is draining and accepts no new claims.",
         |pool| pool.draining.map(f64::from),
     ),
 ];
@@ -114,14 +114,10 @@ fn write(
     }
     #[expect(clippy::cast_precision_loss, reason = "samples are floats")]
     for (name, help, value) in [
-        (
-            "ipam_watches",
-            "Watches that are open here.",
-            watches as f64,
-        ),
+        ("ipam_watches", "Open watches on this node.", watches as f64),
         (
             "ipam_watch_lag_revisions",
-            "Revisions that the slowest watch here has yet to be told.",
+            "Revisions by which the slowest watch on this node is behind.",
             watch_lag as f64,
         ),
     ] {

@@ -54,26 +54,26 @@ pub(super) fn describe() {
     let describe = |name, help| metrics::describe_histogram!(name, Unit::Seconds, help);
     describe(
         QUEUE,
-        "Time of a command in this node's queue, for an entry or for a message to the leader.",
+        "Time that a command waits in this node's queue before it is proposed or forwarded to the leader.",
     );
     describe(
         FORWARD,
-        "Time from a message with commands to the leader until its reply.",
+        "Round-trip time of forwarding commands to the leader.",
     );
     describe(
         FORWARDED,
-        "Time that commands of another node's message took on this leader, until all had ended.",
+        "Time that this leader takes to complete all commands in a forwarded message.",
     );
     describe(
         CATCH_UP,
-        "Time from the leader's reply until this node had applied what it answers.",
+        "Time from the leader's reply to a forwarded command until this node has applied that command.",
     );
     describe(
         REPLICATE,
-        "Time from a message with entries to a follower until its reply.",
+        "Round-trip time of sending log entries to a follower.",
     );
     describe(
         APPEND,
-        "Time from entries of a leader until they were in this node's log.",
+        "Time from receiving the leader's entries until they are in this node's log.",
     );
 }

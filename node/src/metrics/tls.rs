@@ -35,7 +35,7 @@ pub(super) fn describe() {
     metrics::describe_gauge!(
         ENDS,
         Unit::Seconds,
-        "When the certificate of a port expires, or the first of its chain does, as a Unix time."
+        "Earliest expiry in a port's certificate chain, as a Unix timestamp."
     );
     metrics::describe_gauge!(
         RELOAD_FAILED,
@@ -43,10 +43,10 @@ pub(super) fn describe() {
     );
     metrics::describe_counter!(
         PLAIN,
-        "Connections without TLS to a port that has it: let in with --allow-plain, else refused."
+        "Plaintext connections to a TLS port: accepted with --allow-plain, otherwise refused."
     );
     metrics::describe_counter!(
         FAILED,
-        "TLS handshakes of clients or peers that failed, on the side that was connected to."
+        "Failed incoming TLS handshakes from clients or peers."
     );
 }

@@ -203,7 +203,7 @@ async fn greet(
         Kind::Refused => Err(DialError::Refused(decode(&answer).map_err(broken)?)),
         _ => Err(broken(io::Error::new(
             io::ErrorKind::InvalidData,
-            "the answer to the hello is something else",
+            "unexpected reply to the handshake",
         ))),
     }
 }
@@ -215,7 +215,7 @@ pub(super) async fn read_one(frames: &mut Frames) -> io::Result<Message> {
     message.ok_or_else(|| {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            "a message of one part was expected",
+            "expected a single-frame message",
         )
     })
 }

@@ -165,7 +165,7 @@ impl Assembler {
         }
         let more = flags & MORE != 0;
         if more && !matches!(kind, Kind::Request | Kind::Reply) {
-            return Err(invalid("a message of this kind has one part"));
+            return Err(invalid("a message of this kind must be a single frame"));
         }
         if more {
             self.bytes += frame.len();

@@ -149,12 +149,12 @@ impl fmt::Display for Refusal {
         match self {
             Refusal::Protocol { min, max } => write!(
                 f,
-                "the peer speaks versions {min} to {max} of the messages between nodes, this node {} to {}; run programs of neighbouring releases",
+                "the peer supports peer protocol versions {min} to {max}, and this node {} to {}; run binaries of adjacent releases",
                 PROTOCOL.0, PROTOCOL.1
             ),
             Refusal::StateVersion { active, known } => write!(
                 f,
-                "the cluster's state has version {active}, and the older program knows up to version {known}; upgrade that node's program"
+                "the cluster's state has version {active}, but the older binary supports only up to version {known}; upgrade that node"
             ),
             Refusal::OtherNode { node } => {
                 write!(
@@ -164,7 +164,7 @@ impl fmt::Display for Refusal {
             }
             Refusal::OtherInstance { node, .. } => write!(
                 f,
-                "node {node} has another data directory than the one that is a member; {}",
+                "node {node} has a different data directory from the one registered for that member; {}",
                 way_back(*node)
             ),
             Refusal::OtherCluster { cluster } => {
@@ -189,7 +189,7 @@ impl fmt::Display for Refusal {
                 member: false,
             } => write!(
                 f,
-                "the cluster {cluster:032x} is formed without node {node}; {}",
+                "the cluster {cluster:032x} was formed without node {node}; {}",
                 way_in(*node)
             ),
             Refusal::NotAMember {

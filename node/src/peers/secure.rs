@@ -147,10 +147,10 @@ async fn opened(
         Ok(Err(Refused::Plain(stream))) => {
             // The connection ends whether or not the peer gets the reason.
             drop(timeout(REFUSAL_MAX, refuse_plaintext(stream)).await);
-            "it speaks without TLS".to_owned()
+            "it does not use TLS".to_owned()
         }
         Ok(Err(Refused::Failed(error))) => error.to_string(),
-        Err(_) => "its handshake took too long".to_owned(),
+        Err(_) => "the TLS handshake timed out".to_owned(),
     };
     if refused.now() {
         tracing::warn!(%from, reason, "a peer was refused");

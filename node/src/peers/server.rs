@@ -102,7 +102,7 @@ impl Server {
         if message.kind != Kind::Hello {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "the first message is no hello",
+                "the first message is not a handshake",
             ));
         }
         let hello: Hello = decode(&message)?;
@@ -260,7 +260,7 @@ fn too_busy(request: &Request) -> Reply {
         }
         Request::DryRun(_) => Reply::TriedOut(ForwardReply::NotProposed(NotProposed::TooBusy)),
         _ => Reply::Unable {
-            reason: "too many requests are being answered".to_owned(),
+            reason: "too many requests are in progress".to_owned(),
         },
     }
 }

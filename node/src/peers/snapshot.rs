@@ -120,7 +120,7 @@ async fn ask(link: &Link, begin: &Request) -> Result<VoteRecord, CallError> {
 fn unexpected(reply: &Reply) -> CallError {
     let reason = match reply {
         Reply::Unable { reason } => reason.clone(),
-        _ => "the reply is to something else".to_owned(),
+        _ => "unexpected reply type".to_owned(),
     };
     CallError::NoReply(reason)
 }
@@ -166,7 +166,7 @@ impl Receiving {
             }
             Request::SnapshotChunk { offset, data } => self.chunk(offset, &data),
             Request::SnapshotEnd { crc } => self.end(crc).await,
-            _ => Err("only a snapshot travels on this connection".to_owned()),
+            _ => Err("this connection is only for a snapshot".to_owned()),
         };
         taken.unwrap_or_else(|reason| {
             self.current = None;
@@ -179,11 +179,11 @@ impl Receiving {
         let incoming = self
             .current
             .as_mut()
-            .ok_or("a chunk came before the beginning")?;
+            .ok_or("a snapshot chunk arrived before the start message")?;
         let end = offset + data.len() as u64;
         if offset != incoming.offset || end > incoming.size {
             return Err(format!(
-                "a chunk at {offset} came where {} was expected",
+                "a snapshot chunk has offset {offset}, expected {}",
                 incoming.offset
             ));
         }
@@ -200,15 +200,15 @@ impl Receiving {
         let incoming = self
             .current
             .take()
-            .ok_or("the end came before the beginning")?;
+            .ok_or("the snapshot's end message arrived before its start message")?;
         if incoming.offset != incoming.size {
             return Err(format!(
-                "{} of {} bytes came",
+                "received {} of {} bytes",
                 incoming.offset, incoming.size
             ));
         }
         if incoming.crc != crc {
-            return Err("the checksum over the whole is wrong".to_owned());
+            return Err("the snapshot's checksum does not match".to_owned());
         }
         let vote = incoming.sink.install().await?;
         Ok(Reply::SnapshotDone { vote })

@@ -51,7 +51,7 @@ impl DedicatedRuntime {
         drop(self.end);
         let joined = tokio::task::spawn_blocking(move || self.thread.join()).await;
         if !matches!(joined, Ok(Ok(()))) {
-            tracing::error!("a runtime's thread ended badly");
+            tracing::error!("a runtime thread panicked");
         }
     }
 }

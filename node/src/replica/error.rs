@@ -13,7 +13,7 @@ pub enum ProposeError {
     NoLeader,
     /// The command was handed to the log and its fate is not known: it may yet happen. The caller
     /// sends the same name again and gets the answer.
-    #[error("the outcome is unknown: the command may yet happen")]
+    #[error("the outcome is unknown: the command may still be applied")]
     OutcomeUnknown,
     /// The command is larger than an entry may be. It was not proposed.
     #[error("the command is {size} bytes encoded, at most {limit} are allowed")]
@@ -24,7 +24,7 @@ pub enum ProposeError {
         limit: u64,
     },
     /// It came with a version of the state that is not switched on. It was not proposed.
-    #[error("this needs version {needed} of the state, and version {active} is active")]
+    #[error("this needs state version {needed}, but version {active} is active")]
     NotActive {
         /// The version that has it.
         needed: u32,
@@ -41,7 +41,7 @@ pub enum ProposeError {
 pub enum UpgradeError {
     /// Some members run a program that does not know it.
     #[error(
-        "{} no newer version of the state than {known}; put the new program on {} first",
+        "{} no state version newer than {known}; install the new binary on {} first",
         knows(nodes),
         each(nodes)
     )]
@@ -53,7 +53,7 @@ pub enum UpgradeError {
     },
     /// Some members did not say what they know.
     #[error(
-        "{} not answer, and every member has to know the new version; start {} or remove {} from the cluster",
+        "{} not answer, and every member must support the new version; start {} or remove {} from the cluster",
         does(nodes),
         each(nodes),
         each(nodes)
@@ -66,7 +66,7 @@ pub enum UpgradeError {
     #[error("no leader within the deadline")]
     NoLeader,
     /// The switch was handed to the log and its fate is not known.
-    #[error("the outcome is unknown: it may yet be switched on")]
+    #[error("the outcome is unknown: the version may still be activated")]
     OutcomeUnknown,
     /// This node is stopping.
     #[error("this node is stopping")]
@@ -100,13 +100,13 @@ pub enum ReadError {
     #[error("no leader within the deadline")]
     NoLeader,
     /// The state here is older than the caller allows.
-    #[error("the state of this node is older than was allowed")]
+    #[error("this node's state is older than the request allows")]
     Stale {
         /// How old it is at most; `None` when nothing is known.
         staleness_ms: Option<u64>,
     },
     /// The state here did not reach the revision that the caller has seen before the deadline.
-    #[error("this node has not reached the revision asked for")]
+    #[error("this node has not reached the requested revision")]
     MinRevisionNotReached {
         /// The revision asked for.
         wanted: u64,
@@ -125,7 +125,7 @@ pub enum MemberError {
     #[error("no leader within the deadline")]
     NoLeader,
     /// The change was handed to the log and its fate is not known.
-    #[error("the outcome is unknown: the change may yet happen")]
+    #[error("the outcome is unknown: the change may still be applied")]
     OutcomeUnknown,
     /// No member has that id.
     #[error("no member has the id {id}")]
@@ -162,7 +162,7 @@ pub enum MemberError {
         reason: String,
     },
     /// It has not taken the leadership over.
-    #[error("node {id} cannot lead: {reason}")]
+    #[error("node {id} cannot become the leader: {reason}")]
     CannotLead {
         /// Its id.
         id: u64,
@@ -170,7 +170,7 @@ pub enum MemberError {
         reason: String,
     },
     /// Another change of the membership is under way.
-    #[error("another change of the membership is under way")]
+    #[error("another membership change is in progress")]
     InProgress,
     /// This node is stopping.
     #[error("this node is stopping")]

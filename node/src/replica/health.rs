@@ -90,7 +90,7 @@ impl Inner {
         health.warnings.extend(self.time_warning());
         health.warnings.extend(self.memory_warnings());
         if let Some(reason) = self.leaves.waits_for() {
-            let warning = format!("this node was told to stop and waits for its turn: {reason}");
+            let warning = format!("this node is waiting for its turn to shut down: {reason}");
             health.warnings.push(warning);
         }
         if let Situation::Waiting(reason) = &*self.situation.borrow() {
@@ -145,7 +145,9 @@ impl Inner {
         let error = self.peers.refused(id)?;
         Some(if has_lost_its_data(&error) && self.is_majority_lost() {
             // The usual advice, `cluster replace`, needs a leader.
-            format!("node {id} has another data directory than the one that is a member")
+            format!(
+                "node {id} has a different data directory from the one registered for that member"
+            )
         } else {
             error.to_string()
         })
@@ -175,7 +177,7 @@ fn unconfirmed(leader: Option<u64>, age: Duration) -> String {
     let seconds = age.as_secs_f64();
     match leader {
         Some(leader) => format!(
-            "behind, or no leader: node {leader} has not confirmed this state for {seconds:.1} s"
+            "this node is behind or has no leader: node {leader} has not confirmed its state for {seconds:.1} s"
         ),
         None => format!("no leader with a quorum for {seconds:.1} s"),
     }

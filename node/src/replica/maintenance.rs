@@ -156,7 +156,7 @@ impl Inner {
         if now_apart && !*apart {
             tracing::warn!(
                 seconds,
-                "this node's wall clock is apart from the majority's"
+                "this node's wall clock differs from the majority's"
             );
         }
         *apart = now_apart;

@@ -174,7 +174,7 @@ impl Inner {
             Ok(Some(reply)) => reply,
             Ok(None) => MemberReply::OutcomeUnknown,
             Err(error) => {
-                tracing::error!(%error, "a change of the membership ended on a bug");
+                tracing::error!(%error, "a membership change panicked");
                 MemberReply::OutcomeUnknown
             }
         }
@@ -210,7 +210,7 @@ impl Inner {
             return MemberReply::NotLeader;
         }
         MemberReply::WouldLoseQuorum {
-            reason: "this node leads, and no other voter has taken the leadership over; try again"
+            reason: "this node is the leader, and leadership could not be transferred to another voter; try again"
                 .to_owned(),
         }
     }

@@ -313,7 +313,7 @@ impl Report {
         let (used, limit) = (ByteSize(used), ByteSize(limit));
         let history = ByteSize(self.budget.history_bytes_max(self.used));
         let node = self.budget.node;
-        let fill = format!("the state takes {used} of the {limit} that node {node} has room for");
+        let fill = format!("the state uses {used} of the {limit} available on node {node}");
         let (meanwhile, remedy) = if self.is_replicated {
             let trimmed = format!(" and history is trimmed to {history}");
             (trimmed, "release claims or give that node more memory")

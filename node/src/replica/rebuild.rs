@@ -110,7 +110,7 @@ impl Inner {
         }
         match reply {
             Ok(Reply::StateRebuild(rebuilding)) => Ok(rebuilding),
-            Ok(_) => Err(unreachable("the reply is to something else".to_owned())),
+            Ok(_) => Err(unreachable("unexpected reply type".to_owned())),
             Err(error) => Err(unreachable(error.to_string())),
         }
     }
@@ -123,7 +123,7 @@ impl Inner {
         match probe_member(self.peers.net().as_ref(), self.local.as_ref(), node, member).await {
             Ok(welcome) if welcome.card.protocol_max >= protocol => Ok(()),
             Ok(_) => Err(format!(
-                "node {node} runs an older program, which cannot do this; upgrade it first"
+                "node {node} runs an older version that does not support this; upgrade it first"
             )),
             Err(error) => Err(format!("node {node} does not answer: {error}")),
         }
@@ -151,7 +151,7 @@ impl Inner {
                         let ended =
                             ended.unwrap_or_else(|| Err("this node is stopping".to_owned()));
                         if let Err(reason) = &ended {
-                            tracing::warn!(%reason, "the state was not made anew");
+                            tracing::warn!(%reason, "the state rebuild failed");
                         }
                         *inner.rebuild.0.lock() = Stage::Ended(ended);
                     },
@@ -174,8 +174,8 @@ impl Inner {
         self.speaks(leader, protocol).await?;
         let kept = self.state_keep().await;
         let kept =
-            kept.map_err(|error| format!("its state could not be kept as a backup: {error}"))?;
-        tracing::info!(from = leader, previous_state = %kept.display(), "the state is made anew from another node's");
+            kept.map_err(|error| format!("its old state could not be saved as a backup: {error}"))?;
+        tracing::info!(from = leader, previous_state = %kept.display(), "rebuilding the state from another node");
         *self.rebuild.0.lock() = Stage::UnderWay;
         let sent = link.call(&request, Instant::now() + SENT_WITHIN);
         match sent.await {
@@ -186,7 +186,7 @@ impl Inner {
             Ok(Reply::Unable { reason }) => {
                 Err(format!("node {leader} could not send its state: {reason}"))
             }
-            Ok(_) => Err("the reply is to something else".to_owned()),
+            Ok(_) => Err("unexpected reply type".to_owned()),
             Err(error) => Err(format!("node {leader} did not send its state: {error}")),
         }
     }
@@ -209,7 +209,7 @@ impl Inner {
         }
         match self.router.route() {
             Route::Peer(leader, link) => Ok((leader, link, Request::StateSend)),
-            Route::Me(_) => Err("this node leads, and only another one has a state to send; have another one lead, or add members".to_owned()),
+            Route::Me(_) => Err("this node is the leader, and a rebuild needs the state of another leader; transfer leadership first, or add members".to_owned()),
             Route::Nobody => Err("there is no leader to ask for its state".to_owned()),
         }
     }
@@ -246,7 +246,7 @@ impl Inner {
             Ok(Ok(())) => Reply::StateSent,
             Ok(Err(reason)) => Reply::Unable { reason },
             Err(_) => Reply::Unable {
-                reason: "it took too long".to_owned(),
+                reason: "it timed out".to_owned(),
             },
         }
     }

@@ -82,7 +82,7 @@ impl Service for PeerService {
             // Not by way of openraft, for which a full disk is the end.
             let file = store
                 .snapshot_create()
-                .map_err(|error| unable(&format!("no room for a snapshot: {error}")))?;
+                .map_err(|error| unable(&format!("no disk space for a snapshot: {error}")))?;
             let meta = meta.into();
             Ok(if rebuilds {
                 Box::new(StateSink {
@@ -205,7 +205,7 @@ impl Inner {
             Request::SnapshotBegin { .. }
             | Request::SnapshotChunk { .. }
             | Request::SnapshotEnd { .. } => {
-                unable("a snapshot travels on a connection of its own")
+                unable("a snapshot must be sent on its own connection")
             }
             Request::DigestAfter { index } => {
                 Reply::DigestAfter(self.answer_digest_after(index).await)

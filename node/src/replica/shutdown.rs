@@ -82,7 +82,7 @@ impl Inner {
     ) -> bool {
         assert!(
             turn.is_some() || self.leaving.is_cancelled(),
-            "a node that stays hands over in turn with changes of the membership"
+            "unless the node is stopping, a leadership transfer holds the membership lock"
         );
         let before = self.consensus.leadership().borrow().clone();
         if !before.is_me {
@@ -132,10 +132,10 @@ impl Inner {
         let why = match asked.await {
             Ok(Reply::TakingOver) => return true,
             Ok(Reply::Unable { reason }) => reason,
-            Ok(_) => "the reply is to something else".to_owned(),
+            Ok(_) => "unexpected reply type".to_owned(),
             Err(error) => error.to_string(),
         };
-        tracing::info!(to = heir.node, reason = %why, "the leadership was not taken over by this node");
+        tracing::info!(to = heir.node, reason = %why, "the target node did not accept the leadership transfer");
         false
     }
 
@@ -155,7 +155,7 @@ impl Inner {
                 heard.is_some_and(|heard| heard.elapsed() < SILENCE_MAX)
             });
             if !may_lead || Instant::now() >= until {
-                tracing::warn!("no other node has taken the leadership over");
+                tracing::warn!("leadership could not be transferred to any other node");
                 return false;
             }
             sleep(LOOK_AGAIN).await;
@@ -168,7 +168,7 @@ impl Inner {
         self.stop.cancel();
         self.tasks.close();
         if timeout(END_MAX, self.tasks.wait()).await.is_err() {
-            tracing::warn!("Raft, or a task, did not end in time");
+            tracing::warn!("Raft or a background task did not stop in time");
         }
         self.store_close().await;
         let own_runtime = self.own_runtime.lock().take();
@@ -185,12 +185,12 @@ impl Inner {
         };
         if timeout(CHECKPOINT_MAX, control.checkpoint()).await.is_err() {
             tracing::warn!(
-                "the last checkpoint did not end in time; the next start replays more of the log"
+                "the final checkpoint did not finish in time; the next start replays more of the log"
             );
         }
         drop(control);
         if timeout(END_MAX, tasks.stopped()).await.is_err() {
-            tracing::warn!("the store did not end in time");
+            tracing::warn!("the store did not close in time");
         }
     }
 }

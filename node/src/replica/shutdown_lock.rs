@@ -123,7 +123,7 @@ impl Inner {
         let until = Instant::now() + longest;
         while let Some(reason) = self.ask_to_leave().await {
             if Instant::now() >= until {
-                tracing::warn!(%reason, "stopping all the same: this node has waited for as long as it may");
+                tracing::warn!(%reason, "stopping anyway: --stop-wait-ms has elapsed");
                 break;
             }
             self.leaves.wait_for(reason);
@@ -159,7 +159,7 @@ impl Inner {
                     .await
                 {
                     Ok(Reply::MayLeave { wait_for }) => wait_for,
-                    Ok(_) | Err(_) => Some(format!("node {leader}, which leads, does not answer")),
+                    Ok(_) | Err(_) => Some(format!("the leader, node {leader}, does not answer")),
                 }
             }
         }
@@ -182,7 +182,7 @@ impl Inner {
     pub(super) fn answer_leave(&self, node: u64) -> Option<String> {
         let standing = self.consensus.standing();
         if !standing.leadership.is_me {
-            return Some("another node leads now".to_owned());
+            return Some("the leader has changed".to_owned());
         }
         let mut voters = standing.members.voter_ids();
         if !voters.remove(&node) {

@@ -280,7 +280,7 @@ impl Runner {
         let guarded = async move {
             // After a panic nothing of the task is used again.
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
-                crashed.send_replace(Some(format!("the task `{name}` stopped on a bug")));
+                crashed.send_replace(Some(format!("the task `{name}` panicked")));
             }
         };
         self.tasks.spawn_on(guarded, &self.runtime);

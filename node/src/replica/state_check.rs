@@ -72,7 +72,7 @@ pub(super) enum Damage {
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Records => f.write_str("a record in memory is not what was written there"),
+            Self::Records => f.write_str("a record in memory is corrupt"),
             Self::Differs {
                 index,
                 ours,
@@ -183,7 +183,10 @@ impl Inner {
         }
         if damage.is_some() {
             self.check.set(damage);
-            tracing::error!(reason = self.damage(), "this node serves nobody");
+            tracing::error!(
+                reason = self.damage(),
+                "this node has stopped serving requests"
+            );
         } else {
             self.check.set(None);
         }
@@ -194,7 +197,10 @@ impl Inner {
         let is_new = self.check.diverged().is_none();
         self.check.set(Some(Damage::Diverged { leader, index }));
         if is_new {
-            tracing::error!(reason = self.damage(), "this node serves nobody");
+            tracing::error!(
+                reason = self.damage(),
+                "this node has stopped serving requests"
+            );
         }
     }
 
@@ -215,7 +221,7 @@ impl Inner {
             "restart this node, which reads its state from the disk".to_owned()
         };
         Some(format!(
-            "the state of node {node} is damaged, and nobody is served from it: {damage}; {way_out}"
+            "the state of node {node} is damaged, and it serves no requests: {damage}; {way_out}"
         ))
     }
 
@@ -301,7 +307,9 @@ impl Inner {
             self.hand_over(Some(&turn)).await
         };
         if timeout(HAND_OVER_MAX, handing_over).await.is_err() {
-            tracing::warn!("no other node takes the lead from this one, whose state is damaged");
+            tracing::warn!(
+                "this node's state is damaged, but leadership could not be transferred to another node"
+            );
         }
         // Handing over lets commands go again.
         self.batcher.hold(true);

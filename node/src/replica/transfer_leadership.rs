@@ -43,7 +43,7 @@ impl Inner {
                 let card = self.peers.card(leader);
                 if card.is_some_and(|card| card.protocol_max < ASKED_SINCE) {
                     return Err(refused(
-                        "the node that leads runs an older program; stop that one, and another leads",
+                        "the leader runs an older version that cannot transfer leadership; stop it, and another node is elected",
                     ));
                 }
                 let asked = link.call(&Request::Lead { node }, deadline).await;
@@ -70,16 +70,16 @@ impl Inner {
         let Ok(turn) =
             timeout_at(Instant::now() + Duration::from_secs(1), self.members.turn()).await
         else {
-            return unable("a change of the membership is under way");
+            return unable("a membership change is in progress");
         };
         let mut others: BTreeSet<u64> = self.consensus.standing().members.voter_ids();
         if !others.remove(&node) {
-            return unable("it does not vote");
+            return unable("it is not a voter");
         }
         if self.hand_over_but(others, Some(&turn)).await {
             Reply::TakingOver
         } else {
-            unable("it has not taken over; see whether it answers and has caught up")
+            unable("it did not take over; check that it is reachable and has caught up")
         }
     }
 }

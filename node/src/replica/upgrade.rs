@@ -36,11 +36,7 @@ impl Inner {
         for version in before + 1..=rules::NEWEST {
             self.activate(version, deadline).await?;
         }
-        tracing::info!(
-            before,
-            now = rules::NEWEST,
-            "a new version of the state is active"
-        );
+        tracing::info!(before, now = rules::NEWEST, "a new state version is active");
         Ok(before)
     }
 

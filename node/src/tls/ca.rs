@@ -15,13 +15,13 @@ use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::provider::provider;
 
-/// The authority's name in its certificates.
+/// The CA's common name.
 const AUTHORITY: &str = "ipamd authority";
-/// Clocks of machines differ by so much at most, so that a new certificate counts everywhere.
+/// Allowance for clock skew: certificates are backdated by this much, so that a new one is valid on every host.
 const CLOCKS_DIFFER: i64 = 3_600;
 const DAY: i64 = 86_400;
 
-/// For how long a certificate counts.
+/// A certificate's validity period.
 #[derive(Debug, Clone, Copy)]
 struct Span {
     /// Unix time.
@@ -32,52 +32,52 @@ struct Span {
 /// What `ipamd cert` makes.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Make {
-    /// Make an authority: DIR/ca.crt, which everyone may see, and DIR/ca.key, which signs
+    /// Create a CA: the public certificate DIR/ca.crt and the private key DIR/ca.key
     Ca {
-        /// The authority's folder; made if it is not there
+        /// The CA's directory; created if it does not exist
         #[arg(value_name = "DIR")]
         authority: PathBuf,
-        /// How long it counts
+        /// Validity period in days
         #[arg(long, value_name = "DAYS", default_value_t = 3_650, value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
-    /// Make a node's certificate, for its clients and its peers: the folder DIR/NAME
+    /// Create a node's certificate in DIR/NAME, for both HTTPS and peer connections
     Node {
-        /// The authority's folder
+        /// The CA's directory
         #[arg(value_name = "DIR")]
         authority: PathBuf,
-        /// Name of the node, and of the folder
+        /// Name of the node, and of its directory
         #[arg(value_name = "NAME")]
         name: String,
-        /// A host name or address by which clients or peers reach it, such as ipamd-0.peers.ipam.svc or *.peers.ipam.svc
+        /// A host name or address at which clients or peers reach the node, such as ipamd-0.peers.ipam.svc or *.peers.ipam.svc
         #[arg(long, value_name = "HOST", required = true, value_parser = host)]
         host: Vec<String>,
-        /// How long it counts
+        /// Validity period in days
         #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
         days: u32,
     },
-    /// Make a client's certificate: the folder DIR/NAME
+    /// Create a client certificate in DIR/NAME
     Client {
-        /// The authority's folder
+        /// The CA's directory
         #[arg(value_name = "DIR")]
         authority: PathBuf,
-        /// Name of the client, and of the folder
+        /// Name of the client, and of its directory
         #[arg(value_name = "NAME")]
         name: String,
-        /// How long it counts
+        /// Validity period in days
         #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
         days: u32,
     },
 }
 
-/// Why nothing was made.
+/// Why no CA or certificate was created.
 #[derive(Debug, thiserror::Error)]
 pub enum CaError {
-    /// Its certificates would count no more.
-    #[error("{} is there already; name another folder, or remove it if nothing uses it", .0.display())]
+    /// A CA already exists. Replacing it would invalidate its certificates.
+    #[error("{} already exists; choose another directory, or remove it if nothing uses it", .0.display())]
     There(PathBuf),
     /// There is no authority in the folder.
-    #[error("cannot read {}; `ipamd cert ca {}` makes an authority", path.display(), folder.display())]
+    #[error("cannot read {}; create a CA with `ipamd cert ca {}`", path.display(), folder.display())]
     NoAuthority {
         /// The file that is not there.
         path: PathBuf,
@@ -87,13 +87,13 @@ pub enum CaError {
         source: io::Error,
     },
     /// The certificate is not that of the key, or not one of ours.
-    #[error("{} and ca.key beside it are no authority that `ipamd cert ca` made; with another authority, use its own tools", .0.display())]
+    #[error("{} and its ca.key were not created by `ipamd cert ca`; for another CA, use that CA's own tools", .0.display())]
     OtherAuthority(PathBuf),
     /// The name cannot be a folder's.
-    #[error("{0:?} is no name; use letters, digits, `.`, `-` and `_`")]
+    #[error("{0:?} is not a valid name; use letters, digits, `.`, `-` and `_`")]
     Name(String),
     /// A host or the authority cannot stand in a certificate.
-    #[error("no certificate can be made")]
+    #[error("cannot create the certificate")]
     Certificate(#[from] rcgen::Error),
     /// A file cannot be written.
     #[error("cannot write {}", path.display())]
@@ -105,13 +105,16 @@ pub enum CaError {
     },
 }
 
-/// What stands before a port in a URL, which certificates do not name.
+/// Checks that a host has no scheme or port, which a certificate cannot contain.
 fn host(text: &str) -> Result<String, String> {
     let is_address = text.parse::<std::net::IpAddr>().is_ok();
     if is_address || !text.contains(['/', ':', ' ']) {
         Ok(text.to_owned())
     } else {
-        Err("a host name or an address alone, without https:// and without a port".to_owned())
+        Err(
+            "expected only a host name or an address, without https:// and without a port"
+                .to_owned(),
+        )
     }
 }
 
@@ -166,12 +169,11 @@ fn make_authority(folder: &Path, span: Span) -> Result<String, CaError> {
     write(&certificate, &made.pem(), false)?;
     let folder = folder.display();
     Ok(format!(
-        "{folder} is an authority. Keep {folder}/ca.key where no node is. Make certificates with\n  \
-         ipamd cert node {folder} node-1 --host HOST\n"
+        "Created a CA in {folder}. Keep {folder}/ca.key off the nodes. Create certificates with\n  ipamd cert node {folder} node-1 --host HOST\n"
     ))
 }
 
-/// Makes the folder of a certificate that the authority has signed. One that is there gets a new certificate.
+/// Creates a directory with a certificate signed by the CA, replacing any existing certificate.
 fn signed(
     authority: &Path,
     name: &str,
@@ -210,7 +212,7 @@ fn signed(
     Ok(folder)
 }
 
-/// Whether a client's or node's certificate is believed where this authority is.
+/// Whether a certificate verifies against this CA.
 fn is_of(certificate: &CertificateDer<'_>, authority: &[u8]) -> bool {
     let Ok(authority) = CertificateDer::from_pem_slice(authority) else {
         return false;
@@ -245,7 +247,7 @@ fn lasting(mut wanted: CertificateParams, name: &str, span: Span) -> Certificate
     wanted
 }
 
-/// Writes a file that is there whole or as before; a key is its owner's alone.
+/// Writes a file atomically. A key is readable only by its owner.
 fn write(path: &Path, text: &str, is_key: bool) -> Result<(), CaError> {
     let written = || {
         if let Some(folder) = path.parent() {

@@ -49,7 +49,7 @@ pub enum TlsError {
         error: io::Error,
     },
     /// A file has something else in it.
-    #[error("{} has no {what} in PEM form, which begins with `-----BEGIN`", path.display())]
+    #[error("{} has no {what} in PEM format, which begins with `-----BEGIN`", path.display())]
     Missing {
         /// The file.
         path: PathBuf,
@@ -65,7 +65,7 @@ pub enum TlsError {
         reason: &'static str,
     },
     /// The two belong to different pairs.
-    #[error("the key in {} is not that of the certificate in {}", key.display(), certificate.display())]
+    #[error("the key in {} does not match the certificate in {}", key.display(), certificate.display())]
     OtherKey {
         /// The certificate.
         certificate: PathBuf,

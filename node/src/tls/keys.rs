@@ -178,7 +178,7 @@ impl Keys {
             });
         }
         *self.loaded.write() = Arc::new(loaded);
-        tracing::info!(port = self.port.name(), "new certificates");
+        tracing::info!(port = self.port.name(), "certificates reloaded");
         Ok(())
     }
 
@@ -311,7 +311,7 @@ fn server_config(
     let Some(roots) = roots else {
         return match port {
             Port::Http => Ok(builder.with_no_client_auth()),
-            Port::Peers => Err("peers need an authority; name it with --peer-ca".to_owned()),
+            Port::Peers => Err("peer TLS needs a CA certificate; set --peer-ca".to_owned()),
         };
     };
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);

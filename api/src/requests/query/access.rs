@@ -1,4 +1,4 @@
-//! Parameters of the lists of tokens, bindings and changes.
+//! Query parameters of the token, binding and audit log lists.
 
 use allocator::access::CredentialKind;
 use allocator::history::ChangeFilter;

@@ -1,4 +1,4 @@
-//! Parameters of `history_list` and `lookup_show`.
+//! Query parameters of the history list, the event list and the address lookup.
 
 use allocator::history::{HistoryFilter, HistoryKey, Moment};
 use allocator::name::Name;
@@ -57,7 +57,7 @@ impl PageKey for HistoryKey {
 /// Parameters of `event_list`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventList {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// `after`; before the first event by default.
     pub after: EventId,
@@ -81,7 +81,7 @@ impl EventList {
 /// Parameters of `lookup_show`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lookup {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// `space`; `default` where none is stated.
     pub space: Name,

@@ -1,4 +1,4 @@
-//! The lists: their filters, and the keys by which they continue.
+//! Query parameters of the tenant, pool, claim and allocation lists: their filters and pagination keys.
 
 use allocator::filter::{
     AllocationFilter, AllocationKey, ClaimFilter, PoolFilter, TenantFilter, TenantKey,

@@ -1,7 +1,7 @@
-//! Query strings: the parameters of each operation, checked and bounded.
+//! Query string parsing and validation for each operation.
 //!
-//! 1. No parameter is ignored: one that is unknown, stated twice or out of its bounds is `invalid_parameter`.
-//! 2. Lists continue by key, not by number. Objects that are created or deleted meanwhile neither repeat nor hide others.
+//! 1. No parameter is ignored: an unknown, repeated or out-of-range one is `invalid_parameter`.
+//! 2. Lists are paginated by key, not by offset, so concurrent creates and deletes neither repeat nor hide other items.
 
 mod access;
 mod history;
@@ -39,23 +39,23 @@ pub use crate::routes::LIMIT_MAX;
 /// Items on a page if no `limit` is stated.
 pub const LIMIT_DEFAULT: u64 = 100;
 
-/// From which state a read is answered.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Consistency {
-    /// This node's.
+    /// The node's own state, which may lag.
     #[default]
     Local,
-    /// One that has every write answered before the read began.
+    /// A state that includes every write acknowledged before the read began.
     Linearizable,
 }
 
-/// What every read may state.
+/// The query parameters common to all reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Reading {
     /// `consistency`.
     pub consistency: Consistency,
-    /// `maxStalenessMs`: rather 503 `stale` than older.
+    /// `maxStalenessMs`: return 503 `stale` if the state may be older than this.
     pub max_staleness_ms: Option<u64>,
 }
 
@@ -66,10 +66,10 @@ impl Reading {
     }
 }
 
-/// What every mutation may state.
+/// The query parameters common to all writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Mutation {
-    /// `dryRun`: the exact answer, and nothing changes.
+    /// `dryRun`: return the result, but change nothing.
     pub dry_run: bool,
 }
 
@@ -107,7 +107,7 @@ impl PoolCreation {
 pub struct Release {
     /// `dryRun`.
     pub dry_run: bool,
-    /// `generation`: the holding that is meant.
+    /// `generation`: the allocation to release.
     pub generation: Option<u64>,
 }
 
@@ -125,7 +125,7 @@ impl Release {
 /// Parameters of `pool_free`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Free {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// `prefixLength`: blocks of this length; without it the maximal free blocks, largest first.
     pub prefix_length: Option<u8>,
@@ -147,7 +147,7 @@ impl Free {
         })
     }
 
-    /// The length is one of that family, which is known once the pool is.
+    /// Checks that the prefix length is valid for the pool's address family.
     pub fn require_length_of(&self, family: Family) -> Result<(), Problem> {
         require_length_of(family, self.prefix_length)
     }
@@ -168,7 +168,7 @@ fn require_length_of(family: Family, length: Option<u8>) -> Result<(), Problem> 
 /// Parameters of `allocation_show` and `allocation_delete`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InSpace {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// `space`; `default` where none is stated.
     pub space: Name,
@@ -180,7 +180,7 @@ impl InSpace {
         Self::of(&Parameters::of("allocation_show", query)?)
     }
 
-    /// Parses the query string of a mutation. It is refused, dry run or not.
+    /// Parses the query string of the `DELETE`, which is always rejected, even as a dry run.
     pub fn parse_mutation(query: Option<&str>) -> Result<Self, Problem> {
         Self::of(&Parameters::of("allocation_delete", query)?)
     }
@@ -202,7 +202,7 @@ fn space(parameters: &Parameters) -> Result<Name, Problem> {
 /// Parameters of `digest_show`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Digest {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// `revision`; the latest where none is stated.
     pub revision: Option<u64>,
@@ -222,7 +222,7 @@ impl Digest {
 /// Parameters of a list: of `F`-filtered items that are ordered by `K`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct List<F, K> {
-    /// From which state.
+    /// The read's consistency options.
     pub reading: Reading,
     /// At most so many items.
     pub limit: u64,

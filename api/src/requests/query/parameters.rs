@@ -1,6 +1,6 @@
-//! A query string as the parameters of its operation.
+//! Splits a query string and validates it against its operation's parameters.
 //!
-//! Names and bounds come from the table of [`routes`]: what is documented is what is accepted.
+//! Names and ranges come from the [`routes`] table, so the documented parameters are exactly the accepted ones.
 
 use allocator::filter::LabelSelector;
 use serde::Deserialize;
@@ -39,7 +39,7 @@ impl Parameters {
             let Some(parameter) = known().find(|one| one.name == key) else {
                 let names: Vec<&str> = known().map(|one| one.name).collect();
                 let allowed = match names.as_slice() {
-                    [] => "no parameter here".to_owned(),
+                    [] => "none: this operation has no parameters".to_owned(),
                     names => names.join(", "),
                 };
                 let key: String = key.chars().take(64).collect();

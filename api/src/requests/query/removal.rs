@@ -1,4 +1,4 @@
-//! Parameters of `pool_delete`.
+//! Query parameters for deleting a pool (`pool_delete`): `cascade`, its revision fence and its limit.
 
 use allocator::cascade::PoolCascade;
 use allocator::command::Command;
@@ -16,10 +16,10 @@ pub struct PoolDelete {
     pub cascade: Option<Cascade>,
 }
 
-/// What bounds a cascade.
+/// The limits of a cascading deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cascade {
-    /// `asOfRevision`: only what was given at or before it.
+    /// `asOfRevision`: release only blocks allocated at or before it.
     pub as_of_revision: u64,
     /// `limit`: at most so many blocks, the first in order of address.
     pub limit: Option<u32>,
@@ -29,7 +29,7 @@ impl PoolDelete {
     /// Parses the query string.
     ///
     /// # Errors
-    /// `invalid_parameter`; also where `cascade` has no `asOfRevision`, or that or `limit` stands alone.
+    /// `invalid_parameter`, also for `cascade` without `asOfRevision`, and for `asOfRevision` or `limit` without `cascade`.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         let parameters = Parameters::of("pool_delete", query)?;
         let as_of_revision = parameters.number("asOfRevision");
@@ -42,7 +42,7 @@ impl PoolDelete {
             (true, None) => {
                 return Err(Problem::invalid_parameter(
                     "asOfRevision",
-                    "is missing beside cascade",
+                    "is required with cascade",
                     "the revision at which the pool was read",
                 ));
             }
@@ -54,8 +54,8 @@ impl PoolDelete {
                 if let Some((parameter, _)) = alone.into_iter().find(|(_, stated)| *stated) {
                     return Err(Problem::invalid_parameter(
                         parameter,
-                        "means nothing without cascade",
-                        "cascade=true beside it",
+                        "has no effect without cascade",
+                        "only with cascade=true",
                     ));
                 }
                 None
@@ -67,7 +67,7 @@ impl PoolDelete {
         })
     }
 
-    /// The command that removes a pool so.
+    /// The command that deletes the pool with these options.
     pub fn command(self, tenant: Name, pool: Name, if_revision: Option<u64>) -> Command {
         match self.cascade {
             None => Command::PoolDelete {

@@ -1,4 +1,4 @@
-//! Parameters of `object_search` and `object_search_all`.
+//! Query parameters and pagination keys of the text search (`object_search` and `object_search_all`).
 
 use allocator::search::SearchCursor;
 
@@ -9,10 +9,10 @@ use crate::problem::Problem;
 /// What is looked for: all of these words.
 pub type Search = List<Vec<String>, SearchKey>;
 
-/// Where a hit stands among all hits.
+/// The sort key of a search result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchKey {
-    /// Exact names and addresses have the lower ones.
+    /// Lower ranks come first: exact matches of names and addresses.
     pub rank: u8,
     /// Orders the hits of one rank.
     pub place: SearchCursor,
@@ -45,7 +45,7 @@ impl Search {
     }
 }
 
-/// A key without a rank is inexact: nodes of the release before write and read it so.
+/// A key without a rank counts as inexact, for compatibility with page tokens of the previous release.
 impl PageKey for SearchKey {
     fn to_text(&self) -> String {
         let SearchCursor { table, index } = self.place;

@@ -1,4 +1,4 @@
-//! Parameters of `event_watch` and `event_watch_all`.
+//! Query parameters of a watch (`event_watch` and `event_watch_all`): filters and the resume position.
 
 use allocator::name::Name;
 use allocator::view::EventId;
@@ -14,9 +14,9 @@ use crate::scalar::NUMBER_MAX;
 pub struct Watch {
     /// Which events.
     pub filter: EventFilter,
-    /// `fromRevision`: those after this revision; those that come where it is absent.
+    /// `fromRevision`: start after this revision. If absent, only new events are sent.
     pub from_revision: Option<u64>,
-    /// Equal for two watches that tell the same events in the same words.
+    /// Equal for two watches that send identical events, so that they can share the encoding.
     pub identity: String,
 }
 
@@ -38,11 +38,10 @@ impl Watch {
         })
     }
 
-    /// Behind which event to begin: behind the one that was seen last, else behind `fromRevision`;
-    /// `None` where neither is stated.
+    /// The event after which to start: `Last-Event-ID`, or else `fromRevision`; `None` without either.
     ///
     /// # Errors
-    /// `invalid_parameter`: `Last-Event-ID` is no id of an event.
+    /// `invalid_parameter` if `Last-Event-ID` is not an event id.
     pub fn after(&self, last_event_id: Option<&str>) -> Result<Option<EventId>, Problem> {
         match last_event_id {
             Some(text) => place(text, "Last-Event-ID").map(Some),
@@ -51,7 +50,7 @@ impl Watch {
     }
 }
 
-/// A place among the events: `revision.ordinal`, or `revision` for all of it.
+/// Parses an event position: `revision.ordinal`, or `revision` for the end of that revision.
 pub(super) fn place(text: &str, parameter: &str) -> Result<EventId, Problem> {
     let number = |part: &str, max: u64| {
         parse::whole_number(part, 0, max).map_err(|_| {

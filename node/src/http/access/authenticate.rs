@@ -75,7 +75,7 @@ impl Access {
             return Err(Problem::unauthenticated(detail));
         }
         let mut credentials = self.held(&[Bearer::Certificate(name.into())]).await?;
-        let unknown = || Problem::unauthenticated("No binding is for your certificate.");
+        let unknown = || Problem::unauthenticated("No role binding matches your certificate.");
         Ok(Identity {
             actor: format!("certificate:{name}").into(),
             credentials: vec![credentials.pop().ok_or_else(unknown)?],
@@ -86,8 +86,7 @@ impl Access {
 
     async fn of_token(&self, token: &str) -> Result<Identity, Problem> {
         // What is said of a token that is not known and of one that is over is the same.
-        let refused =
-            || Problem::unauthenticated("The token is not known, was revoked or has ended.");
+        let refused = || Problem::unauthenticated("The token is unknown, revoked or expired.");
         let bearer = [Bearer::Token(hash(token))];
         // Nobody is asked about what cannot be one of ours.
         let mut credentials = if is_well_formed(token) {
@@ -167,7 +166,7 @@ pub(super) fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem>
     let (scheme, token) = text.split_once(' ').unwrap_or((text, ""));
     let token = token.trim();
     let detail = if values.next().is_some() {
-        "The header Authorization is stated twice.".to_owned()
+        "The request has two Authorization headers.".to_owned()
     } else if !scheme.eq_ignore_ascii_case("bearer") || token.is_empty() {
         "The header Authorization is not `Bearer TOKEN`.".to_owned()
     } else if token.len() > TOKEN_BYTES_MAX {

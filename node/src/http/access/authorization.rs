@@ -40,7 +40,7 @@ impl Admitted {
         let mut used = credentials.filter(|id| shown.is_none_or(|shown| shown == *id));
         applied.read(|state| {
             if !used.all(|id| state.credential_is_valid(id)) {
-                let detail = "What let this request in was revoked meanwhile.";
+                let detail = "The credential of this request was revoked while it was in progress.";
                 return Err(Problem::unauthenticated(detail));
             }
             match &self.tenant {

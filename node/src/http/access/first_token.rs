@@ -168,7 +168,9 @@ impl FirstToken {
                 let begin = Envelope::of_node(Command::AccessBegin { hash });
                 match replica.propose(begin, DEADLINE).await {
                     Ok(_) => tracing::info!("access control is on"),
-                    Err(error) => tracing::debug!(%error, "access control could not begin yet"),
+                    Err(error) => {
+                        tracing::debug!(%error, "access control could not be enabled yet")
+                    }
                 }
             } else if !is_told && self.awaits_upgrade(replica) {
                 is_told = true;

@@ -37,13 +37,15 @@ pub(super) enum KeySource {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidIssuer {
     /// Nobody would know whom its tokens are for.
-    #[error("`{0}` names no audience; add `,audience=ipamd`, and have tokens made for that")]
+    #[error("`{0}` has no audience; add `,audience=ipamd`, and issue tokens for that audience")]
     NoAudience(String),
     /// The keys have to come from somewhere safe.
-    #[error("`{0}` is not an https URL; name the keys with `,keys=FILE` or `,keys=https://…`")]
+    #[error(
+        "`{0}` is not an https URL; specify the key set with `,keys=FILE` or `,keys=https://…`"
+    )]
     NoKeys(String),
     /// A part is unknown.
-    #[error("`{0}` is none of audience=, keys=, ca=, token= and groups=")]
+    #[error("`{0}` is not one of audience=, keys=, ca=, token= and groups=")]
     Part(String),
 }
 

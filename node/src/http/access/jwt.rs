@@ -18,7 +18,7 @@ use super::signature;
 
 /// So much may the clocks of issuer and node differ, in seconds.
 const CLOCKS_DIFFER: u64 = 30;
-const UNREADABLE: &str = "it cannot be read";
+const UNREADABLE: &str = "it is malformed";
 
 /// Who somebody is, by the word of an issuer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Proved {
     /// The refusal for a valid token that no binding matches.
     pub(super) fn unbound(&self) -> Problem {
         Problem::unauthenticated(format!(
-            "No binding is for your subject or one of your groups: the token has {} in its claim `{}`.",
+            "No role binding matches your subject or any of your groups: the token has {} in its claim `{}`.",
             self.groups.len(),
             self.groups_claim
         ))
@@ -116,7 +116,7 @@ impl Issuers {
         let OfIssuer { iss } = insecure_decode_claims(token).map_err(|_| invalid(UNREADABLE))?;
         let known = self.0.iter().find(|(issuer, _)| issuer.name == iss);
         let (issuer, keys) =
-            known.ok_or_else(|| invalid("its issuer is not one of this node's"))?;
+            known.ok_or_else(|| invalid("its issuer is not configured on this node"))?;
         let header = decode_header(token).map_err(|_| invalid(UNREADABLE))?;
         if !signature::ALGORITHMS.contains(&header.alg) {
             return Err(invalid("its algorithm is not supported"));
@@ -193,12 +193,12 @@ fn unavailable(issuer: &Issuer, why: Undecided) -> Problem {
 
 fn refusal(kind: &ErrorKind) -> &'static str {
     match kind {
-        ErrorKind::ExpiredSignature => "it has ended",
-        ErrorKind::ImmatureSignature => "it does not count yet",
+        ErrorKind::ExpiredSignature => "it has expired",
+        ErrorKind::ImmatureSignature => "it is not valid yet",
         ErrorKind::InvalidAudience => "it is for another audience",
-        ErrorKind::InvalidSignature => "its signature is wrong",
-        ErrorKind::InvalidAlgorithm => "its algorithm is not that of the key",
+        ErrorKind::InvalidSignature => "its signature is invalid",
+        ErrorKind::InvalidAlgorithm => "its algorithm does not match the key",
         ErrorKind::MissingRequiredClaim(_) => "it lacks exp, iss, aud or sub",
-        _ => "it cannot be read",
+        _ => "it is malformed",
     }
 }

@@ -29,7 +29,7 @@ pub(super) enum KeysError {
     #[error("{0} is not an OpenID Connect discovery document")]
     Discovery(String, #[source] serde_json::Error),
     #[error(
-        "its discovery document is that of another issuer, {0:?}; the two names must be equal, or name the key set with `,keys=URL`"
+        "its discovery document names another issuer, {0:?}; the two names must be equal, or specify the key set with `,keys=URL`"
     )]
     OtherIssuer(String),
     #[error("its keys are at {0}, which is not an https URL")]

@@ -45,7 +45,7 @@ impl LastUsed {
             }
             let envelope = Envelope::of_node(Command::CredentialsUsed { uses });
             if let Err(error) = replica.propose(envelope, EVERY).await {
-                tracing::debug!(%error, "the last uses of tokens were not noted");
+                tracing::debug!(%error, "the last-used times of tokens could not be recorded");
             }
         }
     }

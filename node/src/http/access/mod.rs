@@ -292,7 +292,8 @@ impl Access {
     /// Admits the bootstrap token while the state is too old for access control, and nobody else.
     async fn before_upgrade(&self, headers: &HeaderMap) -> Result<Identity, Problem> {
         let waiting = || {
-            let detail = "This node does not know yet who may ask: it waits for the cluster.";
+            let detail =
+                "This node cannot authenticate requests yet: it is waiting for the cluster.";
             Problem::new(Code::NoLeader, detail)
         };
         if !self.awaits_upgrade() {

@@ -43,7 +43,7 @@ pub(super) async fn backup_show(server: &Server, call: Call) -> Answered {
 
 fn failed(error: &dyn std::error::Error) -> Problem {
     let reason = with_causes(error);
-    tracing::error!(%reason, "no backup");
+    tracing::error!(%reason, "the backup failed");
     Problem::backup_failed()
 }
 

@@ -106,7 +106,7 @@ fn note_to_grow(members: &[MemberStatus]) -> Option<String> {
         return None;
     };
     Some(format!(
-        "Name all members at the next start of each node, such as --cluster {}={},{}={} (or --replicas 2 with --cluster-dns): a node that is named alone and loses its directory forms a new cluster, alone.",
+        "List all members the next time you start each node, such as --cluster {}={},{}={} (or --replicas 2 with --cluster-dns). A node that lists only itself and loses its data directory would form a new cluster on its own.",
         first.id, first.peer_address, second.id, second.peer_address
     ))
 }
@@ -145,7 +145,7 @@ pub(super) async fn member_rebuild(server: &Server, call: Call) -> Answered {
         Rebuilding::UnderWay => false,
         Rebuilding::Done => true,
         Rebuilding::Failed(reason) => {
-            let detail = format!("The state of node {id} was not made anew: {reason}.");
+            let detail = format!("The state of node {id} was not rebuilt: {reason}.");
             return Err(Problem::membership_refused(detail).into());
         }
     };

@@ -24,7 +24,7 @@ pub(super) fn readyz_show(server: &Server, call: &Call) -> Answered {
     let health = server.replica().health();
     let access = server.access();
     let awaited = access.is_awaited() || access.is_token_due();
-    let awaited = awaited.then(|| "access control has not begun yet".to_owned());
+    let awaited = awaited.then(|| "access control is not enabled yet".to_owned());
     let reasons = health.not_live.into_iter().chain(health.not_ready);
     let reasons = reasons.chain(awaited);
     let mut shown = Health::of(reasons.collect());

@@ -113,7 +113,7 @@ async fn past(
             }
             PastError::NotReached(present) => Problem::invalid_parameter(
                 "at",
-                "is above the present revision",
+                "is above the current revision",
                 format_args!("a revision up to {present}, or a time"),
             ),
             PastError::Refused(rejection) => {

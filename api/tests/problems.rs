@@ -291,10 +291,10 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
             There is no claim c in tenant acme.
             {"claim":"c","tenant":"acme"}
         404 claim_not_found
-            There is no claim c in tenant acme. Its last holding was 10.0.0.7/32 with generation 17; there was none with a later generation.
+            There is no claim c in tenant acme. Its last allocation was 10.0.0.7/32 with generation 17; there was none with a later generation.
             {"claim":"c","ended":{"labels":{},"name":"c","pool":"p","prefixLength":32,"status":{"address":"10.0.0.7/24","allocatedAt":"2026-03-01T12:00:00.000Z","allocatedCIDR":"10.0.0.7/32","conditions":[{"lastTransitionTime":"2026-03-01T12:00:01.000Z","message":"10.0.0.7/32 went back to pool p","reason":"Released","status":"False","type":"Allocated"}],"firstAllocatedAt":"2026-03-01T12:00:00.000Z","generation":17,"phase":"Released","pool":"p","reclaimAt":"2026-03-01T12:00:01.000Z","releasedAt":"2026-03-01T12:00:01.000Z","returned":false,"revision":41,"subnet":"10.0.0.0/24"}},"tenant":"acme"}
         404 allocation_not_found
-            Nothing is held at 10.0.0.0/24 in space default.
+            Nothing is allocated at 10.0.0.0/24 in space default.
             {"cidr":"10.0.0.0/24","space":"default","tenant":"acme"}
         409 already_exists
             The pool p exists and differs in cidrs.
@@ -303,13 +303,13 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
             The claim c exists and differs in prefixLength.
             {"claim":"c","field":"prefixLength"}
         412 generation_stale
-            Its holding has generation 5; there was none with generation 9.
+            The allocation has generation 5; there was none with generation 9.
             {"current":5,"given":9}
         412 generation_stale
             The generation is 5, not 3.
             {"current":5,"given":3}
         412 generation_stale
-            No claim of that name holds anything with generation 3.
+            No claim of that name has an allocation with generation 3.
             {"given":3}
         403 not_the_holder
             The claim c belongs to another owner.
@@ -339,7 +339,7 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
             8.0.0.0/8 is neither RFC 1918 nor RFC 4193.
             {"cidr":"8.0.0.0/8","field":"cidrs[0]"}
         409 pool_draining
-            The pool p of tenant acme is draining: it hands out nothing new.
+            The pool p of tenant acme is draining: it accepts no new claims.
             {"pool":"p","tenant":"acme"}
         409 cidr_overlap
             10.0.0.0/16 overlaps 10.0.0.0/8 of pool q.
@@ -372,7 +372,7 @@ fn every_refusal_has_its_status_code_sentence_and_facts() {
             The pool p of tenant acme has no free /32: nothing is free.
             {"free":"0","pool":"p","prefixLength":32,"tenant":"acme"}
         412 epoch_stale
-            Epoch 4 is too old: the last one of the scope is 5.
+            Epoch 4 is too old: the scope's latest epoch is 5.
             {"current":5,"given":4}
         409 too_many_suspects
             7 blocks would be released; you allow at most 3.

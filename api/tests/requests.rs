@@ -155,8 +155,8 @@ fn root_pools() {
                   minPrefixLength is the number 129; allowed: a whole number from 0 to 128
             {"name":"p","cidrs":["10.0.0.0/16"],"exclude":["10.0.0.9-10.0.0.1","10.0.0.1-2001:db8::1","x",{"addresses":"10.0.0.1/24","reason":"r"}]}
                 422 invalid_field
-                  exclude[0] is "10.0.0.9-10.0.0.1"; allowed: a range whose first address is not above the last, both of one family
-                  exclude[1] is "10.0.0.1-2001:db8::1"; allowed: a range whose first address is not above the last, both of one family
+                  exclude[0] is "10.0.0.9-10.0.0.1"; allowed: a range of one address family whose first address is not above the last
+                  exclude[1] is "10.0.0.1-2001:db8::1"; allowed: a range of one address family whose first address is not above the last
                   exclude[2] is "x"; allowed: a CIDR, an address or a range first-last
                   exclude[3].addresses is "10.0.0.1/24", which has host bits set; allowed: 10.0.0.0/24
             {"name":"p","cidrs":["10.0.0.0/16"],"stratgy":"BestFit"}
@@ -191,10 +191,10 @@ fn child_pools() {
                   prefixLength is missing; allowed: beside parent: prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidr":"10.0.1.0/24"}
                 422 invalid_field
-                  cidr is stated beside prefixLength; allowed: either prefixLength or cidr
+                  cidr is set together with prefixLength; allowed: either prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidrs":["10.0.0.0/8"]}
                 422 invalid_field
-                  parent is stated beside cidrs; allowed: either cidrs or parent
+                  parent is set together with cidrs; allowed: either cidrs or parent
             {"name":"c","parent":"p","prefixLength":24,"space":"blue"}
                 422 invalid_field
                   space is stated for a child pool; allowed: only for a root pool; a child has its parent's
@@ -242,7 +242,7 @@ fn claims() {
                   pool is missing; allowed: either pool or poolSelector
             {"name":"c","pool":"p","prefixLength":24,"cidr":"10.0.1.0/24"}
                 422 invalid_field
-                  cidr is stated beside prefixLength; allowed: either prefixLength or cidr
+                  cidr is set together with prefixLength; allowed: either prefixLength or cidr
             {"name":"c","pool":"p","prefixLength":129}
                 422 invalid_field
                   prefixLength is the number 129; allowed: a whole number from 0 to 128
@@ -268,7 +268,7 @@ fn claims() {
                   nodeBlock.owner is "node 7"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
             {"name":"c","pool":"p","nodeBlock":{"parent":"p","prefixLength":26,"owner":"node-7"}}
                 422 invalid_field
-                  nodeBlock is stated beside another pool; allowed: nodeBlock alone, or absent
+                  nodeBlock is set together with another pool field; allowed: nodeBlock alone, or absent
             {"name":"c","pool":"p","ttlSeconds":60}
                 ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: Some(60), grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })
         "#]],

@@ -414,7 +414,7 @@ mod tests {
             error: A field is not valid (invalid_field)
               name is "?"; allowed: something else
               cidrs[0] is "?"; allowed: something else
-            error: This node has no room for another request, or none for your tenant or token. Try again later, or ask another node. (too_busy)
+            error: This node is overloaded, or your tenant or token has reached its limit. Try again later, or try another node. (too_busy)
         "#]]
         .assert_eq(&text);
     }

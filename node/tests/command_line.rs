@@ -285,7 +285,7 @@ fn a_node_that_is_told_to_stop_twice_waits_for_nobody() {
     let mut log = String::new();
     let mut stderr = node.0.stderr.take().unwrap();
     stderr.read_to_string(&mut log).unwrap();
-    assert!(log.contains("stopping at once"), "{log}");
+    assert!(log.contains("stopping immediately"), "{log}");
 }
 
 #[test]

@@ -174,7 +174,7 @@ mod tests {
         }
         expected.assert_eq(&table);
         let empty =
-            "invalid_json: The body is not valid JSON: it is empty; a JSON object is wanted.";
+            "invalid_json: The body is not valid JSON: it is empty; expected a JSON object.";
         assert_eq!(outcome(b""), empty);
         let not_text = "invalid_json: The body is not valid JSON: it is not UTF-8 at byte 9.";
         assert_eq!(outcome(b"{\"name\":\"\xff\"}"), not_text);

@@ -215,7 +215,7 @@ mod tests {
             ),
             (
                 r#"{"role": "user", "tenant": "a", "pools": ["p"]}"#,
-                "belongs to the role node",
+                "only the role node accepts",
             ),
             (
                 r#"{"role": "user", "tenant": "a b"}"#,

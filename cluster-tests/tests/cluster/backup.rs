@@ -206,7 +206,7 @@ async fn what_one_node_has_is_enough_after_the_loss_of_the_others() -> Result<()
     let dir = cluster.data_dir(kept).to_owned();
     let checked = done(&["verify", "--data-dir", text(&dir)?])?;
     ensure!(
-        checked.contains("All of it was read and is consistent"),
+        checked.contains("All data was read and is consistent"),
         "{checked}"
     );
     done(&["backup", "--data-dir", text(&dir)?, "--to", text(&file)?])?;

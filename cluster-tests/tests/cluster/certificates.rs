@@ -139,7 +139,7 @@ async fn certificates_are_exchanged_under_claims() -> Result<()> {
     )?;
     let told = String::from_utf8(told)?;
     ensure!(
-        told.starts_with("HTTP/1.1 400") && told.contains("speaks HTTPS"),
+        told.starts_with("HTTP/1.1 400") && told.contains("requires HTTPS"),
         "{told}"
     );
     let other = certificates.authority("theirs");
@@ -153,7 +153,7 @@ async fn certificates_are_exchanged_under_claims() -> Result<()> {
     certificates.node("ours", "any", "127.0.0.1")?;
     let mut claimed = 0;
     // Both ports of a node say so.
-    let are_exchanged = |node: &Process| node.printed().matches("new certificates").count() >= 2;
+    let are_exchanged = |node: &Process| node.printed().matches("certificates reloaded").count() >= 2;
     while claimed < CLAIMS_MIN || !nodes.iter().all(are_exchanged) {
         let id = u64::from(claimed % 3 + 1);
         done(
@@ -246,7 +246,7 @@ async fn an_open_cluster_gets_certificates_without_a_failed_claim() -> Result<()
         b"GET /livez HTTP/1.1\r\nhost: a\r\n\r\n",
     )?;
     ensure!(told.starts_with(b"HTTP/1.1 400"), "HTTP is refused again");
-    logged_once(|| nodes[1].printed(), "it speaks without TLS").await
+    logged_once(|| nodes[1].printed(), "it does not use TLS").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -267,7 +267,7 @@ async fn a_client_is_known_by_the_name_in_its_certificate() -> Result<()> {
     admin.post("/v1/bindings", &binding).await?.expect(201)?;
     for (of, name, expected) in [
         ("ours", "robot", "certificate:robot"),
-        ("ours", "other", "No binding is for your certificate"),
+        ("ours", "other", "No role binding matches your certificate"),
         ("theirs", "robot", "error"),
     ] {
         let shown = certificates.client(of, name)?;

@@ -75,7 +75,7 @@ async fn is_rebuilt(cluster: &TestCluster, tenant: &Tenant, id: u64, block: &str
     let other = 1 + id % 3;
     let path = format!("/v1/cluster/members/{id}/rebuild");
     let path = &path;
-    wait::until("the state is made anew", WITHIN, || async move {
+    wait::until("rebuilding the state", WITHIN, || async move {
         let asked = cluster.connection(other).post(path, &json!({})).await;
         (asked.ok()?.expect(200).ok()?["done"] == true).then_some(())
     })

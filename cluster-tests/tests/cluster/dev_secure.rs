@@ -20,7 +20,7 @@ impl Drop for Running {
 const COMMANDS: [(&str, bool, &str); 9] = [
     ("whoami", true, "user@demo"),
     ("claim create again", true, "10.20."),
-    ("pool drain pods", false, "takes the role operator"),
+    ("pool drain pods", false, "requires the role operator"),
     ("pool drain pods --dry-run", true, "Draining"),
     ("claim list", false, "no tenant demo"),
     ("audit", true, "token:dana"),

@@ -38,7 +38,7 @@ async fn a_node_is_asked_where_its_own_variables_or_its_file_say() -> Result<()>
         .await?;
         let (said, is_well) = health(&variables, &[])?;
         ensure!(
-            !is_well && said.contains("waiting for every named member"),
+            !is_well && said.contains("waiting for all initial members"),
             "{said}"
         );
 

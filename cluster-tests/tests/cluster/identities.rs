@@ -221,10 +221,10 @@ async fn a_service_account_is_known_by_its_token() -> Result<()> {
         base64url(good.to_string().as_bytes())?
     );
     for (token, expected) in [
-        (old.token(&address, &json!({ "exp": -60 }))?, "has ended"),
+        (old.token(&address, &json!({ "exp": -60 }))?, "has expired"),
         (
             old.token(&address, &json!({ "nbf": 60 }))?,
-            "does not count yet",
+            "is not valid yet",
         ),
         (
             old.token(&address, &json!({ "aud": "another" }))?,
@@ -232,25 +232,25 @@ async fn a_service_account_is_known_by_its_token() -> Result<()> {
         ),
         (
             old.token("https://elsewhere", &json!({}))?,
-            "issuer is not one",
+            "issuer is not configured",
         ),
         (
             old.token(&address, &json!({ "sub": "nobody" }))?,
-            "No binding",
+            "No role binding",
         ),
         (
             old.token(&address, &json!({ "exp": "soon" }))?,
-            "cannot be read",
+            "is malformed",
         ),
         (old.sign(&header("HS256"), &good)?, "algorithm"),
         (old.sign(&header("ES256"), &good)?, "algorithm"),
-        (unsigned, "cannot be read"),
+        (unsigned, "is malformed"),
         (
             format!("{message}.{}", base64url(&[7; 256])?),
-            "signature is wrong",
+            "signature is invalid",
         ),
-        (signed[..signed.len() / 2].to_owned(), "not known"),
-        ("a.b.c".to_owned(), "cannot be read"),
+        (signed[..signed.len() / 2].to_owned(), "is unknown"),
+        ("a.b.c".to_owned(), "is malformed"),
         ("x".repeat(20_000), "too long"),
     ] {
         let mut stranger = cluster.connection(1).with_token(&token);

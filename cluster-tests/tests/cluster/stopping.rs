@@ -17,7 +17,7 @@ async fn waits(cluster: &TestCluster, id: u64) -> Result<()> {
     wait::until("the node waits for its turn", WITHIN, || async move {
         let health = cluster.connection(id).get("/readyz").await.ok()?;
         let text = String::from_utf8_lossy(&health.body).into_owned();
-        (health.status == 200 && text.contains("waits for its turn")).then_some(())
+        (health.status == 200 && text.contains("waiting for its turn")).then_some(())
     })
     .await
 }
@@ -82,6 +82,6 @@ async fn who_has_waited_for_as_long_as_it_may_stops_all_the_same() -> Result<()>
     sleep(Duration::from_secs(4)).await;
     cluster.stop(leader).await?;
     let printed = cluster.printed(leader);
-    ensure!(printed.contains("stopping all the same"), "{printed}");
+    ensure!(printed.contains("stopping anyway"), "{printed}");
     Ok(())
 }

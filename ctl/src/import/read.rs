@@ -454,7 +454,7 @@ mod tests {
             5 {"cidr":"10.0.0.2/32","name":"router","purpose":"Reservation"}"#]].assert_eq(&read("claim,cidr,purpose\nweb,10.0.0.1/32,Claim\n,10.0.0.0/32,Reservation\n,10.0.1.0/24,Child\nrouter,10.0.0.2/32,Reservation\n"));
         expect![[r#"
             0 remark: a list of allocations has no labels, annotations and descriptions; an export of claims has them
-            2 wrong: expiresAt is "26.12.2099 3:22"; allowed: a time of RFC 3339 such as 2026-03-01T12:00:00.000Z
+            2 wrong: expiresAt is "26.12.2099 3:22"; allowed: an RFC 3339 time such as 2026-03-01T12:00:00.000Z
             3 skipped: it was released"#]].assert_eq(&read("claim,cidr,phase,expiresAt\nweb,10.0.0.1/32,Allocated,26.12.2099 3:22\ndb,10.0.0.2/32,released,\n"));
         expect![[r#"
             error: f has no column of addresses. It begins with name, cdir. --column 'HEADING=cidr' names one

@@ -250,11 +250,11 @@ fn a_wrong_setting_is_refused_by_name() {
         (
             &["--listen", "0.0.0.0:80", "--insecure=false"],
             "insecure = true",
-            "say --insecure",
+            "set --insecure",
         ),
         (&["--peer-listen", "[::]:80"], "", "peer-listen is [::]:80"),
-        (&["--test-clock"], "", "only beside --insecure"),
-        (&[], "test-clock = true", "only beside --insecure"),
+        (&["--test-clock"], "", "requires --insecure"),
+        (&[], "test-clock = true", "requires --insecure"),
     ];
     for (arguments, extra, expected) in cases {
         // A key may stand once only, so the extra line replaces the complete file's.
@@ -298,15 +298,15 @@ fn a_list_of_members_is_parsed_or_refused_with_the_item() {
     for (text, expected) in [
         ("", "has no `=`"),
         ("1", "`1` has no `=`"),
-        ("0=a:1", "has no id from 1"),
-        ("x=a:1", "has no id from 1"),
+        ("0=a:1", "has no id of 1 or more"),
+        ("x=a:1", "has no id of 1 or more"),
         ("1=a", "has no port"),
         ("1=a:0", "has no port from 1"),
         ("1=a:70000", "has no port from 1"),
         ("1=::1:7401", "brackets"),
-        ("1=:7401", "has no host"),
-        ("1=a:1,1=b:1", "node 1 is there twice"),
-        ("1=a:1,2=a:1", "a:1 is there twice"),
+        ("1=:7401", "has no valid host"),
+        ("1=a:1,1=b:1", "node 1 is listed twice"),
+        ("1=a:1,2=a:1", "a:1 is listed twice"),
     ] {
         let error = text.parse::<Members>().unwrap_err().to_string();
         assert!(error.contains(expected), "{text:?}: {error}");
@@ -388,8 +388,8 @@ fn a_pod_that_cannot_know_its_place_is_refused() {
     let cases: &[(&str, &[&str], &str)] = &[
         ("worker", &[], "`worker` does not end in -ORDINAL"),
         ("ipamd-x", &[], "does not end in -ORDINAL"),
-        ("ipamd-0", &["--node-id", "2"], "not the ordinal"),
-        ("ipamd-0", &["--cluster", "1=a:1"], "both given"),
+        ("ipamd-0", &["--node-id", "2"], "must be the ordinal"),
+        ("ipamd-0", &["--cluster", "1=a:1"], "both set"),
         (
             "ipamd-0",
             &["--replicas", "0"],
@@ -405,7 +405,7 @@ fn a_pod_that_cannot_know_its_place_is_refused() {
         );
     }
     for (extra, expected) in [
-        ("replicas = 3", "replicas is given without cluster-dns"),
+        ("replicas = 3", "replicas is set without cluster-dns"),
         ("cluster-dns = \"a\"", "has no port"),
     ] {
         let error = with_file(&[], &format!("{COMPLETE}\n{extra}")).unwrap_err();

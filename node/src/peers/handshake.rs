@@ -473,7 +473,7 @@ mod tests {
                 },
             ),
             (
-                "older program",
+                "older binary",
                 |c| {
                     c.us.state_active = 2;
                     c.us.state_known = 2;

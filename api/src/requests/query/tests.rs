@@ -120,7 +120,7 @@ fn each_bad_parameter_is_named_with_what_is_allowed() {
         lmit=1
             invalid_parameter: The parameter lmit is not a parameter of this operation; allowed: pool, space, family, purpose, phase, owner, ownerPrefix, within, contains, allocatedBefore, labelSelector, limit, pageToken, consistency, maxStalenessMs.
         pageToken=abc
-            invalid_parameter: The parameter pageToken is not a page token; allowed: nextPageToken of the page before.
+            invalid_parameter: The parameter pageToken is not a page token; allowed: nextPageToken of the previous page.
         consistency=strong
             invalid_parameter: The parameter consistency is "strong"; allowed: local, linearizable.
         maxStalenessMs=1.5
@@ -140,7 +140,7 @@ fn each_bad_parameter_is_named_with_what_is_allowed() {
         contains=10.0.0.0/8
             invalid_parameter: The parameter contains is "10.0.0.0/8"; allowed: an address such as 10.0.0.1 or 2001:db8::1.
         allocatedBefore=yesterday
-            invalid_parameter: The parameter allocatedBefore is "yesterday"; allowed: a time of RFC 3339 such as 2026-03-01T12:00:00.000Z.
+            invalid_parameter: The parameter allocatedBefore is "yesterday"; allowed: an RFC 3339 time such as 2026-03-01T12:00:00.000Z.
         labelSelector=a%3D%3D%3Db
             invalid_parameter: The parameter labelSelector is "a===b"; allowed: at most 64 of: key=value, key!=value, key in (a,b), key notin (a,b), key, !key.
         pool=%FF

@@ -110,7 +110,7 @@ const UNUSABLE: [(&str, &str); 7] = [
         "openssl x509 -in good/tls.crt -outform der -out x/tls.crt",
         "DER",
     ),
-    ("cp ca/tls.key x/tls.key", "not that of the certificate"),
+    ("cp ca/tls.key x/tls.key", "does not match the certificate"),
     ("rm x/tls.key", "is missing"),
 ];
 const FRESH_COPY: &str = "rm -rf x; cp -r good x;";
@@ -191,7 +191,7 @@ async fn a_self_signed_ca_certificate_is_refused_with_a_command_that_works() -> 
         command.replace("DNS:HOST", "IP:127.0.0.1")
     ))?;
     cluster.signal(1, Signal::HUP)?;
-    logged(&cluster, "new certificates").await?;
+    logged(&cluster, "certificates reloaded").await?;
     let (succeeded, printed) = pki.whoami(&cluster, "x/tls.crt", None)?;
     ensure!(succeeded, "{printed}");
     Ok(())

@@ -117,13 +117,13 @@ mod tests {
         assert_eq!(issuer.groups, "roles");
         assert!("idp,audience=a,keys=/k".parse::<Issuer>().is_ok());
         for (text, expected) in [
-            ("https://a", "names no audience"),
+            ("https://a", "has no audience"),
             ("idp,audience=a", "not an https URL"),
             ("http://a,audience=a", "not an https URL"),
             ("http://127.0.0.1.a,audience=a", "not an https URL"),
             ("idp,audience=a,keys=http://a/k", "not an https URL"),
-            ("https://a,audience=", "none of"),
-            ("https://a,aud=a", "`aud=a` is none of"),
+            ("https://a,audience=", "not one of"),
+            ("https://a,aud=a", "`aud=a` is not one of"),
         ] {
             let error = text.parse::<Issuer>().unwrap_err().to_string();
             assert!(error.contains(expected), "{text}: {error}");

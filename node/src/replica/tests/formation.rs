@@ -45,10 +45,10 @@ async fn nothing_forms_while_a_named_member_is_missing() {
     cluster.start(1).await;
     cluster.start(3).await;
     cluster
-        .waits_because(1, "waiting for every named member to start: node 2")
+        .waits_because(1, "waiting for all initial members to start: node 2")
         .await;
     cluster
-        .waits_because(3, "waiting for every named member to start: node 2")
+        .waits_because(3, "waiting for all initial members to start: node 2")
         .await;
     assert_eq!(cluster.replica(1).status().cluster_id, None);
     cluster.start(2).await;
@@ -78,7 +78,7 @@ async fn two_wiped_of_three_do_not_form_a_new_cluster() {
     cluster.stop(3).await;
     for id in [1, 2] {
         cluster
-            .waits_because(id, "waiting for every named member to start: node 3")
+            .waits_because(id, "waiting for all initial members to start: node 3")
             .await;
         assert_eq!(cluster.replica(id).status().cluster_id, None);
     }
@@ -106,7 +106,7 @@ async fn a_node_that_was_taken_into_a_cluster_forms_none_of_the_same_id() {
     let mut cluster = Cluster::new(1);
     cluster.take_in(1, 7);
     cluster.start(1).await;
-    cluster.waits_because(1, "taken into a cluster").await;
+    cluster.waits_because(1, "added to a cluster").await;
     let status = cluster.replica(1).status();
     assert_eq!(status.cluster_id, Some(7));
     assert_eq!(status.members, []);

@@ -94,7 +94,7 @@ impl Stated {
     }
 }
 
-/// Reads a patch as the request that makes the object. `required` are texts that the request must state and a patch need not.
+/// Parses a patch as the object's create request. `required` lists the strings that the request needs but a patch may omit.
 pub(crate) fn decode<T: DeserializeOwned>(
     body: &[u8],
     required: &[&'static str],

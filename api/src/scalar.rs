@@ -303,7 +303,7 @@ macro_rules! as_string {
     ($($type:ident $format:literal $doc:literal $example:literal;)*) => {$(
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                // Whole, in place of piece by piece, each of which would be looked through for what to escape.
+                // Serialize as one string, so that it is scanned for escapes only once.
                 serializer.serialize_str(self.text().as_str())
             }
         }

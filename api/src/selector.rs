@@ -8,7 +8,7 @@ use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
 
 use crate::parse::Wrong;
 
-/// Most requirements in one selector.
+/// Maximum requirements in one selector.
 pub(crate) const REQUIREMENTS_MAX: usize = 64;
 
 /// Parses the parameter `labelSelector`; an empty one lets everything pass.

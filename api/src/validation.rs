@@ -15,7 +15,7 @@ use crate::fields;
 use crate::parse::{self, Wrong, shown};
 use crate::problem::Problem;
 
-/// Most problems that an answer shows; a body of a megabyte can have hundreds of thousands.
+/// Maximum problems that an answer shows; a body of a megabyte can have hundreds of thousands.
 const PROBLEMS_SHOWN_MAX: usize = 100;
 
 /// A valid value, or `ErrorReported` if a problem was recorded.

@@ -1,4 +1,4 @@
-//! A backup on its way from a node.
+//! A streaming download of a cluster backup, read chunk by chunk and checked for truncation.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use crate::request::Request;
 use crate::stream::Opening;
 use crate::{Client, Error};
 
-/// A node encodes the whole state once before it answers; 0.2.0 writes it to disk, slowly.
+/// Timeout for the response headers. A node encodes the whole state before it responds; 0.2.0 also writes it to disk, slowly.
 const HEAD_MAX: Duration = Duration::from_mins(10);
-/// A node that sends nothing for so long is given up.
+/// Idle timeout of the download.
 const SILENCE_MAX: Duration = Duration::from_secs(35);
 
-/// The bytes of a backup, as they come. Its last four are the CRC-32C of all before them, little-endian.
+/// A backup being downloaded. Its last four bytes are the little-endian CRC-32C of all preceding bytes.
 #[derive(Debug)]
 pub struct Backup {
     endpoint: String,
@@ -24,10 +24,10 @@ pub struct Backup {
 }
 
 impl Client {
-    /// Has a node back up the state of the whole cluster, and begins to read it.
+    /// Starts downloading a backup of the cluster's state.
     ///
     /// # Errors
-    /// [`Error`]: no node serves it.
+    /// [`Error`] if no node serves it.
     pub async fn backup_show(&self) -> Result<Backup, Error> {
         let request = Request::get("/v1/cluster/backup".to_owned())
             .query("consistency", Some("linearizable"));
@@ -48,15 +48,15 @@ impl Client {
 }
 
 impl Backup {
-    /// How many bytes it has.
+    /// The total size in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }
 
-    /// The next of them; `None` after the last.
+    /// The next chunk; `None` after the last.
     ///
     /// # Errors
-    /// It broke off: what was read so far is of no use.
+    /// The download was interrupted; discard the chunks read so far.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let broken = |reason: String| Error::Unexpected {
             endpoint: self.endpoint.clone(),

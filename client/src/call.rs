@@ -1,4 +1,4 @@
-//! One call: attempts until there is a final answer or the deadline passes.
+//! The retry loop of one API call: tries endpoints until there is a final response or the deadline passes.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -45,7 +45,7 @@ impl Shared {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
-        // Endpoints are named by the operator; a proxy of the environment would come between nodes.
+        // Ignore proxy environment variables: the operator's endpoints are contacted directly.
         let http = reqwest::Client::builder()
             .no_proxy()
             .redirect(Policy::none())
@@ -88,12 +88,12 @@ impl Shared {
         self.preferred.store(index, Ordering::Relaxed);
     }
 
-    /// All endpoints, the one first that served last.
+    /// A schedule of all endpoints, starting with the one that last responded.
     pub(crate) fn schedule(&self) -> Schedule {
         Schedule::new(self.endpoint_count(), self.preferred(), Instant::now())
     }
 
-    /// Sends a request whose answer is read piece by piece, and waits for the answer's head.
+    /// Sends a streaming request and waits for the response headers.
     pub(crate) async fn open(
         &self,
         index: usize,
@@ -154,11 +154,11 @@ impl Shared {
     }
 }
 
-/// Why a call failed, and what came before.
+/// A failed call, with what is known about its earlier attempts.
 #[derive(Debug)]
 pub(crate) struct Failed {
     pub(crate) error: Error,
-    /// An attempt before the last one was perhaps done, so that a refusal may be of what is done already.
+    /// An earlier attempt may have been applied, so the error may be a consequence of that attempt.
     pub(crate) perhaps_done: bool,
     /// The endpoint of the last attempt.
     pub(crate) endpoint: String,
@@ -188,7 +188,7 @@ impl Client {
         self.call(self.mutation(request)).await
     }
 
-    /// A mutation, whose refusal may be that of a repeat.
+    /// Like `mutate`, but a failure also reports whether an earlier attempt may have been applied.
     pub(crate) async fn mutate_told<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -213,7 +213,7 @@ impl Client {
         answer.map_err(|failed| failed.error)
     }
 
-    /// Any request; of one that fails also what came before.
+    /// Like `call`, but a failure also reports whether an earlier attempt may have been applied.
     async fn call_told<T: DeserializeOwned>(&self, request: Request) -> Result<Answer<T>, Failed> {
         let shared = &*self.shared;
         let deadline = Instant::now() + self.deadline;
@@ -279,14 +279,14 @@ impl Client {
     }
 }
 
-/// Waits, unless it is time already: a timer takes up to a millisecond for that, too.
+/// Sleeps until that time. Skips the timer if it has passed, since even an elapsed timer costs up to a millisecond.
 pub(crate) async fn pause_until(at: Instant) {
     if at > Instant::now() {
         sleep_until(at).await;
     }
 }
 
-/// `Retry-After`, where it is a number of seconds.
+/// `Retry-After`, if it is a number of seconds.
 pub(crate) fn retry_after(response: &reqwest::Response) -> Option<Duration> {
     number(response.headers(), RETRY_AFTER.as_str()).map(Duration::from_secs)
 }

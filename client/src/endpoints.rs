@@ -1,9 +1,8 @@
-//! Chooses the next endpoint, and when to ask it.
+//! Endpoint selection and backoff for failover between nodes.
 //!
-//! Each call keeps a time for each endpoint before which it is not asked again. The next attempt goes to the endpoint that is
-//! due
-//! first, and among equals to the preferred one. So a call asks every endpoint once without waiting, and then again after its
-//! `Retry-After` or backoff.
+//! For each endpoint, a call tracks the earliest time of its next attempt. The next attempt goes to the endpoint that is due first;
+//! ties go to the preferred one. So a call tries every endpoint once without waiting, and then again after its `Retry-After` or
+//! backoff.
 
 use std::time::Duration;
 
@@ -12,10 +11,10 @@ use tokio::time::Instant;
 
 /// The first wait before the same endpoint is asked again; it doubles with each attempt.
 const BACKOFF_FIRST: Duration = Duration::from_millis(25);
-/// The longest.
+/// The maximum backoff.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// The endpoints as one call sees them.
+/// One call's schedule of attempts across the endpoints.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     preferred: usize,
@@ -29,7 +28,7 @@ struct Due {
 }
 
 impl Schedule {
-    /// All of them due at once; `count` is at least 1.
+    /// A schedule in which all endpoints are due immediately; `count` is at least 1.
     pub(crate) fn new(count: usize, preferred: usize, now: Instant) -> Self {
         Self {
             preferred: preferred % count,
@@ -53,7 +52,7 @@ impl Schedule {
         (index, self.due[index].at)
     }
 
-    /// That endpoint could not serve; it is not asked before `wait` and its own backoff.
+    /// Records a failed attempt. The endpoint is not tried again before `wait` and its backoff have passed.
     pub(crate) fn failed(&mut self, index: usize, wait: Option<Duration>, now: Instant) {
         let due = &mut self.due[index];
         let backoff = jittered(backoff(due.attempts));
@@ -69,7 +68,7 @@ fn backoff(attempts: u32) -> Duration {
         .min(BACKOFF_MAX)
 }
 
-/// Between half and all of it, so that callers that failed together do not come back together.
+/// A random 50 to 100% of the duration, so that clients that failed together do not retry together.
 fn jittered(wait: Duration) -> Duration {
     wait.mul_f64(rand::rng().random_range(0.5..=1.0))
 }

@@ -1,4 +1,4 @@
-//! Why a call failed.
+//! The client's error types: why an API call failed, or why a client could not be created.
 
 use api::Problem;
 use thiserror::Error;
@@ -8,31 +8,30 @@ use crate::retry::Cause;
 /// Why a call failed.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// A node answered with a problem. For one that is retryable: it was the last answer before the
-    /// deadline.
+    /// A node returned an error. If it is retryable, it was the last response before the deadline.
     #[error("{0}")]
     Refused(Box<Problem>),
-    /// No endpoint could be reached before the deadline; nothing was done.
+    /// No endpoint could be reached before the deadline; nothing was changed.
     #[error("{} (last tried: {endpoint})", unreachable_because(source))]
     Unreachable {
         /// The endpoint of the last attempt.
         endpoint: String,
-        /// What happened there.
+        /// The connection error.
         source: reqwest::Error,
     },
-    /// The write was sent and its outcome is not known: it may have been done, or may yet be.
+    /// The write was sent, but its outcome is unknown: it may have been applied, or may still be.
     #[error(
         "the outcome of the write is unknown; it may still be applied (last tried: {endpoint})"
     )]
     OutcomeUnknown {
         /// The endpoint of the last attempt.
         endpoint: String,
-        /// What the node said of it, where it answered at all.
+        /// The node's error response, if there was one.
         problem: Option<Box<Problem>>,
-        /// What happened to the connection, where it did not.
+        /// The connection error, if there was no response.
         source: Option<reqwest::Error>,
     },
-    /// Something answered that is not ipamd, or not a version of it that this client reads.
+    /// The response is not from ipamd, or is from a version that this client cannot parse.
     #[error(
         "{endpoint} returned status {status} with a body that is not an ipamd response: {reason}"
     )]
@@ -41,16 +40,16 @@ pub enum Error {
         endpoint: String,
         /// The HTTP status.
         status: u16,
-        /// What could not be read.
+        /// The parse error.
         reason: String,
     },
-    /// The request could not be written.
+    /// The request could not be encoded as JSON.
     #[error("the request could not be encoded as JSON")]
     Unwritable(#[source] serde_json::Error),
 }
 
 impl Error {
-    /// The problem that a node answered with.
+    /// The problem document that a node returned, if any.
     pub fn problem(&self) -> Option<&Problem> {
         match self {
             Self::Refused(problem) => Some(problem),
@@ -65,7 +64,7 @@ impl Error {
     }
 }
 
-/// Why no client could be made.
+/// Why a client could not be created.
 #[derive(Debug, Error)]
 pub enum InvalidOptions {
     /// No endpoint was given.
@@ -77,15 +76,15 @@ pub enum InvalidOptions {
         /// As given.
         endpoint: String,
     },
-    /// The token has characters that cannot stand in a header.
+    /// The token has characters that are invalid in an HTTP header.
     #[error("the token has characters other than printable ASCII")]
     Token,
-    /// There is no certificate among the authorities.
+    /// No CA certificate could be loaded.
     #[error(
         "the CA certificates are not in PEM format, which begins with `-----BEGIN CERTIFICATE-----`"
     )]
     Authorities,
-    /// The HTTP library could not be set up.
+    /// The HTTP client could not be initialized.
     #[error("the HTTP client could not be initialized")]
     Http(#[source] reqwest::Error),
 }
@@ -103,7 +102,7 @@ fn unreachable_because(error: &(dyn std::error::Error + 'static)) -> String {
     }
 }
 
-/// Something answered that is not of this API.
+/// The error for a response that is not from this API.
 pub(crate) fn unexpected(endpoint: &str, status: u16, reason: String) -> Error {
     Error::Unexpected {
         endpoint: endpoint.to_owned(),
@@ -112,7 +111,7 @@ pub(crate) fn unexpected(endpoint: &str, status: u16, reason: String) -> Error {
     }
 }
 
-/// The write may have been done, or may yet be.
+/// The error for a write whose outcome is unknown.
 pub(crate) fn unknown(endpoint: &str, cause: Cause) -> Error {
     let (problem, source) = match cause {
         Cause::Problem(problem) => (Some(problem), None),
@@ -126,7 +125,7 @@ pub(crate) fn unknown(endpoint: &str, cause: Cause) -> Error {
     }
 }
 
-/// The last word before the deadline, of a request that was certainly not done.
+/// The error at the deadline, for a request that was certainly not applied.
 pub(crate) fn gave_up(endpoint: &str, cause: Cause) -> Error {
     match cause {
         Cause::Problem(problem) => Error::Refused(problem),

@@ -1,14 +1,13 @@
-//! A typed client of ipamd's HTTP API.
+//! A typed client for ipamd's HTTP API.
 //!
-//! It has several endpoints and asks the next one if one does not answer or cannot serve. It promises:
+//! It takes several endpoints, and fails over to the next if one is unreachable or unavailable. It guarantees:
 //!
-//! 1. **Nothing is done twice.** The client repeats a request only if a repeat is harmless: reads, writes that carry their own
-//!    name or generation, and whatever the server said was not done. Otherwise it returns [`Error::OutcomeUnknown`].
+//! 1. **No write is applied twice.** The client retries a request only if that is harmless: reads, writes that carry their own name
+//!    or generation, and requests that the server reports as not applied. Otherwise it returns [`Error::OutcomeUnknown`].
 //! 2. **A claim always has a name and a release always has a generation** when it is sent.
-//! 3. **You read your own writes.** The client sends the latest revision that it saw with every local read, so that no later
-//!    read
+//! 3. **You read your own writes.** The client sends the latest revision that it has seen with every local read, so no later read
 //!    shows an older state, on any node.
-//! 4. **Every call ends** by its deadline. Waits between attempts are jittered and honour `Retry-After`.
+//! 4. **Every call returns** by its deadline. Waits between attempts are jittered and honour `Retry-After`.
 
 mod backup;
 mod call;
@@ -44,38 +43,38 @@ pub struct Client {
     dry_run: bool,
 }
 
-/// A good answer.
+/// A successful response.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answer<T> {
-    /// The HTTP status: 201 where something was made, else 200.
+    /// The HTTP status: 201 if an object was created, otherwise 200.
     pub status: u16,
-    /// The revision of the state that it shows, where the server said so.
+    /// The revision of the state that it shows, if the server reported one.
     pub revision: Option<u64>,
-    /// What it shows.
+    /// The response body.
     pub body: T,
 }
 
 impl<T> Answer<T> {
-    /// Something was made, and was not there before.
+    /// Whether the request created a new object.
     pub fn is_new(&self) -> bool {
         self.status == 201
     }
 }
 
 impl Client {
-    /// A client of the endpoints in `options`. Nothing is connected yet.
+    /// Creates a client for the endpoints in `options`, without connecting yet.
     ///
     /// # Errors
-    /// [`InvalidOptions`]: no endpoint, one that is not an `http://` or `https://` URL, a token that cannot stand
-    /// in a header, or the HTTP library could not be set up.
+    /// [`InvalidOptions`]: no endpoint, one that is not an `http://` or `https://` URL, a token that is invalid in an HTTP header,
+    /// or a failure to initialize the HTTP client.
     pub fn new(options: &Options) -> Result<Self, InvalidOptions> {
         Self::trusting(options, &Trust::of_the_machine())
     }
 
-    /// The same, which believes nodes whose certificates are from these authorities.
+    /// Like [`Client::new`], with the given TLS settings.
     ///
     /// # Errors
-    /// As [`Client::new`], and where the authorities are no certificates.
+    /// As for [`Client::new`], and if no CA certificate could be loaded.
     pub fn trusting(options: &Options, trust: &Trust) -> Result<Self, InvalidOptions> {
         let (deadline, consistency) = (options.deadline, options.consistency);
         let shared = Arc::new(Shared::new(options, trust)?);
@@ -96,7 +95,7 @@ impl Client {
         }
     }
 
-    /// The same client with another consistency of its reads.
+    /// The same client with another consistency level for reads.
     #[must_use]
     pub fn with_consistency(&self, consistency: Consistency) -> Self {
         Self {
@@ -105,7 +104,7 @@ impl Client {
         }
     }
 
-    /// The same client, whose mutations only tell the answer that they would get.
+    /// The same client in dry-run mode: writes return their result but change nothing.
     #[must_use]
     pub fn with_dry_run(&self) -> Self {
         Self {
@@ -114,13 +113,12 @@ impl Client {
         }
     }
 
-    /// The endpoint that answered last, the first one before any has: a program that runs for one call can begin there next
-    /// time.
+    /// The endpoint that last responded, or the first one if none has. A short-lived program can save it and start there next time.
     pub fn endpoint_answering(&self) -> &str {
         self.shared.endpoint(self.shared.preferred())
     }
 
-    /// The highest revision that any answer so far has shown; 0 before the first.
+    /// The highest revision in any response so far; 0 before the first.
     pub fn revision_seen(&self) -> u64 {
         self.shared.revision_seen()
     }

@@ -1,37 +1,36 @@
-//! The options of a client.
+//! The client's configuration options, such as timeouts and credentials.
 
 use std::time::Duration;
 
-/// From which state reads are answered.
+/// The consistency level of reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// That of the node that answers, never older than what this client has seen.
+    /// The responding node's own state, but never older than a revision that this client has seen.
     #[default]
     Local,
     /// One that has every write answered before the read began.
     Linearizable,
 }
 
-/// What a client is made from.
+/// The client's configuration.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Base URLs, `http://host:port` or `https://host:port`; at least one. The first that answers is kept.
+    /// Base URLs, `http://host:port` or `https://host:port`; at least one. The client keeps using the first that responds.
     pub endpoints: Vec<String>,
     /// A bearer token.
     pub token: Option<String>,
-    /// How long a call may take, all attempts together.
+    /// Timeout for a whole call, including retries.
     pub deadline: Duration,
-    /// How long one attempt may take before the next endpoint is asked; a write that must not be
-    /// repeated has its whole deadline.
+    /// Timeout for one attempt, after which the next endpoint is tried. A write that is unsafe to retry gets the whole deadline.
     pub attempt_timeout: Duration,
-    /// How long a connection may take.
+    /// Timeout for establishing a connection.
     pub connect_timeout: Duration,
-    /// From which state reads are answered.
+    /// The consistency level of reads.
     pub consistency: Consistency,
 }
 
 impl Options {
-    /// The usual ones, for these endpoints.
+    /// The default options for these endpoints.
     pub fn new<T: Into<String>>(endpoints: impl IntoIterator<Item = T>) -> Self {
         Self {
             endpoints: endpoints.into_iter().map(Into::into).collect(),

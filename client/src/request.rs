@@ -1,4 +1,4 @@
-//! A request before it is sent, and whether it may be repeated.
+//! An HTTP request before it is sent, including whether it is safe to retry.
 
 use bytes::Bytes;
 use reqwest::Method;
@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::Error;
 
-/// What a repeat of a request can do.
+/// Whether a request is safe to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Safety {
     /// It changes nothing.
@@ -66,7 +66,7 @@ impl Request {
         Ok(self)
     }
 
-    /// With a parameter, where it has a value.
+    /// Adds a query parameter if it has a value.
     pub(crate) fn query(mut self, name: &'static str, value: Option<impl ToString>) -> Self {
         if let Some(value) = value {
             self.query.push((name, value.to_string()));
@@ -74,7 +74,7 @@ impl Request {
         self
     }
 
-    /// With a header, where it has a value.
+    /// Adds a header if it has a value.
     pub(crate) fn header(mut self, name: &'static str, value: Option<u64>) -> Self {
         if let Some(value) = value {
             self.headers.push((name, value));

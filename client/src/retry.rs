@@ -1,4 +1,4 @@
-//! What one attempt means for the call: an answer, a refusal, or another attempt.
+//! The retry policy: classifies the result of one attempt as a success, a final error, or a reason to retry.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use bytes::Bytes;
 
 use crate::request::Safety;
 
-/// What came of one attempt.
+/// The result of one attempt.
 #[derive(Debug)]
 pub(crate) enum Attempt {
     /// A complete answer.
     Answered {
         /// The HTTP status.
         status: u16,
-        /// `Retry-After`, where it is a number of seconds.
+        /// `Retry-After`, if it is a number of seconds.
         retry_after: Option<Duration>,
         /// The body.
         body: Bytes,
@@ -26,27 +26,27 @@ pub(crate) enum Attempt {
     BrokeOff(reqwest::Error),
 }
 
-/// What it means.
+/// What to do after an attempt.
 #[derive(Debug)]
 pub(crate) enum RetryDecision {
-    /// A good answer.
+    /// A successful response.
     Good(u16, Bytes),
     /// A refusal that another attempt would only get again.
     Refused(Box<Problem>),
-    /// An answer that is not of this API.
+    /// A response that is not from this API.
     Unexpected(u16, String),
-    /// Ask again, another endpoint first.
+    /// Retry, on another endpoint first.
     Again(Again),
-    /// A write that must not be repeated was perhaps done.
+    /// A write that is unsafe to retry may have been applied.
     Unknown(Cause),
 }
 
-/// Another attempt.
+/// The details of a retry.
 #[derive(Debug)]
 pub(crate) struct Again {
-    /// This one was perhaps done.
+    /// The failed attempt may have been applied.
     pub(crate) perhaps_done: bool,
-    /// Not to this endpoint before so long.
+    /// Minimum wait before this endpoint is tried again.
     pub(crate) wait: Option<Duration>,
     /// Why.
     pub(crate) cause: Cause,
@@ -55,15 +55,15 @@ pub(crate) struct Again {
 /// Why an attempt brought no final answer.
 #[derive(Debug)]
 pub(crate) enum Cause {
-    /// The node said so.
+    /// The node returned a retryable error.
     Problem(Box<Problem>),
-    /// Something between us and the node did.
+    /// An intermediary, such as a proxy, returned an error.
     Foreign(u16, String),
-    /// The connection did.
+    /// The connection failed.
     Connection(reqwest::Error),
 }
 
-/// The decision on one attempt of a request of that safety.
+/// Classifies one attempt, given whether the request is safe to retry.
 pub(crate) fn decide(attempt: Attempt, safety: Safety) -> RetryDecision {
     match attempt {
         Attempt::NotSent(error) => RetryDecision::Again(Again {

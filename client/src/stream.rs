@@ -1,4 +1,4 @@
-//! Answers that are read piece by piece: events without end, and a backup.
+//! Opens streaming responses, which are read incrementally: watches and backup downloads.
 
 use std::time::Duration;
 
@@ -13,19 +13,19 @@ use crate::retry::{Again, Attempt, Cause, RetryDecision, decide};
 use crate::timeout_error::TimeoutCause;
 use crate::{Client, Error};
 
-/// What is asked for, and as what it comes.
+/// The parameters of a streaming request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Opening<'a> {
     pub(crate) request: &'a Request,
-    /// Behind this event.
+    /// Resume after this event.
     pub(crate) last_event_id: Option<&'a str>,
     pub(crate) media_type: &'static str,
-    /// How long the head of an answer may take. Beyond the deadline of a call, only while the node answers `/healthz`.
+    /// Timeout for the response headers. It extends beyond the call's deadline only while the node responds to health checks.
     pub(crate) attempt_timeout: Duration,
 }
 
 impl Client {
-    /// Asks the endpoints in turn until one serves, for as long as a call may take: which one, and its answer.
+    /// Tries the endpoints in turn until one opens the stream or the deadline passes. Returns that endpoint and its response.
     pub(crate) async fn open(
         &self,
         opening: Opening<'_>,
@@ -100,13 +100,13 @@ impl Client {
 
 /// What an endpoint answered with.
 enum Opened {
-    /// What was asked for, as far as its head says.
+    /// The expected stream, judging by the response headers.
     Stream(reqwest::Response),
     /// Anything else, read to its end.
     Other(Attempt),
 }
 
-/// Sends the request, and reads what is something else.
+/// Sends the request. Any response other than the expected stream is read to its end.
 async fn opened(
     sent: impl Future<Output = reqwest::Result<reqwest::Response>>,
     wanted: &str,

@@ -1,7 +1,8 @@
-//! What a call says when its deadline passes.
+//! Chooses the most informative error to report when a call's deadline passes.
 //!
-//! A node without a leader takes seconds to say so, and the deadline often cuts the attempt after that. So the last refusal
-//! tells more than the last attempt, as long as its node can still be reached. So does a failed handshake.
+//! A node without a leader takes seconds to say so, and the deadline often interrupts the following attempt. So the last error
+//! response is more useful than the last attempt's timeout, as long as that node is still reachable. The same holds for a failed
+//! TLS handshake.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use crate::Error;
 use crate::error::gave_up;
 use crate::retry::Cause;
 
-/// An attempt with less time than this may time out although its endpoint is well.
+/// An attempt with less time than this may time out even on a healthy endpoint.
 const CUT_SHORT: Duration = Duration::from_millis(500);
 
-/// What the attempts of a call have met, and at which endpoints.
+/// The failures of a call's attempts so far, with their endpoints.
 #[derive(Debug, Default)]
 pub(crate) struct TimeoutCause<'a> {
     refusal: Option<(&'a str, Box<Problem>)>,
@@ -23,7 +24,7 @@ pub(crate) struct TimeoutCause<'a> {
 }
 
 impl<'a> TimeoutCause<'a> {
-    /// An attempt failed, and another follows.
+    /// Records a failed attempt that will be retried.
     pub(crate) fn heard(&mut self, endpoint: &'a str, cause: Cause) {
         self.forget_outdated(endpoint, &cause);
         self.not_connected = None;
@@ -36,7 +37,7 @@ impl<'a> TimeoutCause<'a> {
         }
     }
 
-    /// Why the call failed, whose last attempt had `timeout` and failed for `cause`.
+    /// The error to report, given the last attempt's `timeout` and `cause`.
     pub(crate) fn told(mut self, endpoint: &str, cause: Cause, timeout: Duration) -> Error {
         self.forget_outdated(endpoint, &cause);
         let is_cut =
@@ -48,7 +49,7 @@ impl<'a> TimeoutCause<'a> {
         }
     }
 
-    /// A refusal is outdated by the next one, and when its node is gone.
+    /// Forgets an error response once there is a newer one, or its node is unreachable.
     fn forget_outdated(&mut self, endpoint: &str, cause: &Cause) {
         self.refusal.take_if(|(from, _)| match cause {
             Cause::Problem(_) => true,

@@ -1,4 +1,4 @@
-//! Whom a client believes that it speaks to ipamd, where an endpoint begins with `https`.
+//! The client's TLS configuration for `https` endpoints: trusted CAs and an optional client certificate.
 
 use std::fmt;
 
@@ -12,12 +12,12 @@ use rustls::sign::CertifiedKey;
 
 use crate::InvalidOptions;
 
-/// The authorities that the nodes' certificates may be from.
+/// TLS settings: the CAs that are trusted for the nodes' certificates, and an optional client certificate.
 #[derive(Clone, Default)]
 pub struct Trust {
-    /// Certificates in PEM form; without any, what the machine trusts.
+    /// CA certificates in PEM format; `None` for the system's root certificates.
     authorities: Option<Vec<u8>>,
-    /// What this client shows: a certificate and its key in PEM form.
+    /// The client certificate and its key, in PEM format.
     shown: Option<Vec<u8>>,
 }
 
@@ -28,12 +28,12 @@ impl fmt::Debug for Trust {
 }
 
 impl Trust {
-    /// Those that this machine trusts.
+    /// Trusts the system's root certificates.
     pub fn of_the_machine() -> Self {
         Self::default()
     }
 
-    /// These alone: certificates in PEM form.
+    /// Trusts only these CA certificates, in PEM format.
     pub fn only(authorities: impl Into<Vec<u8>>) -> Self {
         Self {
             authorities: Some(authorities.into()),
@@ -41,7 +41,7 @@ impl Trust {
         }
     }
 
-    /// With a certificate of this client and its key, both in PEM form, by which nodes may know it.
+    /// Adds a client certificate and its key, both in PEM format.
     #[must_use]
     pub fn showing(self, certificate_and_key: impl Into<Vec<u8>>) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl Trust {
         identity_problem(&pem::normalized(self.shown.as_ref()?))
     }
 
-    /// Sets the HTTP library up. Without an endpoint that needs them no certificates are read: a machine may have none.
+    /// Configures the HTTP client. Root certificates are loaded only for `https` endpoints, since a host may have none.
     pub(crate) fn apply(
         &self,
         builder: ClientBuilder,
@@ -109,7 +109,7 @@ fn identity_problem(file: &[u8]) -> Option<String> {
     }
 }
 
-/// Gives TLS something to calculate with, unless the process has chosen already.
+/// Installs a cryptography provider for rustls, unless the process already has one.
 #[expect(
     deprecated,
     reason = "ring has no key exchange that withstands quantum computers; a program that wants one installs its own provider first"

@@ -1,4 +1,4 @@
-//! A watch: events in order and each once, even if nodes fail meanwhile.
+//! The client side of a watch: delivers events in order and without duplicates, reconnecting if a node fails.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::request::Request;
 use crate::stream::Opening;
 use crate::{Client, Error};
 
-/// A node that says nothing for so long, not even that nothing has happened, is given up.
+/// Idle timeout: a node that sends neither events nor bookmarks for this long is abandoned.
 const SILENCE_MAX: Duration = Duration::from_secs(35);
 /// Longest event that is read, in bytes.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
-/// A watch that is under way. It goes on at another endpoint where the one that it was at breaks off.
+/// An open watch. If its stream breaks, it resumes on another endpoint.
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
     request: Request,
-    /// Id of the event that was told last.
+    /// The id of the last event delivered.
     last: Option<String>,
     stream: Option<Stream>,
-    /// Which endpoint is asked next, kept until an event comes: one that lets every stream end at once
-    /// is not asked again at once.
+    /// The reconnection schedule. It is kept until an event arrives, so that an endpoint that closes every stream immediately is
+    /// retried with backoff.
     schedule: Option<Schedule>,
     told: VecDeque<(Option<String>, WatchEvent)>,
 }
@@ -50,12 +50,11 @@ impl Watch {
         }
     }
 
-    /// The next event, bookmarks among them. It waits for it as long as some endpoint serves.
+    /// Waits for the next event or bookmark, for as long as some endpoint is available.
     ///
     /// # Errors
-    /// [`Error::Refused`] where the watch cannot go on: what comes next is kept no more (410
-    /// `compacted`), or the tenant is not there. [`Error::Unreachable`] and the like where no endpoint
-    /// served for as long as a call may take.
+    /// [`Error::Refused`] if the watch cannot continue: the next events were compacted (410), or the tenant does not exist.
+    /// [`Error::Unreachable`] or similar if no endpoint was available within the call deadline.
     pub async fn next(&mut self) -> Result<WatchEvent, Error> {
         loop {
             if let Some((id, event)) = self.told.pop_front() {
@@ -96,7 +95,7 @@ impl Watch {
                 self.told.extend(told);
                 continue;
             }
-            // It ended, broke or fell silent: somebody goes on from the last event.
+            // The stream ended, broke or timed out: resume after the last event.
             if let Some(schedule) = &mut self.schedule {
                 schedule.failed(stream.endpoint, None, Instant::now());
             }
@@ -113,7 +112,7 @@ impl Watch {
     }
 }
 
-/// Takes the whole events off the front of what was read, with their ids.
+/// Removes the complete events from the front of the buffer, and returns them with their ids.
 fn take_events(buffer: &mut Vec<u8>) -> Result<Vec<(Option<String>, WatchEvent)>, String> {
     let mut events = Vec::new();
     let mut taken = 0;
@@ -135,7 +134,7 @@ fn end_of_event(bytes: &[u8]) -> Option<usize> {
     Some(end + 2)
 }
 
-/// The event of some lines; `None` where they are a comment.
+/// Parses the lines of one event; `None` for a comment.
 fn event_of(text: &str) -> Result<Option<(Option<String>, WatchEvent)>, String> {
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let Some(data) = field("data: ") else {

@@ -1,4 +1,4 @@
-//! The command line of `ipamd`, and its exit code.
+//! The `ipamd` command line: parses it, runs the subcommand and sets the exit code.
 
 use std::io::Write;
 use std::num::NonZero;
@@ -63,8 +63,7 @@ pub fn run() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err((code, error)) => {
-            // In one piece, since other threads may still print. If stderr is gone there is nobody to tell; the exit code
-            // remains.
+            // One write, since other threads may still print. If stderr is closed, only the exit code remains.
             let line = format!("ipamd: {error:#}\n");
             std::io::stderr().write_all(line.as_bytes()).ok();
             ExitCode::from(code)
@@ -94,7 +93,7 @@ fn arguments() -> Arguments {
 fn serve(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
     let settings = Settings::resolve(flags).map_err(usage)?;
     let log = Log::start(settings.log_format, &settings.log_filter).map_err(usage)?;
-    // Raft has a thread of its own, and so a core where there are several.
+    // Raft has a thread of its own, and so a core if there are several.
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads((cores - 1).max(1))
@@ -103,7 +102,7 @@ fn serve(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
         .build()
         .map_err(failed)?;
     let served = runtime.block_on(crate::serve::serve(settings, &log));
-    // What still waits for a disk by then waits for nothing that anybody was promised.
+    // Disk work that is still pending was never acknowledged to anyone.
     runtime.shutdown_background();
     served.map_err(failed)
 }

@@ -1,6 +1,6 @@
-//! Pages under `docs/` that tell what the code says: each test compares a page with its source.
+//! Tests that the reference tables under `docs/` (flags, errors, metrics and limits) match the code.
 //!
-//! `UPDATE_DOCS=1 cargo test -p ipamd --lib docs` writes the tables anew. The text around them is written by hand.
+//! `UPDATE_DOCS=1 cargo test -p ipamd --lib docs` regenerates the tables. The text around them is edited directly.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,6 +1,6 @@
-//! An error with what caused it, in one line.
+//! Formats an error and its chain of causes as one line.
 
-/// The text of an error and of all that is behind it.
+/// An error's text, followed by all its causes.
 pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))

@@ -1,4 +1,5 @@
-//! Requests to somebody else, each over a connection of its own, bounded in size and time.
+//! A minimal HTTP client for outgoing requests, such as fetching a JWT issuer's keys. Each request has its own connection, a size
+//! limit and a timeout.
 
 use std::fmt;
 use std::io;
@@ -127,14 +128,14 @@ fn redirect_target(url: &str, location: &str) -> Option<String> {
     (to.is_https || (!from.is_https && to.is_safe())).then_some(target)
 }
 
-/// Asks others.
+/// The HTTP client.
 pub(crate) struct Fetcher {
     tls: Arc<rustls::ClientConfig>,
     token: Option<String>,
 }
 
 impl Fetcher {
-    /// One that trusts an authority, or else those of this machine, and shows the token in a file.
+    /// A client that trusts a given CA, or else the system's roots, and sends the token from a file.
     pub(crate) fn new(authority: Option<&Path>, token: Option<&Path>) -> Result<Self, FetchError> {
         let read = |path: &Path| {
             let text = text_file::read(path);
@@ -151,7 +152,7 @@ impl Fetcher {
         })
     }
 
-    /// One that believes whom that configuration does, and shows nothing.
+    /// A client with that TLS configuration and no token.
     pub(crate) fn with(tls: Arc<rustls::ClientConfig>) -> Self {
         Self { tls, token: None }
     }

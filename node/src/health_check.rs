@@ -1,4 +1,4 @@
-//! `ipamd health`: asks the node of this machine how it is, for containers that have no other program to do it.
+//! `ipamd health`: queries the local node's health endpoint, for containers that have no HTTP client such as curl.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;

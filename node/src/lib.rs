@@ -1,7 +1,7 @@
-//! ipamd, the daemon, as a library: one node of a cluster.
+//! The `ipamd` server as a library: one node of a cluster.
 //!
-//! `replica` is the middle: HTTP proposes and reads through it, consensus and peers are below it.
-//! What the packages above this one may see is public; the rest is not.
+//! `replica` is the central module: the HTTP server proposes and reads through it, and it builds on consensus and peers. Only the
+//! items that other crates need are public.
 
 mod batcher;
 mod clock;

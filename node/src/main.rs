@@ -1,4 +1,4 @@
-//! The program `ipamd`: all that it does is in the library.
+//! The entry point of the `ipamd` binary. All logic is in the library.
 
 use std::process::ExitCode;
 

@@ -1,17 +1,14 @@
-//! Members join, are promoted and leave, one change at a time, on the leader.
+//! Membership changes on the leader: adds, promotes and removes members, one change at a time.
 //!
 //! Invariants:
-//! 1. Changes are made one after the other; a change of the voters that an earlier leader left half
-//!    done is finished before another one begins.
-//! 2. A member is an id with a directory. Another directory under the same id is another member:
-//!    the old one is removed before the new one is added, so that no progress of the old is
-//!    counted for the new.
-//! 3. A dry run goes through all that a change goes through before it, and makes none: not even one that
-//!    is half done.
-//! 4. A voter is added or removed, and a leader that is to be removed hands over, only if a majority
-//!    of the voters that there would be answers now, a new voter among them.
-//! 5. That something is so already, or that there is no such member, is said only of a membership that is
-//!    committed, by a leader that a quorum has just confirmed.
+//! 1. Changes are serialized. A change of voters that an earlier leader left unfinished is completed before another begins.
+//! 2. A member is a node id together with a data directory. A new directory under the same id is a different member: the old one is
+//!    removed first, so that its replication progress never counts for the new one.
+//! 3. A dry run makes all the checks of a real change but changes nothing, not even to complete an unfinished change.
+//! 4. A voter is added or removed, and a leader being removed transfers leadership, only if a majority of the resulting voters
+//!    responds, including any new voter.
+//! 5. "Already done" and "no such member" are reported only for a committed membership, by a leader that a quorum has just
+//!    confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,11 +31,11 @@ const AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// How long finishing a half-done change may take.
 const FINISH_MAX: Duration = Duration::from_secs(5);
 
-/// Makes changes, and a leader's leaving, wait for each other.
+/// A lock that serializes membership changes and leadership transfers.
 #[derive(Debug, Default)]
 pub(crate) struct MemberChanges(Mutex<()>);
 
-/// Whoever has it makes changes, alone.
+/// The guard of that lock.
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
     _held: MutexGuard<'a, ()>,
@@ -66,7 +63,7 @@ pub(crate) struct MemberParts {
     pub(crate) changes: Arc<MemberChanges>,
 }
 
-/// What is to be done for a change against which nothing speaks.
+/// The action for a change that passed all checks.
 #[derive(Debug)]
 enum Step {
     /// Nothing: it is so already.
@@ -81,7 +78,7 @@ enum Step {
     VoterRemove(u64),
 }
 
-/// Makes a change on this node, if it leads, or tries it out.
+/// Makes a change, or a dry run of it, if this node is the leader.
 pub(crate) async fn change_here(
     parts: MemberParts,
     _turn: &Turn<'_>,
@@ -170,8 +167,8 @@ impl MemberParts {
         }
     }
 
-    /// Whether the membership of that serial is the newest and committed, on a node that leads: one that is not may be
-    /// taken back, and nothing may be said that rests on it.
+    /// Whether this node is the leader, and the membership with that serial is the newest and committed. An uncommitted one may be
+    /// rolled back, so no result may rely on it.
     async fn settled(&self, serial: u64) -> Result<(), MemberReply> {
         let read = self.consensus.read_index().await;
         let members = Arc::clone(&self.consensus.standing().members);
@@ -197,7 +194,7 @@ impl MemberParts {
         }
     }
 
-    /// What a change comes to, or what speaks against it.
+    /// The action for a change, or the reason to refuse it.
     async fn plan(&self, change: &MemberChange, deadline: Instant) -> Result<Step, MemberReply> {
         match change {
             MemberChange::Add {
@@ -269,7 +266,7 @@ impl MemberParts {
             }
             sleep(AGAIN_AFTER).await;
         }
-        // At rest a learner that is long dead has the whole log, too.
+        // In an idle cluster, even a long-dead learner has the whole log.
         let members = Arc::clone(&self.consensus.standing().members);
         match self.quorum_with(id, &members).await {
             Ok(()) => Ok(Step::VoterAdd(id)),
@@ -298,13 +295,13 @@ impl MemberParts {
         }
     }
 
-    /// Whether the others can agree when this node leaves.
+    /// Whether the others have a quorum without this node.
     pub(crate) async fn quorum_without_me(&self) -> Result<(), String> {
         let members = Arc::clone(&self.consensus.standing().members);
         self.quorum_without(self.node_id, &members).await
     }
 
-    /// Whether those who stay when `id` leaves can agree.
+    /// Whether the remaining voters have a quorum without `id`.
     async fn quorum_without(&self, id: u64, members: &Members) -> Result<(), String> {
         let mut stay: BTreeSet<u64> = members.voter_ids();
         stay.remove(&id);
@@ -315,7 +312,7 @@ impl MemberParts {
         quorum(&format!("without node {id}"), &stay, &silent)
     }
 
-    /// Whether the voters can agree when `id` is one of them, and it is there to do its part.
+    /// Whether `id` responds, and the voters have a quorum with it.
     async fn quorum_with(&self, id: u64, members: &Members) -> Result<(), String> {
         let mut voters = members.voter_ids();
         voters.insert(id);

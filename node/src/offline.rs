@@ -1,4 +1,4 @@
-//! `ipamd verify`, `ipamd backup` and `ipamd restore`: the data of nodes that do not run.
+//! The offline subcommands `ipamd verify`, `ipamd backup` and `ipamd restore`, which work on backups and stopped nodes' data.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -126,7 +126,7 @@ pub(crate) async fn save(save: Save) -> Result<String, OfflineError> {
     let mut found = found.map_err(OfflineError::Directory)?;
     let mut told = of_directory(&found);
     told.push_str(&of_state(&found.backup));
-    // A name of its own until it is whole; for a stream, too, since the size of what comes is not known before.
+    // Write to a temporary name until complete. A stream needs one too, since its size is not known in advance.
     let (target, is_stream) = (&save.to, save.to == Path::new("-"));
     let dir = if is_stream {
         std::env::temp_dir()

@@ -1,4 +1,4 @@
-//! This process: the signals that end or reload it, and the parent that it belongs to.
+//! Process control: handles shutdown and reload signals, and exits when the parent process does.
 
 use std::io;
 use std::sync::Arc;

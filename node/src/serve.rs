@@ -1,8 +1,8 @@
-//! `ipamd serve`: one node, from its settings to its end.
+//! `ipamd serve`: runs one node from startup to shutdown.
 //!
-//! Order of the start: the HTTP port is bound first, since a port in use is the most likely fault
-//! and the cheapest to find; then the replica opens its directory and joins its peers. Order of the
-//! stop: HTTP takes no more and finishes what is open, then the replica hands over and ends.
+//! At startup the HTTP port is bound first, since a port in use is the most likely fault and the cheapest to detect. Then the
+//! replica opens its data directory and joins its peers. At shutdown, HTTP stops accepting requests and finishes the open ones;
+//! then the replica transfers leadership and stops.
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,9 +26,9 @@ use crate::replica::{
 };
 use crate::tls::{Acceptor, Files, Keys, Port, TlsError, host_of};
 
-/// How long the replica may take to stop in good order.
+/// How long the replica may take to stop gracefully.
 const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Most commands that wait for the log; one more is refused as too busy.
+/// Maximum commands that wait for the log; one more is refused as too busy.
 const QUEUE_COMMANDS_MAX: usize = 16_384;
 
 /// Why a node did not start, or ended by itself.
@@ -41,7 +41,7 @@ pub enum ServeError {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// A port's certificates cannot be used.
@@ -67,7 +67,7 @@ pub enum ServeError {
     Signals(#[source] io::Error),
 }
 
-/// Runs a node until it is told to stop; told twice, it stops at once, which costs no more than a loss of power.
+/// Runs a node until a shutdown signal. A second signal stops it at once, which is no worse than a power loss.
 ///
 /// # Errors
 /// [`ServeError`]: it did not start, or something failed beyond repair.
@@ -83,7 +83,7 @@ pub async fn serve(settings: Settings, log: &Log) -> Result<(), ServeError> {
     }
 }
 
-/// Runs a node until a signal, and then stops it in good order, when its turn has come.
+/// Runs a node until a signal, then shuts it down gracefully when its turn has come.
 async fn serve_until(
     mut signals: Signals,
     settings: Settings,

@@ -1,10 +1,10 @@
-//! Short text files that people write: settings and tokens, as their editors save them.
+//! Reads short text files that people edit, such as configuration and tokens, in the encodings that their editors produce.
 
 use std::fs;
 use std::io;
 use std::path::Path;
 
-/// The text of a file in UTF-8 or UTF-16, without the mark that tells which.
+/// Reads a file in UTF-8 or UTF-16, without its byte order mark.
 ///
 /// # Errors
 /// It cannot be read, or is in another encoding.

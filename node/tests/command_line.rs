@@ -1,4 +1,4 @@
-//! The program as an operator meets it: exit codes, messages, signals.
+//! Tests of the `ipamd` binary as an operator runs it: exit codes, messages and signals.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

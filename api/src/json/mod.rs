@@ -37,7 +37,7 @@ pub(crate) fn read_part<'a, T: Deserialize<'a>>(
 
 /// The bytes of a body as a tree.
 pub(crate) fn parse(body: &[u8]) -> Result<Tree<'_>, Problem> {
-    // RFC 8259 §8.1: a reader may pass over the mark that some editors put before a text.
+    // RFC 8259 §8.1: a parser may ignore a byte order mark.
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,

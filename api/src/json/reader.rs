@@ -16,7 +16,7 @@ use crate::parse::shown;
 use crate::scalar::NUMBER_MAX;
 use crate::validation::FieldPath;
 
-/// The numbers of one byte are prefix lengths; this is the one of a single IPv6 address.
+/// Every `u8` in a request is a prefix length, so this is its maximum.
 const PREFIX_LENGTH_MAX: u8 = 128;
 
 /// What is wrong with one field.
@@ -145,8 +145,8 @@ fn word(unexpected: &Unexpected<'_>) -> String {
 }
 
 impl Tree<'_> {
-    /// Without the fields that are `null`: a client whose language writes its empty values so means
-    /// that they are absent. One that is not a field, or is stated twice, stays to be refused.
+    /// Removes the fields that are `null`, which many clients send for absent values. Unknown and duplicate fields stay, so that
+    /// they are rejected.
     fn without_nulls(self, fields: &[&str]) -> Self {
         let mut pairs = match self {
             Self::Object(pairs) if pairs.iter().any(|(_, value)| *value == Self::Null) => pairs,
@@ -169,7 +169,7 @@ impl Tree<'_> {
     }
 }
 
-/// Whole numbers up to a bound. `24.0` is one, as in JSON Schema: some languages write all their numbers so.
+/// Deserializes bounded integers. As in JSON Schema, `24.0` is an integer: some languages write all numbers that way.
 macro_rules! whole_numbers {
     ($($method:ident $visit:ident $type:ty, $max:expr;)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Fault> {

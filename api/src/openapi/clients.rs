@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 /// Formats of texts that generators know.
 const TEXT_FORMATS: &[&str] = &["date-time"];
 
-/// Parts of answers that requests have, too.
+/// The schemas that appear in both responses and requests.
 const SHARED: &[&str] = &[
     "Dns",
     "Exclusion",
@@ -42,7 +42,7 @@ pub(super) fn adapt(schemas: &mut BTreeMap<String, Value>) {
         texts(schema);
         numbers(schema);
         words(name, schema);
-        // What is named has a status that the server alone writes; that of a condition or a problem is a field like others.
+        // Only a resource's `status` object is read-only; that of a condition or problem is an ordinary field.
         let is_object = schema.pointer("/properties/name").is_some();
         let status = schema.pointer_mut("/properties/status");
         if let Some(status) = status.filter(|_| is_object).and_then(Value::as_object_mut) {
@@ -166,7 +166,7 @@ fn numbers(value: &mut Value) {
     }
 }
 
-/// Periods, and what a route of Linux has. Other numbers are small.
+/// Whether a field needs all 32 bits: durations and Linux route attributes do.
 fn has_32_bits(field: &str) -> bool {
     field.ends_with("Seconds") || matches!(field, "table" | "priority")
 }

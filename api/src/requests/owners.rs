@@ -12,7 +12,7 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::validation::{Check, Checked, each};
 
-/// Most pools that a release names.
+/// Maximum pools that a release names.
 const POOLS_MAX: usize = 64;
 
 /// A request to release an owner's blocks (`owner` or `ownerPrefix`, with `asOfRevision`), or a list of allocations (`holdings`).

@@ -55,7 +55,7 @@ pub(crate) fn stated(text: &str) -> Option<String> {
     Some(text.to_owned()).filter(|text| !text.is_empty())
 }
 
-/// The actor of a change, where one is known.
+/// The actor of a change, if one is known.
 pub(crate) fn actor(asker: Option<&Asker>) -> Option<String> {
     asker.and_then(|asker| stated(&asker.actor))
 }

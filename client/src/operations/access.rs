@@ -1,4 +1,4 @@
-//! Tokens, bindings, who one is, and who did what.
+//! Client methods for access control: tokens, role bindings, the caller's identity and the audit log.
 
 use allocator::name::Name;
 use api::requests::{BindingCreate, TokenCreate};
@@ -9,12 +9,12 @@ use crate::request::{Request, Safety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Tells who the node takes this client for.
+    /// Shows this client's identity and roles.
     pub async fn whoami_show(&self) -> Result<Answer<WhoAmI>, Error> {
         self.call(Request::get("/v1/whoami".to_owned())).await
     }
 
-    /// Makes a token. Never repeated after an unknown outcome: nobody would know the secret of the first.
+    /// Creates a token. Not retried after an unknown outcome, because the first token's secret would be lost.
     pub async fn token_create(&self, token: &TokenCreate) -> Result<Answer<Token>, Error> {
         self.mutate(Request::post("/v1/tokens".to_owned(), Safety::Once).json(token)?)
             .await
@@ -26,13 +26,13 @@ impl Client {
             .await
     }
 
-    /// Revokes a token. Never repeated after an unknown outcome: there may be another one of that name.
+    /// Revokes a token. Not retried after an unknown outcome, because a new token may have the same name by then.
     pub async fn token_revoke(&self, name: &Name) -> Result<Answer<Token>, Error> {
         self.mutate(Request::delete(format!("/v1/tokens/{name}"), Safety::Once))
             .await
     }
 
-    /// Makes a binding; safe to repeat.
+    /// Creates a role binding. Safe to retry.
     pub async fn binding_create(&self, binding: &BindingCreate) -> Result<Answer<Binding>, Error> {
         let request = Request::post("/v1/bindings".to_owned(), Safety::Repeatable);
         self.mutate(request.json(binding)?).await
@@ -50,7 +50,7 @@ impl Client {
         self.mutate(Request::delete(path, Safety::Once)).await
     }
 
-    /// Lists who did what, the oldest first.
+    /// Lists the audit log, oldest first.
     pub async fn change_list(&self, filter: &Filter) -> Result<Answer<List<Change>>, Error> {
         self.read(filter.apply(Request::get("/v1/audit".to_owned())))
             .await

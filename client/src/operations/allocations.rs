@@ -1,4 +1,4 @@
-//! Allocations and look-ups.
+//! Client methods that list, show and reclaim allocations, and look up who holds an address.
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -10,7 +10,7 @@ use crate::request::{Request, Safety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Lists what is held from a tenant's pools, by pool and address.
+    /// Lists the allocations in a tenant's pools, by pool and address.
     pub async fn allocation_list(
         &self,
         tenant: &Name,
@@ -20,7 +20,7 @@ impl Client {
             .await
     }
 
-    /// Lists what is held in all tenants' pools, each block once, by its holder's tenant.
+    /// Lists the allocations of all tenants, each once, ordered by the holder's tenant.
     pub async fn allocation_list_all(
         &self,
         filter: &Filter,
@@ -29,7 +29,7 @@ impl Client {
             .await
     }
 
-    /// Shows the allocation of exactly that block; in space `default` where none is given.
+    /// Shows the allocation of exactly that block. The space defaults to `default`.
     pub async fn allocation_show(
         &self,
         tenant: &Name,
@@ -42,8 +42,8 @@ impl Client {
         .await
     }
 
-    /// Frees a released block before its grace is over. A repeat after an unknown outcome may find
-    /// that it was done, and that the block is nobody's or another's by then.
+    /// Frees a released block before its grace period ends. A retry after an unknown outcome may find that the block is already
+    /// free or reallocated.
     pub async fn allocation_reclaim(
         &self,
         tenant: &Name,
@@ -54,7 +54,7 @@ impl Client {
             .await
     }
 
-    /// Who had an address or block at a moment: a revision, or a time (RFC 3339).
+    /// Looks up who held an address or block at a revision or time (RFC 3339).
     pub async fn lookup_at(
         &self,
         tenant: &Name,
@@ -67,7 +67,7 @@ impl Client {
             .await
     }
 
-    /// Who has an address or block; in space `default` where none is given.
+    /// Looks up who holds an address or block. The space defaults to `default`.
     pub async fn lookup_show(
         &self,
         tenant: &Name,

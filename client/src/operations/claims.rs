@@ -1,4 +1,4 @@
-//! Claims and batches.
+//! Client methods that create, read, renew and release claims, singly or in batches.
 
 use allocator::name::Name;
 use api::requests::{Batch, BatchOperation, ClaimConfirm, ClaimCreate, ClaimRenew, generated_name};
@@ -11,8 +11,8 @@ use crate::request::{Request, Safety};
 use crate::{Answer, Client, Consistency, Error};
 
 impl Client {
-    /// Claims a block. A claim that states no name is given one here, so that the request can be
-    /// repeated until its outcome is known.
+    /// Claims a block. If the claim has no name, the client generates one, so that the request can be retried until its outcome is
+    /// known.
     pub async fn claim_create(
         &self,
         tenant: &Name,
@@ -44,7 +44,7 @@ impl Client {
             .await
     }
 
-    /// Releases that holding of a claim; one that has already ended is answered as it last was.
+    /// Releases the claim's allocation with that generation. If it has already ended, returns its last state.
     pub async fn claim_release(
         &self,
         tenant: &Name,
@@ -59,8 +59,8 @@ impl Client {
             .await
     }
 
-    /// Tells that the holder uses its block. Not repeated after an unknown outcome where neither owner
-    /// nor generation is stated: the name may be another holder's by then.
+    /// Confirms that the holder uses its block. Without an owner or generation, it is not retried after an unknown outcome, because
+    /// the name may belong to another holder by then.
     pub async fn claim_confirm(
         &self,
         tenant: &Name,
@@ -73,8 +73,8 @@ impl Client {
             .await
     }
 
-    /// Begins a lease anew, from now; a repeat after an unknown outcome only counts from later. Without
-    /// owner and generation there is none: the name may be another holder's by then.
+    /// Restarts a lease from now; a retry merely restarts it later. Without an owner or generation, it is not retried after an
+    /// unknown outcome, because the name may belong to another holder by then.
     pub async fn claim_renew(
         &self,
         tenant: &Name,
@@ -86,7 +86,7 @@ impl Client {
         self.mutate(Request::post(path, safety).json(renew)?).await
     }
 
-    /// Edits what a claim says of itself, by a merge patch (RFC 7396).
+    /// Edits a claim with a merge patch (RFC 7396).
     pub async fn claim_edit(
         &self,
         tenant: &Name,
@@ -97,8 +97,8 @@ impl Client {
             .await
     }
 
-    /// Releases whatever the claim holds now: its generation is looked up first, so that a repeat
-    /// never releases what the name was given later.
+    /// Releases the claim's current allocation. It looks up the generation first, so a retry never releases a later allocation
+    /// under the same name.
     pub async fn claim_release_current(
         &self,
         tenant: &Name,
@@ -112,11 +112,11 @@ impl Client {
             .await
     }
 
-    /// Applies a batch. Claims that state no name are given one; a release without a generation
-    /// makes the batch one that is not repeated after an unknown outcome.
+    /// Applies a batch. The client generates names for claims that have none. A batch with a release that has no generation is not
+    /// retried after an unknown outcome.
     ///
     /// # Errors
-    /// [`Error`]. An atomic batch that is refused has `failedIndex` and `results` in its problem.
+    /// [`Error`]. The problem of a refused atomic batch has `failedIndex` and `results`.
     pub async fn batch_apply(
         &self,
         tenant: &Name,
@@ -147,7 +147,7 @@ impl Client {
     }
 }
 
-/// What names its holder or its holding may be sent again.
+/// A request that names an owner or generation is safe to retry.
 fn held_safety(owner: Option<&str>, generation: Option<u64>) -> Safety {
     if owner.is_some() || generation.is_some() {
         Safety::Repeatable

@@ -1,4 +1,4 @@
-//! The cluster and its members. The client never repeats a membership change by itself.
+//! Client methods for the cluster's status, membership and settings. The client never retries a membership change automatically.
 
 use api::requests::MemberAdd;
 use api::views::{Cluster, Digest, Rebuild, Settings};
@@ -8,12 +8,12 @@ use crate::request::{Request, Safety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// The cluster as the node that answers sees it.
+    /// Shows the cluster as the responding node sees it.
     pub async fn cluster_show(&self) -> Result<Answer<Cluster>, Error> {
         self.call(Request::get("/v1/cluster".to_owned())).await
     }
 
-    /// A hash of the answering node's state, at that revision or the latest.
+    /// Shows a hash of the responding node's state, at that revision or the latest.
     pub async fn digest_show(&self, revision: Option<u64>) -> Result<Answer<Digest>, Error> {
         self.call(Request::get("/v1/cluster/digest".to_owned()).query("revision", revision))
             .await
@@ -25,7 +25,7 @@ impl Client {
             .await
     }
 
-    /// Makes a voter of a learner.
+    /// Promotes a learner to a voter.
     pub async fn member_promote(&self, id: u64) -> Result<Answer<Cluster>, Error> {
         self.mutate(Request::post(
             format!("/v1/cluster/members/{id}/promote"),
@@ -43,7 +43,7 @@ impl Client {
         .await
     }
 
-    /// Has a voter lead.
+    /// Transfers leadership to a voter.
     pub async fn member_lead(&self, id: u64) -> Result<Answer<Cluster>, Error> {
         self.mutate(Request::post(
             format!("/v1/cluster/members/{id}/lead"),
@@ -52,7 +52,7 @@ impl Client {
         .await
     }
 
-    /// Has a member make its state anew; to be asked again until it is done.
+    /// Starts rebuilding a member's state. Call it again until the result is `done`.
     pub async fn member_rebuild(&self, id: u64) -> Result<Answer<Rebuild>, Error> {
         self.mutate(Request::post(
             format!("/v1/cluster/members/{id}/rebuild"),
@@ -61,7 +61,7 @@ impl Client {
         .await
     }
 
-    /// Switches on the newest version of the state that all members know.
+    /// Activates the newest state version, if all members support it.
     pub async fn cluster_upgrade(&self) -> Result<Answer<Cluster>, Error> {
         self.mutate(Request::post(
             "/v1/cluster/upgrade".to_owned(),

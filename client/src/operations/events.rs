@@ -1,4 +1,4 @@
-//! History and watches.
+//! Client methods that list the allocation history and events, and open watches.
 
 use allocator::name::Name;
 
@@ -9,7 +9,7 @@ use crate::request::Request;
 use crate::{Answer, Client, Error, Watch};
 
 impl Client {
-    /// Lists holdings of a tenant, or of all: what has ended, then what goes on.
+    /// Lists the allocation history of one tenant or of all: ended allocations first, then current ones.
     pub async fn history_list(
         &self,
         tenant: Option<&Name>,
@@ -18,7 +18,7 @@ impl Client {
         self.read(filter.apply(history(tenant))).await
     }
 
-    /// As [`Self::history_list`], with the date to which the history reaches back.
+    /// Like [`Self::history_list`], with the start of the retained history.
     pub async fn history_page(
         &self,
         tenant: Option<&Name>,
@@ -27,7 +27,7 @@ impl Client {
         self.read(filter.apply(history(tenant))).await
     }
 
-    /// As [`Self::change_list`], with the date to which the history reaches back.
+    /// Like [`Self::change_list`], with the start of the retained history.
     pub async fn change_page(
         &self,
         filter: &Filter,
@@ -42,8 +42,7 @@ impl Client {
             .await
     }
 
-    /// Follows what happens to a tenant, or to all: what comes after a revision, else what comes from
-    /// now on. Nothing is asked before the first event is.
+    /// Watches one tenant or all, starting after a revision or from now. No request is sent until the first event is read.
     pub fn event_watch(
         &self,
         tenant: Option<&Name>,

@@ -1,4 +1,4 @@
-//! How one node is.
+//! The client method that checks a single node's readiness (`/readyz`).
 
 use api::views::Health;
 use tokio::time::timeout;
@@ -7,8 +7,8 @@ use crate::Client;
 use crate::request::Request;
 
 impl Client {
-    /// What keeps a node from serving, and what it warns of; `None` if it does not answer. Only the first endpoint is
-    /// asked, and once: what another one says would not be about this node.
+    /// A node's readiness and warnings; `None` if it does not respond. Only the first endpoint is tried, once, because the result
+    /// is specific to that node.
     pub async fn readyz_show(&self) -> Option<Health> {
         let request = Request::get("/readyz".to_owned());
         let asked = async {

@@ -1,4 +1,5 @@
-//! The operations, each a method of [`Client`](crate::Client) under its id in the API. All fail with [`Error`](crate::Error).
+//! The API operations, as methods of [`Client`](crate::Client) named after their operation ids. All fail with
+//! [`Error`](crate::Error).
 
 #![expect(
     clippy::missing_errors_doc,
@@ -19,7 +20,7 @@ mod tenants;
 
 use crate::request::Request;
 
-/// What a list is narrowed to, and where it goes on.
+/// Filters and pagination for a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     limit: Option<u64>,
@@ -28,26 +29,26 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Everything, from the beginning.
+    /// No filters, and the first page.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Narrowed by a parameter of the list: `pool`, `owner`, `labelSelector`, …
+    /// Adds a query parameter of the list, such as `pool`, `owner` or `labelSelector`.
     #[must_use]
     pub fn by(mut self, parameter: &'static str, value: impl Into<String>) -> Self {
         self.pairs.push((parameter, value.into()));
         self
     }
 
-    /// With at most so many items on the page.
+    /// Sets the maximum number of items on the page.
     #[must_use]
     pub fn limit(mut self, limit: u64) -> Self {
         self.limit = Some(limit);
         self
     }
 
-    /// From where the page before ended: its `nextPageToken`.
+    /// Continues from the previous page's `nextPageToken`.
     #[must_use]
     pub fn page_token(mut self, token: impl Into<String>) -> Self {
         self.page_token = Some(token.into());
@@ -67,8 +68,8 @@ impl Filter {
 pub struct FreeBlocks {
     /// Blocks of this length; without it the maximal ones, largest first.
     pub prefix_length: Option<u8>,
-    /// At most so many.
+    /// Maximum number of blocks.
     pub limit: Option<u64>,
-    /// Only how many there are.
+    /// Return only their count.
     pub count: bool,
 }

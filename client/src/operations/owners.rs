@@ -1,4 +1,4 @@
-//! Owners.
+//! Client methods that release an owner's blocks in bulk, and reconcile a list of live owners.
 
 use allocator::name::Name;
 use allocator::owners::RELEASE_BLOCKS_MAX;
@@ -8,8 +8,7 @@ use api::views::{OwnerReleased, Reconciled};
 use crate::request::{Request, Safety};
 use crate::{Answer, Client, Error};
 
-/// A step that is to be as large as a write can be may be sent again; one of a stated size would be done
-/// twice.
+/// A bulk release is safe to retry unless it has a smaller limit than the maximum: a retry would then release that many again.
 pub(super) fn step_safety(limit: Option<u32>) -> Safety {
     match limit {
         Some(limit) if limit < RELEASE_BLOCKS_MAX => Safety::Once,
@@ -18,9 +17,9 @@ pub(super) fn step_safety(limit: Option<u32>) -> Safety {
 }
 
 impl Client {
-    /// Gives back what an owner holds, or some holdings; safe to repeat, since what is given later is
-    /// not meant. A repeat after an unknown outcome counts what it finds, not what was done before. With a
-    /// limit below that of one write there is none: it would give back as many again.
+    /// Releases an owner's blocks, or a list of allocations. Safe to retry, because later allocations are not affected; the
+    /// response to a retry counts only what that attempt released. With a limit below the maximum it is not retried, because it
+    /// would release that many again.
     pub async fn owner_release(
         &self,
         tenant: &Name,
@@ -32,8 +31,8 @@ impl Client {
             .await
     }
 
-    /// Declares who is there. Safe to repeat: an epoch counts once. A repeat after an unknown outcome
-    /// tells how it stands, and no longer what the call before it released.
+    /// Declares which owners still exist. Safe to retry, because each epoch is applied once. The response to a retry shows the
+    /// current state, not what the first attempt released.
     pub async fn owners_reconcile(
         &self,
         tenant: &Name,

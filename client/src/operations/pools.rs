@@ -1,4 +1,4 @@
-//! Pools.
+//! Client methods that create, read, edit and delete pools.
 
 use allocator::name::Name;
 use allocator::prefix::Address;
@@ -18,7 +18,7 @@ use crate::retry::Cause;
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Makes a root pool or carves a child; safe to repeat, since the same content is no error.
+    /// Creates a root or child pool. Safe to retry, because an identical existing pool is not an error.
     pub async fn pool_create(
         &self,
         tenant: &Name,
@@ -52,8 +52,7 @@ impl Client {
             .await
     }
 
-    /// Edits a pool by a merge patch (RFC 7396), where `if_revision` is given only if it has that
-    /// revision.
+    /// Edits a pool with a merge patch (RFC 7396). With `if_revision`, only if the pool has that revision.
     pub async fn pool_edit(
         &self,
         tenant: &Name,
@@ -66,8 +65,8 @@ impl Client {
             .await
     }
 
-    /// Removes a pool that holds nothing, where `if_revision` is given only if it has that revision.
-    /// Never repeated after an unknown outcome: somebody may have made it anew.
+    /// Deletes an empty pool. With `if_revision`, only if the pool has that revision. Not retried after an unknown outcome, because
+    /// the pool may have been recreated.
     pub async fn pool_delete(
         &self,
         tenant: &Name,
@@ -79,14 +78,16 @@ impl Client {
             .await
     }
 
-    /// Removes a pool with what is under it, as far as it was given at or before a revision; with a
-    /// limit at most so many blocks, the first in order of address. Safe to repeat, since what is given
-    /// later is not meant, but where the limit is below that of one write: it would release as many again. Where an attempt was perhaps done and the pool is gone after it, it is
-    /// deleted: what that attempt released is not counted then.
+    /// Deletes a pool and everything allocated in it at or before a revision. With a limit, it releases at most that many blocks,
+    /// lowest address first.
+    ///
+    /// It is retried after an unknown outcome, because later allocations are not affected, unless the limit is below the maximum: a
+    /// retry would then release that many again. If a retry finds the pool gone, it is reported as deleted, without counting what
+    /// the earlier attempt released.
     ///
     /// # Errors
-    /// [`Error`]; [`Error::OutcomeUnknown`] where an attempt was perhaps done and the pool has another
-    /// revision than `if_revision` after it: that attempt changes it as anybody else may.
+    /// [`Error`]. [`Error::OutcomeUnknown`] if a retry finds a revision other than `if_revision`: the earlier attempt or another
+    /// client may have changed it.
     pub async fn pool_cascade(
         &self,
         tenant: &Name,
@@ -126,7 +127,7 @@ impl Client {
         self.read(request).await
     }
 
-    /// Shows a pool's layout from an address on, in cells of a length.
+    /// Shows a pool's layout, starting at an address, in cells of a given prefix length.
     pub async fn pool_map(
         &self,
         tenant: &Name,
@@ -149,7 +150,7 @@ impl Client {
     }
 }
 
-/// What the refusal of a repeat says of a cascade of which an attempt was perhaps done.
+/// Interprets the error from a retried cascade whose earlier attempt may have been applied.
 fn repeated_cascade(problem: Box<Problem>, endpoint: &str) -> Result<Answer<PoolCascaded>, Error> {
     match problem.known_code() {
         Some(Code::PoolNotFound) => Ok(Answer {

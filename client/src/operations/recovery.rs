@@ -1,4 +1,4 @@
-//! The recovery after a restore. A recovery claim is a claim with `recovery: true`.
+//! Client methods for the recovery after a restore from backup. A recovery claim is an ordinary claim with `recovery: true`.
 
 use allocator::name::Name;
 use api::requests::{PoolCreate, RecoveryReport};
@@ -51,7 +51,7 @@ impl Client {
             .await
     }
 
-    /// Opens a closed pool, and the blocks that hosts have of it.
+    /// Opens a closed pool and its node blocks.
     pub async fn pool_open(&self, tenant: &Name, pool: &Name) -> Result<Answer<Pool>, Error> {
         let path = format!("/v1/tenants/{tenant}/pools/{pool}/open");
         self.mutate(Request::post(path, Safety::Repeatable)).await

@@ -1,4 +1,4 @@
-//! Search.
+//! Client methods for the text search over tenants, pools and claims.
 
 use allocator::name::Name;
 use api::views::{List, SearchHit};
@@ -8,8 +8,7 @@ use crate::request::Request;
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Finds a tenant's pools and claims by words that stand in what is written of them; those of all tenants where none is
-    /// named.
+    /// Searches a tenant's pools and claims by text, or those of all tenants if none is given.
     pub async fn object_search(
         &self,
         tenant: Option<&Name>,

@@ -1,4 +1,4 @@
-//! Tenants.
+//! Client methods that create, read, edit and delete tenants.
 
 use allocator::name::Name;
 use api::requests::TenantCreate;
@@ -10,7 +10,7 @@ use crate::request::{Request, Safety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Makes a tenant; safe to repeat, since the same content is no error.
+    /// Creates a tenant. Safe to retry, because an identical existing tenant is not an error.
     pub async fn tenant_create(&self, tenant: &TenantCreate) -> Result<Answer<Tenant>, Error> {
         self.mutate(Request::post("/v1/tenants".to_owned(), Safety::Repeatable).json(tenant)?)
             .await
@@ -38,8 +38,7 @@ impl Client {
             .await
     }
 
-    /// Removes a tenant that is empty. Never repeated after an unknown outcome: somebody may have
-    /// made it anew.
+    /// Deletes an empty tenant. Not retried after an unknown outcome, because the tenant may have been recreated.
     pub async fn tenant_delete(&self, tenant: &Name) -> Result<Answer<Tenant>, Error> {
         self.mutate(Request::delete(
             format!("/v1/tenants/{tenant}"),

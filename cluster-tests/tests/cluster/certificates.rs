@@ -153,7 +153,8 @@ async fn certificates_are_exchanged_under_claims() -> Result<()> {
     certificates.node("ours", "any", "127.0.0.1")?;
     let mut claimed = 0;
     // Both ports of a node say so.
-    let are_exchanged = |node: &Process| node.printed().matches("certificates reloaded").count() >= 2;
+    let are_exchanged =
+        |node: &Process| node.printed().matches("certificates reloaded").count() >= 2;
     while claimed < CLAIMS_MIN || !nodes.iter().all(are_exchanged) {
         let id = u64::from(claimed % 3 + 1);
         done(

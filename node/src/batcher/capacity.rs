@@ -1,17 +1,17 @@
-//! How much may wait for the log: so many commands, and so many bytes.
+//! Backpressure for the batcher: limits the number and total size of the commands waiting for the Raft log.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Room for commands that wait.
+/// The limit on the number and total size of queued commands.
 #[derive(Debug, Clone)]
 pub(super) struct Capacity {
     commands: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
 }
 
-/// A place in it, free again when dropped.
+/// A reserved slot in the queue, released on drop.
 #[derive(Debug)]
 pub(super) struct Permit {
     _command: OwnedSemaphorePermit,
@@ -19,7 +19,7 @@ pub(super) struct Permit {
 }
 
 impl Capacity {
-    /// Room for so many commands that have no more bytes than that together.
+    /// Capacity for that many commands and that many bytes in total.
     pub(super) fn new(commands_max: usize, bytes_max: usize) -> Capacity {
         Capacity {
             commands: Arc::new(Semaphore::new(commands_max.min(Semaphore::MAX_PERMITS))),
@@ -27,7 +27,7 @@ impl Capacity {
         }
     }
 
-    /// A place for a command of so many bytes, if there is one. Nobody waits for one.
+    /// Reserves a slot for a command of that size, without waiting; `None` if the queue is full.
     pub(super) fn place(&self, bytes: usize) -> Option<Permit> {
         let bytes = u32::try_from(bytes).ok()?;
         Some(Permit {

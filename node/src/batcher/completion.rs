@@ -1,7 +1,6 @@
-//! Where the answer to a command goes: to whoever waits for this one, or for several that came together.
+//! Completion handles, which deliver a command's result to its waiting caller, singly or as part of a forwarded group.
 //!
-//! Invariant: each command ends once. One that is dropped without having been ended was lost on the way, and its
-//! outcome is unknown.
+//! Invariant: each command is completed once. A handle that is dropped without a result reports an unknown outcome.
 
 use std::sync::Arc;
 
@@ -11,10 +10,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Answered, Unanswered};
 
-/// What comes of one command.
+/// The result of one command.
 pub(super) type Ended = Result<Answered, Unanswered>;
 
-/// The place that waits for what comes of a command.
+/// The sending side of a command's result.
 #[derive(Debug)]
 pub(super) struct Done(Option<To>);
 
@@ -25,13 +24,13 @@ enum To {
 }
 
 impl Done {
-    /// The end of one command.
+    /// A completion handle for one command, and its receiver.
     pub(super) fn one() -> (Done, oneshot::Receiver<Ended>) {
         let (done, ended) = oneshot::channel();
         (Done(Some(To::One(done))), ended)
     }
 
-    /// The ends of `count` commands, gathered.
+    /// Completion handles for `count` commands, and one receiver for all results.
     pub(super) fn many(count: usize) -> (Vec<Done>, Gathered) {
         let (all, complete) = oneshot::channel();
         let gathering = Arc::new(Gathering(Mutex::new(Ends {
@@ -50,14 +49,14 @@ impl Done {
         )
     }
 
-    /// Ends the command.
+    /// Completes the command.
     pub(super) fn end(mut self, ended: Ended) {
         self.tell(ended);
     }
 
     fn tell(&mut self, ended: Ended) {
         match self.0.take() {
-            // Whoever waited may have given up.
+            // The caller may have been cancelled.
             Some(To::One(done)) => drop(done.send(ended)),
             Some(To::Part(gathering, place)) => gathering.put(place, ended),
             None => {}
@@ -84,7 +83,7 @@ struct Ends {
 impl Gathering {
     fn put(&self, place: usize, ended: Ended) {
         let mut ends = self.0.lock();
-        // Past the deadline they have been told already.
+        // After the deadline, the caller already has its results.
         if let Some(slot) = ends.ended.get_mut(place) {
             *slot = ended;
         }
@@ -92,13 +91,13 @@ impl Gathering {
         if ends.left == 0
             && let Some(all) = ends.all.take()
         {
-            // Whoever waited may have given up.
+            // The caller may have been cancelled.
             all.send(()).ok();
         }
     }
 }
 
-/// Waits for the ends of several commands.
+/// Waits for the results of several commands.
 #[derive(Debug)]
 pub(super) struct Gathered {
     gathering: Arc<Gathering>,
@@ -106,9 +105,9 @@ pub(super) struct Gathered {
 }
 
 impl Gathered {
-    /// All of them, each at its place; what has not ended by the deadline is unknown.
+    /// All results, in order. A command that is not complete by the deadline has an unknown outcome.
     pub(super) async fn by(self, deadline: Instant) -> Vec<Ended> {
-        // Either way what there is is what is told.
+        // Complete or timed out, return the results so far.
         drop(timeout_at(deadline, self.complete).await);
         std::mem::take(&mut self.gathering.0.lock().ended)
     }

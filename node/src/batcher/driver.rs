@@ -1,4 +1,4 @@
-//! The task that runs the queue: it proposes what is ready and hands the answers out.
+//! The batcher's background task: proposes queued commands to Raft in batches, and delivers the results.
 
 use std::fmt;
 use std::iter;
@@ -32,23 +32,23 @@ use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
 
-/// The log's clock moves on at least this often.
+/// The replicated clock advances at least this often.
 const TICK_EVERY: Duration = Duration::from_secs(10);
-/// The same while something waits for it; each time, what is due is done.
+/// The tick interval while a lease or grace period is pending. Each tick expires whatever is due.
 const DUE_EVERY: Duration = Duration::from_secs(1);
-/// Holds that one command of the clock ends: few, so that nobody waits long for it.
+/// Allocations that one expiry command ends: few, so that it does not delay other commands.
 const DUE_HOLDS_MAX: u32 = 250;
-/// How often a leader whose quorum is silent looks again.
+/// How often a leader that has lost contact with its quorum checks again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// A timer is no finer than this.
+/// The resolution of timers.
 const TIMER: Duration = Duration::from_millis(1);
-/// How long the first leader waits for members that have not said what time it is, and which version of the state they know.
-/// Without their word the cluster begins with the first one.
+/// How long the first leader waits for all members to report their clocks and supported state versions. Without those reports, the
+/// cluster starts with the first state version.
 const VERSIONS_MAX: Duration = Duration::from_secs(2);
-/// How long the answer to a command of the node's own is waited for.
+/// Deadline for internal commands.
 const OWN_DEADLINE: Duration = Duration::from_secs(5);
 
-/// What the driver works with.
+/// The driver's dependencies.
 pub(crate) struct DriverParts {
     /// This node.
     pub(crate) node_id: u64,
@@ -56,15 +56,15 @@ pub(crate) struct DriverParts {
     pub(crate) consensus: Consensus,
     /// Where the leader is, when it is another node.
     pub(crate) router: Arc<Router>,
-    /// What stamps them.
+    /// Timestamps the entries.
     pub(crate) clock: Arc<LogClock>,
-    /// What they become.
+    /// The state to which they are applied.
     pub(crate) applied: Arc<AppliedState>,
     /// This node's cluster, once it is known.
     pub(crate) cluster: Box<dyn Fn() -> Option<u128> + Send + Sync>,
-    /// The newest version of the state that every member knows; `None` while one of them has not said.
+    /// The newest state version that every member knows; `None` while one of them has not said.
     pub(crate) version_known: Box<dyn Fn() -> Option<u32> + Send + Sync>,
-    /// How long a quorum's word lets this node go on proposing.
+    /// How long a quorum's acknowledgement lets this node keep proposing.
     pub(crate) lease: Duration,
 }
 
@@ -79,29 +79,29 @@ impl fmt::Debug for DriverParts {
 pub(crate) struct Driver {
     parts: DriverParts,
     intake: Arc<Intake>,
-    /// Tells that there is something to do in the queue.
+    /// Signals that the queue has work.
     woken: mpsc::Receiver<()>,
     held: Arc<AtomicBool>,
     flights: FuturesUnordered<BoxFuture<'static, Landing>>,
-    /// Where another node leads: which one, and how many messages with commands are on their way to it.
+    /// On a follower: the leader, and the number of forwarded messages in flight.
     away: Away,
     leadership: watch::Receiver<Leadership>,
-    /// The term in which this node leads, while it does,
+    /// The term in which this node is leader, if it is.
     office: Option<u64>,
-    /// and since when it does or does not.
+    /// When it last gained or lost leadership.
     office_since: Instant,
-    /// Grows whenever the office begins or ends, so that late landings are told apart.
+    /// Incremented whenever leadership is gained or lost, to recognize late results.
     epoch: u64,
     formed: bool,
     last_proposal: Instant,
-    /// When to look next whether something waits for the clock.
+    /// When to check next for pending leases and grace periods.
     due_at: Instant,
 }
 
-/// What has come back.
+/// The completion of a proposed entry or a forwarded message.
 enum Landing {
     Entry(Landed),
-    /// The reply to commands that went to the leader; they have ended already.
+    /// The reply to forwarded commands, which are already completed.
     Group {
         /// See [`Away`].
         turn: u64,
@@ -109,7 +109,7 @@ enum Landing {
     },
 }
 
-/// An entry that has ended, one way or the other.
+/// A proposed entry that has been applied or has failed.
 struct Landed {
     epoch: u64,
     commands: Vec<Option<Done>>,
@@ -142,7 +142,7 @@ impl Driver {
         }
     }
 
-    /// Runs until nobody can hand in commands any more and all that was proposed has ended.
+    /// Runs until all senders are dropped and all proposals have completed.
     pub(crate) async fn run(mut self) {
         let mut open = true;
         while open || !self.flights.is_empty() {
@@ -166,12 +166,12 @@ impl Driver {
         }
     }
 
-    /// Follows who leads.
+    /// Reacts to a change of leader.
     fn look_at_leadership(&mut self) {
         let leadership = self.leadership.borrow_and_update().clone();
         let office = (leadership.is_me && leadership.stopped.is_none()).then_some(leadership.term);
         if office != self.office {
-            // What is on the way is still waited for; it no longer holds up the queue.
+            // Entries in flight are still awaited, but no longer block the queue.
             self.intake.queue().forget_entries();
             self.office = office;
             self.office_since = Instant::now();
@@ -182,8 +182,8 @@ impl Driver {
         }
     }
 
-    /// While another node leads: sends it what waits. What cannot go there is given back, so that whoever waits
-    /// can look for the leader again.
+    /// On a follower: forwards the queued commands to the leader. Those that cannot be forwarded are returned, so that their
+    /// callers can look for the leader again.
     fn forward_all(&mut self) {
         if self.office.is_some() || self.intake.queue().waiting() == 0 {
             return;
@@ -227,7 +227,7 @@ impl Driver {
         refuse(expired, NotProposed::Late);
     }
 
-    /// When to look again although nothing happens.
+    /// The next time at which the driver must wake without an event.
     fn wake_at(&self, queue: &Queue<Waiting>) -> Instant {
         let now = Instant::now();
         let tick = (self.last_proposal + TICK_EVERY).min(self.due_at);
@@ -238,7 +238,7 @@ impl Driver {
                 room.map_or(deadline, |at| deadline.min(at.max(gathered)))
             }
             (None, None) => now + TICK_EVERY,
-            // Commands wait although an entry may go out: for a quorum, or held.
+            // Commands are waiting although an entry could be proposed: there is no quorum, or the batcher is paused.
             (Some(_), Some(deadline)) if queue.is_ready(now) => deadline.min(now + LOOK_AGAIN),
             (Some(_), Some(deadline)) => {
                 let ready = queue.ready_at(now).unwrap_or(tick);
@@ -271,7 +271,7 @@ impl Driver {
         }
     }
 
-    /// While anything waits for the clock, has the clock move on and what is due done.
+    /// While leases or grace periods are pending, advances the clock and expires those that are due.
     fn look_at_due(&mut self) {
         let now = Instant::now();
         if now < self.due_at {
@@ -292,7 +292,7 @@ impl Driver {
         }
     }
 
-    /// Tells what the clock has done, and goes on at once where more is due.
+    /// Logs what has expired, and continues at once if more is due.
     fn note_due(&mut self, answer: &Answer) {
         if answer.swept == Swept::default() {
             return;
@@ -304,7 +304,7 @@ impl Driver {
         self.tell_timed(answer);
     }
 
-    /// Logs what the clock has ended with a command, be it the node's own or a claim that found no room.
+    /// Logs the leases and grace periods that a command ended: an internal one, or a claim that swept a full pool.
     fn tell_timed(&self, answer: &Answer) {
         if answer.swept == Swept::default() {
             return;
@@ -315,7 +315,7 @@ impl Driver {
             let limit = usize::try_from(DUE_HOLDS_MAX).unwrap_or(usize::MAX);
             state.events(Some(after), limit)
         });
-        // Where they are gone from the ring already, there is nothing left to tell.
+        // Events that were already dropped from the history cannot be logged.
         for event in told.iter().flat_map(|page| &page.items) {
             if revisions.contains(&event.id.revision) {
                 events::timed(event);
@@ -323,8 +323,8 @@ impl Driver {
         }
     }
 
-    /// Whether the cluster has its first command; if not, and nothing is on its way, proposes it. A new cluster begins with
-    /// the newest version of the state.
+    /// Whether the cluster has its first command. If not, and nothing is in flight, proposes it. A new cluster starts with the
+    /// newest state version.
     async fn is_formed(&mut self, term: u64) -> bool {
         if self.formed {
             return true;
@@ -341,7 +341,7 @@ impl Driver {
         let version = (self.parts.version_known)();
         let has_waited = self.office_since.elapsed() >= VERSIONS_MAX;
         let version = version.or_else(|| has_waited.then_some(rules::FIRST));
-        // What is made before a majority's wall time is known would be of 1970 for ever.
+        // An object created before the majority's wall time is known would be dated 1970 forever.
         let is_timed = has_waited || self.parts.clock.knows_wall_time();
         if let (true, Some(cluster_id), Some(version)) =
             (all_applied && is_timed, (self.parts.cluster)(), version)
@@ -356,7 +356,7 @@ impl Driver {
         false
     }
 
-    /// Hands one entry over. From here on its commands are never handed over again.
+    /// Proposes one entry. From here on, its commands are never proposed again.
     async fn propose(&mut self, term: u64, batch: Vec<Item<Waiting>>) {
         let now = Instant::now();
         let last_deadline = batch.iter().map(|item| item.deadline).max().unwrap_or(now);
@@ -372,7 +372,7 @@ impl Driver {
         let payload = match Payload::join(&self.parts.clock.stamp(term), &encoded) {
             Ok(payload) => payload,
             Err(error) => {
-                // Sizes were bounded on the way in; should the codec still say no, nothing was proposed.
+                // Sizes were checked on submission. If encoding still fails, nothing was proposed.
                 tracing::error!(%error, "an entry could not be encoded");
                 self.intake.queue().finish();
                 let too_large = NotProposed::TooLarge {
@@ -473,13 +473,13 @@ impl Drop for Driver {
 }
 
 impl Waiting {
-    /// Whether another node may propose it: a client's command that came in here.
+    /// Whether the command may be forwarded: only if a client sent it to this node.
     fn may_go_away(&self) -> bool {
         self.done.is_some() && !self.is_forwarded
     }
 }
 
-/// A command of the node's own; `None` where it cannot be encoded, which none of them is too large for.
+/// Wraps an internal command; `None` if it cannot be encoded, which should never happen.
 fn own_command(command: Command) -> Option<Item<Waiting>> {
     let envelope = Envelope::of_node(command);
     let command = EncodedCommand::encode(&envelope)

@@ -1,4 +1,4 @@
-//! What goes to the leader in one message, and what becomes of its reply.
+//! Forwards a follower's queued commands to the leader in one message, and distributes the results in its reply.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,30 +13,29 @@ use crate::metrics::stages;
 use crate::peers::wire::{ForwardReply, NotProposed, Proposal, Reply, Request};
 use crate::peers::{CallError, Link};
 
-/// How long an answer of the leader's waits for this node to have applied its command.
+/// How long the leader's result waits for this node to apply the command.
 const APPLY_WAIT: Duration = Duration::from_millis(50);
 
-/// Messages with commands that go to the leader one right after the other: while they are on their way, what comes
-/// waits for the next, so that one wakes nobody for each command.
+/// Forwarded messages that may be sent back to back. Further commands wait for the next message, which avoids a wake-up per
+/// command.
 const GROUPS_AT_ONCE: usize = 4;
-/// Most that are on their way. Those beyond the first follow each other as slowly as the entries of a leader do whose
-/// quorum is distant.
+/// Maximum forwarded messages in flight. Those beyond the first few are paced like a leader's entries to a distant quorum.
 const GROUPS_MAX: usize = 16;
 
-/// What is on its way to the leader. To another one than before nothing is: what the one before leaves unanswered
-/// does not hold up what goes to the next.
+/// Tracks the messages in flight to the current leader. It resets when the leader changes, so that unanswered messages to the old
+/// one do not block those to the new one.
 #[derive(Debug, Default)]
 pub(super) struct Away {
     leader: u64,
     groups: usize,
-    /// When the latest one went.
+    /// When the latest message was sent.
     latest_at: Option<Instant>,
     /// How often the leader has changed.
     turn: u64,
 }
 
 impl Away {
-    /// This one leads.
+    /// Records the current leader.
     pub(super) fn leads(&mut self, leader: u64) {
         if self.leader != leader {
             *self = Self {
@@ -48,7 +47,7 @@ impl Away {
         }
     }
 
-    /// When one more may go: now, at a later time, or `None` where as many are on their way as may be.
+    /// When another message may be sent; `None` if the maximum is in flight.
     pub(super) fn room_at(&self, now: Instant) -> Option<Instant> {
         match self.groups {
             0..GROUPS_AT_ONCE => Some(now),
@@ -62,14 +61,14 @@ impl Away {
         self.room_at(now).is_some_and(|at| at <= now)
     }
 
-    /// One more goes; what it has to say when it has landed.
+    /// Records a sent message, and returns the token for `landed`.
     pub(super) fn goes(&mut self, now: Instant) -> u64 {
         self.groups += 1;
         self.latest_at = Some(now);
         self.turn
     }
 
-    /// One has landed, with a reply or without.
+    /// Records that a message has completed, with or without a reply.
     pub(super) fn landed(&mut self, turn: u64) {
         if self.turn == turn {
             self.groups -= 1;
@@ -111,7 +110,7 @@ impl Group {
         }
     }
 
-    /// Sends them, and ends each with what the leader says of it, once this node has applied what it says.
+    /// Sends the commands, and completes each with the leader's result once this node has applied it.
     pub(super) async fn go(self, applied: Arc<AppliedState>) {
         let begun = Instant::now();
         let called = self
@@ -158,7 +157,7 @@ fn ended_all(reply: Result<Reply, CallError>, leader: u64, count: usize) -> Vec<
     vec![Err(of_all); count]
 }
 
-/// What a leader says of a command.
+/// Converts the leader's result for one command.
 pub(crate) fn ended(reply: ForwardReply, leader: u64) -> Result<Answered, Unanswered> {
     match reply {
         ForwardReply::Answered { answer, index } => Ok(Answered {
@@ -171,16 +170,16 @@ pub(crate) fn ended(reply: ForwardReply, leader: u64) -> Result<Answered, Unansw
     }
 }
 
-/// What a reply says of a command that is not to it.
+/// The result of a command when the reply is of an unexpected type.
 pub(crate) fn not_a_word_of_it(reply: &Reply) -> Unanswered {
     match reply {
-        // What answers for a node that is stopping has not looked at the command.
+        // A node that is stopping has not processed the command.
         Reply::Unable { .. } => Unanswered::NotProposed(NotProposed::NotLeader),
         _ => Unanswered::OutcomeUnknown,
     }
 }
 
-/// What is known of a command whose call has no reply.
+/// The result of a command whose call got no reply.
 pub(crate) fn unsent(error: &CallError) -> Unanswered {
     match error {
         CallError::NoReply(_) => Unanswered::OutcomeUnknown,

@@ -1,8 +1,8 @@
-//! The queue as two sides share it: whoever hands commands in, on any thread, and the driver.
+//! The thread-safe entry to the batcher's queue, shared by request handlers and the driver task.
 //!
 //! Invariants:
-//! 1. The driver is woken when there is something for it to do, not for each command: most wait for others.
-//! 2. What is handed in after the driver has ended is refused.
+//! 1. The driver is woken only when it has work to do, not for each command: most commands wait for a batch.
+//! 2. Commands submitted after the driver has stopped are rejected.
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::mpsc;
@@ -21,7 +21,7 @@ pub(super) struct Intake {
 #[derive(Debug)]
 struct Shared {
     queue: Queue<Waiting>,
-    /// When the driver looks by itself, while it sleeps.
+    /// When the sleeping driver will wake without being signalled.
     looks_at: Option<Instant>,
     is_closed: bool,
 }
@@ -37,7 +37,7 @@ impl Intake {
         }
     }
 
-    /// Hands commands in that came together.
+    /// Submits commands that arrived together.
     pub(super) fn push(
         &self,
         items: impl IntoIterator<Item = Item<Waiting>>,
@@ -52,28 +52,28 @@ impl Intake {
         for item in items {
             shared.queue.push(now, item);
         }
-        // Its timer is coarse: what is due now does not wait for it.
+        // The driver's timer is coarse, so wake it for anything that is due now.
         let wakes_at = shared.looks_at.filter(|at| *at > now);
         let due_at = shared.queue.due_at(now);
         let is_due = wakes_at.is_none_or(|at| due_at.is_some_and(|due| due < at));
         drop(shared);
         if is_due {
-            // Where there is a word for it already, one is enough.
+            // A wake-up that is already pending is enough.
             driver.try_send(()).ok();
         }
     }
 
-    /// The queue, for the driver: while it is held, nobody can hand anything in.
+    /// Locks the queue for the driver, which blocks submissions.
     pub(super) fn queue(&self) -> MappedMutexGuard<'_, Queue<Waiting>> {
         MutexGuard::map(self.shared.lock(), |shared| &mut shared.queue)
     }
 
-    /// The driver is awake, and sees what comes when it is told to look again.
+    /// Marks the driver as awake.
     pub(super) fn driver_wakes(&self) {
         self.shared.lock().looks_at = None;
     }
 
-    /// The driver sleeps until the time that it makes of the queue.
+    /// Marks the driver as asleep until a time that is computed from the queue.
     pub(super) fn driver_sleeps(&self, until: impl FnOnce(&Queue<Waiting>) -> Instant) -> Instant {
         let mut shared = self.shared.lock();
         let until = until(&shared.queue);
@@ -91,7 +91,7 @@ impl Intake {
     }
 }
 
-/// Tells whoever waits that nothing was proposed, and why.
+/// Reports to the caller that the command was not proposed, and why.
 pub(super) fn refuse(items: impl IntoIterator<Item = Item<Waiting>>, why: NotProposed) {
     for item in items {
         item.command.end(Err(Unanswered::NotProposed(why)));

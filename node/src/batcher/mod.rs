@@ -1,14 +1,12 @@
-//! Every command that this node takes in, on its way to the log: into an entry where this node leads, and
-//! together with what else is waiting to the leader where another does.
+//! The batcher: groups write commands into Raft log entries on the leader, and forwards them in groups from a follower.
 //!
 //! Invariants:
-//! 1. A command is handed to the log at most once. One that is not is told so, and may be sent
-//!    again by whoever waits for it; of one that was, there is an answer or "unknown". One that has left for
-//!    the leader counts as handed over unless the leader says otherwise.
-//! 2. A command past its deadline is never handed over.
-//! 3. Each command has its own answer; what one command gets does not depend on its neighbours.
-//! 4. The first command of a cluster is the one that forms it; nothing is handed over before.
-//! 5. What another node sent goes into an entry here or nowhere: there is one hop.
+//! 1. A command is proposed at most once. If it was not proposed, its caller learns that and may resubmit it; otherwise the caller
+//!    gets a result or "unknown". A forwarded command counts as proposed unless the leader says otherwise.
+//! 2. A command past its deadline is never proposed.
+//! 3. Each command has its own result, independent of the others in its batch.
+//! 4. The first command of a cluster is the one that forms it; nothing is proposed before.
+//! 5. A command forwarded by another node is proposed here or not at all: there is only one hop.
 
 mod capacity;
 mod completion;
@@ -37,14 +35,14 @@ use crate::peers::wire::NotProposed;
 pub(crate) use driver::{Driver, DriverParts};
 pub(crate) use forward::{applied_until, ended, not_a_word_of_it, remaining_ms, unsent};
 
-/// Most bytes of an encoded command: 1.25 MiB.
+/// Maximum bytes of an encoded command: 1.25 MiB.
 pub(crate) const COMMAND_BYTES_MAX: usize = 1_280 << 10;
 
-/// Most bytes of commands that wait: 64 MiB, which many small ones never reach.
+/// Maximum total size of queued commands: 64 MiB, which small commands never reach.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// How long after the deadline word is waited for, each hop: whether the command was proposed is known at
-/// the deadline where the leader is, and has to come back.
+/// Extra wait per hop after the deadline. The leader knows at the deadline whether it proposed the command, and that result has to
+/// travel back.
 pub(crate) const LAST_WORD: Duration = Duration::from_millis(100);
 
 /// The answer to a command.
@@ -61,27 +59,27 @@ pub(crate) struct Answered {
 /// Why a command has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unanswered {
-    /// It was not handed to the log, and will not be.
+    /// It was not proposed, and will not be.
     NotProposed(NotProposed),
-    /// It was, and no more is known.
+    /// It was proposed, but the result is unknown.
     OutcomeUnknown,
 }
 
-/// A command on its way out of the queue.
+/// A queued command.
 #[derive(Debug)]
 struct Waiting {
     command: EncodedCommand,
-    /// Since when.
+    /// When it was queued.
     since: Instant,
-    /// `None` for a command of the node's own.
+    /// `None` for an internal command.
     done: Option<Done>,
-    /// A place in the queue, free again when the command leaves it; a command of the node's own takes none.
+    /// Its slot in the queue, released when it leaves. Internal commands take none.
     _place: Option<Permit>,
-    /// Another node sent it here, as to the leader.
+    /// Whether another node forwarded it.
     is_forwarded: bool,
 }
 
-/// Where commands are handed in.
+/// The handle through which commands are submitted.
 #[derive(Debug, Clone)]
 pub(crate) struct Batcher {
     intake: Arc<Intake>,
@@ -105,13 +103,12 @@ impl Batcher {
         (batcher, Driver::new(parts, intake, woken, held))
     }
 
-    /// Proposes nothing any more, while this node still leads: its commands wait for the next leader.
+    /// Pauses proposing while this node is still leader. Its commands wait for the next leader.
     pub(crate) fn hold(&self, held: bool) {
         self.held.store(held, Ordering::Release);
     }
 
-    /// Has a command proposed, here or by the leader, and waits for what comes of it. Dropping the
-    /// future does not take the command back.
+    /// Proposes a command, here or through the leader, and waits for the result. Dropping the future does not withdraw the command.
     pub(crate) async fn propose(
         &self,
         command: EncodedCommand,
@@ -128,8 +125,7 @@ impl Batcher {
         }
     }
 
-    /// Has commands proposed that another node has sent, each with its deadline: what comes of each, in
-    /// their order.
+    /// Proposes commands that another node forwarded, each with its deadline. Returns the results in order.
     pub(crate) async fn propose_forwarded(
         &self,
         proposals: impl ExactSizeIterator<Item = (EncodedCommand, Instant)>,
@@ -153,7 +149,7 @@ impl Batcher {
         ended
     }
 
-    /// A place in the queue for a command that may stand in an entry.
+    /// Reserves a slot in the queue, if the command is valid for a log entry.
     fn place(&self, command: &EncodedCommand) -> Result<Permit, Unanswered> {
         let not_proposed = |why| Err(Unanswered::NotProposed(why));
         if command.size() > COMMAND_BYTES_MAX {
@@ -163,7 +159,7 @@ impl Batcher {
             });
         }
         if !command.is_known() {
-            // Of another release: a leader of that one will take it.
+            // The command is from another release; a leader of that release will accept it.
             return not_proposed(NotProposed::NotLeader);
         }
         let place = self.room.place(command.size());

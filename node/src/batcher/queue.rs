@@ -1,14 +1,13 @@
-//! Which commands go into the next entry: a queue without a clock, a task or a lock of its own.
+//! The batching policy: decides which queued commands go into the next log entry. It has no clock, task or lock of its own.
 //!
 //! Invariants:
-//! 1. Commands leave in the order in which they came, each once: into a batch, or as expired.
-//! 2. A batch has at least one command, at most [`COMMANDS_MAX`], and at most [`BYTES_MAX`] bytes
-//!    unless it is a single command.
-//! 3. While an entry is out, what comes waits for the next, so that one sync of each disk serves many. A second
-//!    one goes out beside it when it is large itself, or when the first takes longer than [`PATIENCE`]: then a
-//!    disk or a network is slow, and waiting costs more than an entry. A third and further ones, up to
-//!    [`ENTRIES_MAX`], follow only that slowly, so that a distant quorum is kept busy and a near one is not flooded.
-//! 4. What waits when answers go out waits for those who get them and come back: see [`ReturningClients`].
+//! 1. Commands leave the queue in arrival order, each once: in a batch, or as expired.
+//! 2. A batch has at least one command, at most [`COMMANDS_MAX`], and at most [`BYTES_MAX`] bytes unless it is a single command.
+//! 3. While an entry is in flight, new commands wait for the next one, so that one disk sync serves many. A second entry is
+//!    pipelined if it is large, or if the first takes longer than [`PATIENCE`]: then a disk or the network is slow, and waiting
+//!    costs more than an extra entry. Further entries, up to [`ENTRIES_MAX`], follow only at that pace, which keeps a distant
+//!    quorum busy without flooding a near one.
+//! 4. After results are sent, waiting commands are briefly held for those clients' next requests: see [`ReturningClients`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,15 +16,14 @@ use tokio::time::Instant;
 
 use super::returning_clients::ReturningClients;
 
-/// Most commands in an entry.
+/// Maximum commands in an entry.
 pub(crate) const COMMANDS_MAX: usize = allocator::command::ENTRY_COMMANDS_MAX;
-/// Most encoded bytes of commands in an entry, unless it is one command alone.
+/// Maximum encoded bytes of commands in an entry, unless it is one command alone.
 pub(crate) const BYTES_MAX: usize = 256 << 10;
-/// Most entries that are proposed and not yet applied: as many as go out, one each [`PATIENCE`], while a
-/// round trip of 45 ms lasts.
+/// Maximum entries proposed but not yet applied: one per [`PATIENCE`] during a round trip of 45 ms.
 const ENTRIES_MAX: usize = 16;
-/// So many commands are worth an entry of their own although one other is out: what it costs on three nodes
-/// is then little beside what they cost themselves.
+/// This many commands justify a second entry in flight: the entry's overhead on three nodes is then small compared with their own
+/// cost.
 const WORTH_AN_ENTRY: usize = 128;
 /// How long the next entry waits for the one before it.
 pub(crate) const PATIENCE: Duration = Duration::from_millis(3);
@@ -35,17 +33,17 @@ pub(crate) const PATIENCE: Duration = Duration::from_millis(3);
 pub(crate) struct Item<T> {
     /// Its encoded size.
     pub(crate) bytes: usize,
-    /// When nobody waits for it any more.
+    /// When its caller stops waiting.
     pub(crate) deadline: Instant,
     /// The command, and where its answer goes.
     pub(crate) command: T,
 }
 
-/// The commands that wait, and how many batches are out.
+/// The queued commands, and the number of entries in flight.
 #[derive(Debug)]
 pub(crate) struct Queue<T> {
     items: VecDeque<Item<T>>,
-    /// Entries that are out, and when the latest went.
+    /// Number of entries in flight.
     entries: usize,
     latest_at: Option<Instant>,
     returns: ReturningClients,
@@ -75,12 +73,12 @@ impl<T> Queue<T> {
         self.returns.asked(now);
     }
 
-    /// Whether an entry may go out now.
+    /// Whether an entry may be proposed now.
     pub(crate) fn is_ready(&self, now: Instant) -> bool {
         self.ready_at(now).is_some_and(|at| at <= now)
     }
 
-    /// When an entry may go out: now, at a later time, or `None` where nothing waits or as many are out as may be.
+    /// When an entry may be proposed; `None` if the queue is empty or the maximum is in flight.
     pub(crate) fn ready_at(&self, now: Instant) -> Option<Instant> {
         match (self.items.len(), self.entries) {
             (0, _) | (_, ENTRIES_MAX..) => None,
@@ -90,25 +88,25 @@ impl<T> Queue<T> {
         }
     }
 
-    /// When the first of what waits may go, or has waited too long; `None` where nothing waits.
+    /// When the first queued command may be proposed or expires; `None` if the queue is empty.
     pub(crate) fn due_at(&self, now: Instant) -> Option<Instant> {
         let first_deadline = self.first_deadline?;
         let ready_at = self.ready_at(now);
         Some(ready_at.map_or(first_deadline, |at| at.min(first_deadline)))
     }
 
-    /// When what waits may go, as far as those are concerned who were answered: now, or at a later time.
+    /// When the wait for returning clients ends.
     pub(crate) fn gathered_at(&self, now: Instant) -> Instant {
         self.returns.gathered_at(now, self.items.len())
     }
 
-    /// So many commands are being answered.
+    /// Records that this many results are being sent.
     pub(crate) fn answered(&mut self, now: Instant, count: usize) {
         self.returns.answered(now, count);
     }
 
-    /// Takes the commands of the next entry, which is then out. `None` when none may go now.
-    /// The commands must not be past their deadlines: see [`Queue::expire`].
+    /// Takes the commands of the next entry, which is then in flight; `None` if none may be proposed now. Call [`Queue::expire`]
+    /// first.
     pub(crate) fn take_entry(&mut self, now: Instant) -> Option<Vec<Item<T>>> {
         if !self.is_ready(now) {
             return None;
@@ -117,7 +115,7 @@ impl<T> Queue<T> {
         self.take()
     }
 
-    /// Takes what goes together, first come first; `None` when nothing waits.
+    /// Takes the next batch in arrival order; `None` if the queue is empty.
     pub(crate) fn take(&mut self) -> Option<Vec<Item<T>>> {
         let mut bytes = 0;
         let count = self
@@ -138,25 +136,25 @@ impl<T> Queue<T> {
         (!batch.is_empty()).then_some(batch)
     }
 
-    /// An entry is out.
+    /// Records an entry as in flight.
     pub(crate) fn begin(&mut self, now: Instant) {
         self.entries += 1;
         self.latest_at = Some(now);
     }
 
-    /// An entry is no longer out.
+    /// Records that an entry has completed.
     pub(crate) fn finish(&mut self) {
         assert!(self.entries > 0, "a finished entry was in flight");
         self.entries -= 1;
     }
 
-    /// No entry is out any more: the leadership under which they were proposed has ended.
+    /// Forgets the entries in flight, because the leadership under which they were proposed has ended.
     pub(crate) fn forget_entries(&mut self) {
         self.entries = 0;
         self.returns.forget();
     }
 
-    /// Takes out what nobody waits for any more.
+    /// Removes the commands that are past their deadline.
     pub(crate) fn expire(&mut self, now: Instant) -> Vec<Item<T>> {
         if self.first_deadline.is_none_or(|first| first > now) {
             return Vec::new();

@@ -1,36 +1,38 @@
-//! Who was answered and is about to ask again.
+//! A batching heuristic: briefly delays the next log entry for clients that just got a response and will probably send again.
 //!
-//! Whoever was answered mostly asks again at once. So what waits when answers go out waits for most of those who get them,
-//! at most [`longest_wait`]: else clients would take turns, each waiting for the others' entry too. A [`FEW`] who have mostly
-//! been back in time are all waited for, since one who misses an entry waits for two.
+//! Most clients send their next request at once. So the next entry waits for most of them, for at most [`longest_wait`]. Otherwise
+//! clients would split into alternating groups, each also waiting for the other group's entry. If there are only a [`FEW`], and
+//! they have usually been on time, it waits for all: a client that misses an entry waits for two.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long ten or fewer who were just answered are waited for. A timer is no finer than this.
+/// The wait for up to ten returning clients. It is also the resolution of timers.
 pub(super) const WAIT_FOR_TEN: Duration = Duration::from_millis(1);
 
-/// Answers go out one after the other, so that many take longer to be back.
+/// Responses are sent one after another, so more clients take longer to return.
 fn longest_wait(answered: usize) -> Duration {
     let answered = u32::try_from(answered).unwrap_or(u32::MAX);
     WAIT_FOR_TEN * answered.clamp(10, 40) / 10
 }
 
-/// So many can all be back in time. Fewer need no waiting, and that they were back says nothing: others may have asked.
+/// The group sizes for which all clients can return in time. Smaller groups need no wait, and prove nothing: the requests may be
+/// from other clients.
 const FEW: RangeInclusive<usize> = 3..=16;
 
-/// What [`ReturningClients::punctual`] comes to when a few are always back in time, and from where on all of them are waited for.
+/// The value of [`ReturningClients::punctual`] if small groups always return in time, and the threshold above which the whole group
+/// is awaited.
 const ALWAYS: u32 = 1_024;
 const MOSTLY: u32 = ALWAYS * 3 / 5;
 
-/// So many of those who may ask are waited for. Not all: one that stays away would hold up the others each time.
+/// How many of the returning clients to wait for. Not all: one that stays away would delay the others every time.
 fn most_of(all: usize) -> usize {
     all * 3 / 4
 }
 
-/// Those who were answered lately.
+/// The clients that recently got a response.
 #[derive(Debug, Default)]
 pub(super) struct ReturningClients {
     /// How many there are, and how many of them have not asked again in time.
@@ -38,7 +40,7 @@ pub(super) struct ReturningClients {
     missing: usize,
     /// Until when they are waited for.
     until: Option<Instant>,
-    /// How often a few were all back in time, of late: each time counts for an eighth.
+    /// A moving average, with weight 1/8, of how often a small group fully returned in time.
     punctual: u32,
 }
 
@@ -50,7 +52,7 @@ impl ReturningClients {
         }
     }
 
-    /// So many commands are being answered.
+    /// Records that this many results are being sent.
     pub(super) fn answered(&mut self, now: Instant, count: usize) {
         if self.missing == 0 || self.until.is_none_or(|until| until <= now) {
             if FEW.contains(&self.answered) {
@@ -64,7 +66,7 @@ impl ReturningClients {
         self.missing += count;
     }
 
-    /// When so many that wait may go: now, or at a later time.
+    /// When that many queued commands may be proposed.
     pub(super) fn gathered_at(&self, now: Instant, waiting: usize) -> Instant {
         let all = waiting + self.missing;
         let awaited = if FEW.contains(&all) && self.punctual >= MOSTLY {

@@ -1,10 +1,9 @@
-//! What the leader stamps on its entries: the time since it took office, and the wall time of a
-//! majority.
+//! The timestamps that the leader puts on log entries: monotonic time since it became leader, and the majority's wall time.
 //!
 //! Invariants:
-//! 1. The monotonic part counts from a moment at which this node already led in that term, so that
-//!    no time is counted twice and none before the leadership.
-//! 2. The wall part is never one node's alone, except in a cluster of one voter.
+//! 1. The monotonic part counts from a moment at which this node was already leader in that term, so no time is counted twice or
+//!    from before its leadership.
+//! 2. The wall time never comes from one node alone, except in a cluster with one voter.
 
 mod wall;
 
@@ -18,7 +17,7 @@ use raft_store::env::Env;
 
 pub(crate) use self::wall::{Reading, WallClock};
 
-/// A term in office.
+/// One period of leadership.
 #[derive(Debug, Clone, Copy)]
 struct Office {
     term: u64,
@@ -32,7 +31,7 @@ pub(crate) struct LogClock {
     node_id: u64,
     office: Mutex<Option<Office>>,
     wall: Mutex<WallClock>,
-    /// The office before this one, from when this one began until its first stamp. Only a planted bug looks at it.
+    /// The previous leadership, kept until this one's first stamp. Only a planted bug reads it.
     #[cfg(feature = "planted-bugs")]
     before: Mutex<Option<Office>>,
 }
@@ -50,8 +49,7 @@ impl LogClock {
         }
     }
 
-    /// This node leads in `term`, from now on if it did not before. Returns since when, by the
-    /// monotonic clock.
+    /// Records that this node is leader in `term`. Returns the monotonic time at which that leadership began.
     pub(crate) fn take_office(&self, term: u64) -> Duration {
         let now = self.measured(self.env.monotonic());
         let mut office = self.office.lock();
@@ -83,7 +81,7 @@ impl LogClock {
         }
     }
 
-    /// The office whose time the planted bug of that name counts again, once.
+    /// For the planted bug of that name: the leadership whose time is counted a second time.
     #[cfg(feature = "planted-bugs")]
     fn counted_twice(&self) -> Option<Office> {
         planted(Bug::TimeCountedTwice)
@@ -91,7 +89,7 @@ impl LogClock {
             .flatten()
     }
 
-    /// The time by which offices are measured: `now`, but for a planted bug.
+    /// The time that measures a leadership: `now`, unless a planted bug changes it.
     fn measured(&self, now: Duration) -> Duration {
         if planted(Bug::WallClockForExpiry) {
             return Duration::from_millis(self.env.wall_ms());
@@ -104,7 +102,7 @@ impl LogClock {
         self.wall.lock().reading(node, reading);
     }
 
-    /// Takes the readings of the voters together. Called about once a second.
+    /// Combines the voters' readings. Called about once a second.
     pub(crate) fn settle(&self, voters: &[u64], state_wall_ms: u64) {
         let now = self.env.monotonic();
         let own = Reading {

@@ -1,8 +1,7 @@
-//! The wall time of a majority: the lower median of the voters' clocks.
+//! Estimates the cluster's wall time as the lower median of the voters' clocks.
 //!
-//! With readings of a quorum, the lower median is not above what some right clock says as long as
-//! a majority of them is right, and one clock set to another year moves nothing: also when another
-//! node is down, two readings being the least of three.
+//! Given readings from a quorum, most of them correct, the lower median is never ahead of every correct clock. So one clock set to
+//! another year has no effect, even while another of three nodes is down and only two readings remain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +25,7 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    /// What the clock would say at `now`.
+    /// The reading extrapolated to `now`.
     fn carried_to(self, now: Duration) -> u64 {
         let passed = u64::try_from(now.saturating_sub(self.at).as_millis()).unwrap_or(u64::MAX);
         self.wall_ms.saturating_add(passed)
@@ -54,14 +53,13 @@ impl WallClock {
         self.readings.insert(node, reading);
     }
 
-    /// The majority's time now; `None` where no quorum was heard lately.
+    /// The majority's time now; `None` if no quorum was heard lately.
     pub(crate) fn now(&self, now: Duration) -> Option<u64> {
         let settled = self.settled?;
         (now.saturating_sub(settled.at) <= FRESH).then(|| settled.carried_to(now))
     }
 
-    /// Takes the readings of the voters together; `state_wall_ms` is what the log says so far, 0
-    /// where it says nothing.
+    /// Combines the voters' readings. `state_wall_ms` is the wall time in the state, or 0 if it has none.
     pub(crate) fn settle(&mut self, voters: &[u64], now: Duration, state_wall_ms: u64) {
         self.readings
             .retain(|_, reading| now.saturating_sub(reading.at) <= FRESH);

@@ -1,4 +1,4 @@
-//! The switches of `ipamd serve`, which are the keys of its file and its variables too.
+//! The flags of `ipamd serve`. The same struct defines its environment variables and configuration file keys.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -160,7 +160,7 @@ impl ServeFlags {
     /// Fills the unset fields from `other`.
     #[must_use]
     pub(super) fn or(self, other: Self) -> Self {
-        // Without `..`, so that a new switch which is not merged does not compile.
+        // No `..`, so that forgetting to merge a new flag is a compile error.
         let Self {
             config,
             node_id,

@@ -1,4 +1,4 @@
-//! Where a node's HTTP is, as its variables and its file say: for who asks it from the same machine.
+//! Finds the local node's HTTP address from its environment variables and configuration file, for `ipamd health`.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The members that form a cluster, as the operator lists them: `1=HOST:PORT,2=HOST:PORT,3=HOST:PORT`.
+//! Parses `--cluster`, the list of initial members: `1=HOST:PORT,2=HOST:PORT,3=HOST:PORT`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

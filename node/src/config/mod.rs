@@ -1,12 +1,11 @@
-//! What a node is told before it starts: switches, variables and a file, made into [`Settings`].
+//! Node configuration: merges flags, environment variables and a TOML file into validated [`Settings`].
 //!
-//! 1. Every switch of `ipamd serve` is also a key of the TOML file (the switch without its dashes)
-//!    and a variable (`IPAMD_` and the switch in capitals). The switch wins over the variable, the
-//!    variable over the file.
-//! 2. A key that is not known is refused by name, never ignored.
-//! 3. A node that would listen elsewhere than on loopback refuses, unless told `insecure`, or what is there is protected:
-//!    HTTP by certificates and tokens, the peers' port by certificates of both sides.
-//! 4. What leaves this module is complete: nothing else reads a variable or falls back to a default.
+//! 1. Every flag of `ipamd serve` is also a key of the TOML file (the flag without its leading dashes) and an environment variable
+//!    (`IPAMD_` and the flag in capitals). A flag overrides the environment, which overrides the file.
+//! 2. An unknown key is an error that names it; it is never ignored.
+//! 3. A node refuses to listen on a non-loopback address unless `insecure` is set or the port is protected: HTTP by TLS and tokens,
+//!    the peer port by mutual TLS.
+//! 4. The resulting settings are complete: no other module reads the environment or applies a default.
 
 mod flags;
 mod listen;
@@ -37,7 +36,7 @@ const LOG_FILTER_DEFAULT: &str = "info,openraft=off,sled::config=error";
 const STOP_WAIT_MS: u64 = 60_000;
 const STOP_WAIT_MS_MAX: u64 = 3_600_000;
 
-/// Most requests or connections at once; a semaphore bounds each, and panics far above this.
+/// Maximum requests or connections at once; a semaphore bounds each, and panics far above this.
 const COUNT_MAX: usize = 1_000_000;
 
 /// A node's settings, complete and checked.

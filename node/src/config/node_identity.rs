@@ -1,4 +1,4 @@
-//! Which node this is, and who the members are: by a list, or by the names of a `StatefulSet`.
+//! Determines this node's id and the initial members, from `--cluster` or from the pod names of a `StatefulSet`.
 
 use super::service::Pods;
 use super::{ConfigError, HeadlessService, Members, ServeFlags, out_of_bounds, required};
@@ -11,7 +11,7 @@ const REPLICAS_MAX: u64 = 9;
 pub(super) struct NodeIdentity {
     pub(super) node_id: u64,
     pub(super) cluster: Members,
-    /// The host under which the other members know this node, where it is known.
+    /// The host under which the other members know this node, if it is known.
     pub(super) host: Option<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Members by the names of a Kubernetes `StatefulSet`: `SET-0.SERVICE`, `SET-1.SERVICE` and so on,
-//! under the headless service that governs the set.
+//! Derives member addresses from the DNS names of a Kubernetes `StatefulSet`: `SET-0.SERVICE`, `SET-1.SERVICE` and so on, under its
+//! headless service.
 //!
-//! A name stays with its pod while the address changes, and is looked up at each attempt to
-//! connect. So names are all that is needed, here and in the membership.
+//! A pod keeps its name when its IP address changes, and the name is resolved at each connection attempt. So the configuration and
+//! the membership store only names.
 
 use std::str::FromStr;
 

@@ -1,4 +1,4 @@
-//! Precedence, refusals and defaults, as tables.
+//! Table tests of the node's configuration: precedence of sources, validation errors and defaults.
 
 use clap::{Args, Parser};
 

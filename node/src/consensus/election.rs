@@ -1,10 +1,9 @@
-//! When to stand for election: a timer of our own in place of openraft's, which draws its time-out
-//! once a process and looks at it every 150 ms, so that followers mostly stand at the same moment.
+//! The Raft election timer, with a pre-vote. It replaces openraft's timer, which picks its timeout once per process and checks it
+//! every 150 ms, so that followers often start elections at the same moment.
 //!
-//! Before a node stands it asks the other voters whether they would vote for it. One that has heard
-//! a leader within its lease would not, nor would one whose log is longer. So a node that is cut
-//! off, or starved for a moment, does not raise the term and depose a leader that all others hear.
-//! The question binds nobody; what decides is openraft's vote.
+//! Before a node starts an election, it asks the other voters whether they would vote for it. A voter says no if it has heard from
+//! a leader within the lease, or if its own log is longer. So a node that is partitioned or briefly stalled does not raise the term
+//! and depose a healthy leader. The pre-vote is not binding; openraft's vote decides.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 use crate::peers::{Directory, Target};
 
-/// Whether this node stands for elections.
+/// Whether this node may start elections.
 #[derive(Debug, Clone)]
 pub(super) struct MayStand(Arc<AtomicBool>);
 
@@ -95,7 +94,7 @@ impl ElectionTimer {
         }
     }
 
-    /// How long to wait: for a leader that is known to be heard again, or for one to be found.
+    /// How long to wait for a known leader to be heard again, or for one to be elected.
     fn patience(&self, leader_known: bool) -> Duration {
         let (min, max) = self.timers.election();
         if leader_known {
@@ -110,7 +109,7 @@ impl ElectionTimer {
         Duration::from_micros(self.env.random_u64() % limit)
     }
 
-    /// Whether this node may stand, does not lead, and would be voted for.
+    /// Whether this node may start an election, is not the leader, and would win the pre-vote.
     async fn is_wanted(&self) -> bool {
         let standing = self.consensus.standing();
         if !self.may_stand.get()
@@ -135,8 +134,8 @@ impl ElectionTimer {
         }
     }
 
-    /// Whether this node is wanted, and still so when Raft has worked off what it had: while its
-    /// disk stalls, a wish to stand would wait in its queue and come true long after.
+    /// Whether an election is still wanted after Raft has drained its queue. While the disk is stalled, the request would wait in
+    /// that queue and take effect much later.
     async fn is_wanted_for_long(&self) -> bool {
         let heard = self.consensus.leader_heard();
         if !self.is_wanted().await {

@@ -1,7 +1,7 @@
-//! When the others last took this node for their leader.
+//! Tracks when each follower last acknowledged this node as its leader.
 //!
-//! openraft keeps such a clock, too; it moves whenever an append is said to have succeeded, and `network` says so of a
-//! commit's notice before anybody has answered.
+//! openraft tracks this too, but counts every append reported as successful, and `network` reports a commit notification as
+//! successful before any reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,8 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// For each other member the time at which the latest message was sent that it has answered as a follower's does. Clones are
-/// the same.
+/// For each other member, the send time of the latest message that it acknowledged as a follower. Clones share the data.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LastContact(Arc<Mutex<BTreeMap<u64, Instant>>>);
 
@@ -22,8 +21,8 @@ impl LastContact {
         *time = sent.max(*time);
     }
 
-    /// The latest time since which enough of each set of voters have answered, the leader itself being there `now`; `None` where
-    /// there is no such time, or no voter.
+    /// The latest time since which a majority of each voter set has responded, counting the leader at `now`; `None` if there is no
+    /// such time or no voter.
     pub(super) fn by_quorum(
         &self,
         voters: &[BTreeSet<u64>],
@@ -43,7 +42,7 @@ impl LastContact {
             heard.sort_unstable_by(|one, other| other.cmp(one));
             heard.get(set.len() / 2).copied()
         });
-        // No time at all is before any other.
+        // `None` sorts before any time.
         by_set.min().flatten()
     }
 }

@@ -1,16 +1,16 @@
-//! The log as Raft is given it. It differs from the store's in two things.
+//! Adapts the write-ahead log to openraft's log storage. The adapter changes two behaviours.
 //!
-//! **A start gives no leadership.** openraft would resume one that the saved vote grants. But a leader sends entries that its own
-//! disk does not have yet. After a power loss it may have forgotten entry A while a follower has it. In the same term it would
-//! write another entry under A's id, and no member could tell the two apart. So the vote is read as one that was asked for and
-//! not granted: the node waits for a leader, or is elected with a higher term. The log's clock needs that, too: it counts the time
-//! of a leadership, and begins anew with the process.
+//! **A restarted node does not resume leadership.** openraft would resume it if the saved vote grants it. But a leader sends
+//! entries that its own disk does not have yet. After a power loss it may have forgotten entry A while a follower has it. In the
+//! same term it would write another entry under A's id, and no member could tell the two apart. So the saved vote is reported as
+//! requested but not granted: the node waits for a leader, or is elected with a higher term. The replicated clock needs this too:
+//! it measures time within one leadership, and restarts with the process.
 //!
-//! **A leader sends its entries while its own disk syncs them.** openraft waits until an entry is in the leader's log before
-//! it sends it, so that a claim would wait for two syncs, one after the other. Here the leader's log says that it has an entry as
-//! soon as it is handed over, and `network` tells openraft that a follower has one only when this node's disk has it, too. So what
-//! openraft counts as committed is on the disks of a quorum, as long as the leader alone is none. Where it is one, where the
-//! membership changes, and while the disk stalls, the log is waited for as ever.
+//! **A leader replicates entries while its own disk syncs them.** openraft waits until an entry is in the leader's log before
+//! sending it, so a claim would wait for two syncs in sequence. Here the leader's log reports an entry as stored as soon as it is
+//! submitted, and `network` reports a follower's acknowledgement only once this node's disk has the entry too. So a committed entry
+//! is on the disks of a quorum, provided that the leader alone is not a quorum. If it is, during a membership change, and while the
+//! disk is stalled, the append waits for the sync as usual.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -25,7 +25,7 @@ use raft_store::types::{LogEntry, LogId, Member, StorageError, TypeConfig, Vote}
 use raft_store::{LogReader, LogStore, Synced};
 use tokio::sync::watch;
 
-/// What openraft says of itself, once it runs.
+/// openraft's metrics, available once it runs.
 pub(super) type Metrics = Arc<OnceLock<watch::Receiver<RaftMetrics<u64, Member>>>>;
 
 /// The log that openraft is given.
@@ -36,11 +36,11 @@ pub(super) struct RaftLog {
     /// A sync that lasts longer than this is a stall.
     sync_max: Duration,
     metrics: Metrics,
-    /// By the last vote that was saved this node leads,
+    /// Whether the last saved vote makes this node leader.
     leads: bool,
-    /// in this term.
+    /// The term of that vote.
     term: u64,
-    /// Whether the newest membership needs others to agree; `None` until this leadership has looked.
+    /// Whether a quorum of the newest membership needs other nodes; `None` until checked in this leadership.
     needs_others: Option<bool>,
 }
 
@@ -80,8 +80,8 @@ impl RaftLog {
         self.needs_others == Some(true)
     }
 
-    /// The same by the membership that openraft tells of, once it says that it leads: it then told it after all that came
-    /// before this leadership, and what came in it has passed here.
+    /// Derives `needs_others` from openraft's metrics, once they show this node as leader. They then include all earlier membership
+    /// changes, and later ones pass through this log.
     fn needs_others_by_openraft(&self) -> Option<bool> {
         let metrics = self.metrics.get()?.borrow();
         let leads = metrics.state == ServerState::Leader && metrics.current_term == self.term;
@@ -90,7 +90,7 @@ impl RaftLog {
     }
 }
 
-/// The vote that a node starts with: one for itself was asked for, and never granted.
+/// The vote that a node starts with: a vote for itself is reported as requested but not granted.
 fn after_a_start(vote: Vote, node: u64) -> Vote {
     let own = vote.leader_id.node_id == node;
     Vote {
@@ -99,7 +99,7 @@ fn after_a_start(vote: Vote, node: u64) -> Vote {
     }
 }
 
-/// Whether a leader needs others to agree: by one of the sets of voters it is not enough alone.
+/// Whether the leader alone is not a quorum of some voter set.
 fn needs_others(voters: &[BTreeSet<u64>], leader: u64) -> bool {
     voters
         .iter()

@@ -1,4 +1,4 @@
-//! Changes of the membership, one entry after the other.
+//! Submits Raft membership changes to openraft, one log entry at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub(crate) enum ChangeError {
     /// The change contradicts the membership.
     #[error("{0}")]
     Refused(String),
-    /// It was handed to the log, and no more is known: as for any proposal.
+    /// It was proposed, but the result is unknown.
     #[error("the outcome is unknown")]
     OutcomeUnknown,
     /// Raft has stopped.

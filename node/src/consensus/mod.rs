@@ -1,11 +1,11 @@
-//! The seam around openraft: nothing outside this folder names its `Raft`.
+//! The wrapper around openraft: nothing outside this directory uses its `Raft` type.
 //!
 //! Invariants:
-//! 1. What is handed to [`Consensus::propose`] is never handed over a second time: an entry that
-//!    was appended and then truncated fails with the same error as one that was never appended.
-//! 2. A leadership does not outlive its process: a node that was the leader when it stopped starts
-//!    as a follower, and leads again only by an election with a higher term.
-//! 3. Elections, snapshots and purges happen only when the node asks for them.
+//! 1. An entry passed to [`Consensus::propose`] is never proposed again: one that was appended and then truncated fails with the
+//!    same error as one that was never appended.
+//! 2. Leadership does not survive a restart: a former leader starts as a follower, and leads again only after an election with a
+//!    higher term.
+//! 3. Elections, snapshots and log purges happen only when the node triggers them.
 
 mod election;
 mod last_contact;
@@ -66,7 +66,7 @@ impl Stopped {
     }
 }
 
-/// What came of a proposal: what was applied, or nothing that is known.
+/// The result of a proposal: what was applied, or `None` if that is unknown.
 pub(crate) type Outcome = Option<Applied>;
 
 /// Raft on this node.
@@ -91,11 +91,11 @@ impl fmt::Debug for Consensus {
 }
 
 impl Consensus {
-    /// Starts Raft on the current runtime. The second value has to be run as a task: it publishes
-    /// how this node stands and stands for elections, until Raft stops.
+    /// Starts Raft on the current runtime. Run the second value as a task: it publishes this node's status and runs the election
+    /// timer until Raft stops.
     ///
     /// # Errors
-    /// Raft refused what it found in the log.
+    /// Raft rejected the stored log.
     pub(crate) async fn start(
         env: Arc<dyn Env>,
         node_id: u64,
@@ -155,12 +155,12 @@ impl Consensus {
         self.leadership.clone()
     }
 
-    /// How this node stands; changes all the time.
+    /// This node's current Raft status, which changes constantly.
     pub(crate) fn standing(&self) -> Arc<RaftStatus> {
         Arc::clone(&self.standing.borrow())
     }
 
-    /// How this node stands, to wait for a change.
+    /// A receiver for changes of this node's Raft status.
     pub(crate) fn standing_watch(&self) -> watch::Receiver<Arc<RaftStatus>> {
         self.standing.clone()
     }
@@ -192,7 +192,7 @@ impl Consensus {
             .map_err(|error| Stopped::new(&error))
     }
 
-    /// Writes the first membership of a new cluster into an empty log and stands for election.
+    /// Writes the first membership of a new cluster into an empty log, and starts an election.
     ///
     /// # Errors
     /// The log is not empty, or Raft has stopped.
@@ -203,11 +203,10 @@ impl Consensus {
             .map_err(|error| Stopped::new(&error))
     }
 
-    /// Hands an entry over. The future that comes back ends when it was applied, or when nothing
-    /// will be known about it; it may never end.
+    /// Proposes an entry. The returned future resolves when it is applied or its outcome becomes unknowable; it may never resolve.
     ///
     /// # Errors
-    /// Raft has stopped, and the entry was not handed over.
+    /// Raft has stopped, and the entry was not proposed.
     pub(crate) async fn propose(
         &self,
         payload: Payload,
@@ -258,8 +257,7 @@ impl Consensus {
         })
     }
 
-    /// Whether this node would vote for one whose log ends with `last`: it hears no leader, and its
-    /// own log is not longer.
+    /// The pre-vote: whether this node hears no leader, and its log is not longer than one that ends with `last`.
     pub(crate) fn would_vote(&self, last: Option<LogIdRecord>) -> bool {
         let lease = self.timers.election().1;
         let standing = self.standing();
@@ -269,7 +267,7 @@ impl Consensus {
         !hears_one && last.map(LogId::from) >= standing.last_log
     }
 
-    /// Hears a candidate.
+    /// Handles a candidate's vote request.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -348,7 +346,7 @@ impl Consensus {
             .map_err(|error| Stopped::new(&error))
     }
 
-    /// Waits until Raft has worked off what it was handed before.
+    /// Waits until Raft has processed all earlier requests.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -359,7 +357,7 @@ impl Consensus {
             .map_err(|error| Stopped::new(&error))
     }
 
-    /// Stands for election now.
+    /// Starts an election now.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -371,18 +369,18 @@ impl Consensus {
             .map_err(|error| Stopped::new(&error))
     }
 
-    /// Stands for no more elections; while it leads, it goes on leading.
+    /// Stops starting elections. A leader remains leader.
     pub(crate) fn stand_no_more(&self) {
         self.may_stand.set(false);
     }
 
-    /// Sends no more heartbeats and stands for no more elections: others shall lead.
+    /// Stops sending heartbeats and starting elections, so that another node becomes leader.
     pub(crate) fn retire(&self) {
         self.silence.retire(true);
         self.may_stand.set(false);
     }
 
-    /// Takes [`Consensus::retire`] back.
+    /// Undoes [`Consensus::retire`].
     pub(crate) fn unretire(&self) {
         self.silence.retire(false);
         self.may_stand.set(true);

@@ -1,21 +1,19 @@
-//! openraft's way to other nodes, over the links of the peers.
+//! Implements openraft's network interface (appends, votes and snapshots) on the peer links.
 //!
-//! openraft gives an append up after one heartbeat interval and sends its range again. The call
-//! underneath lives on, and the second sending waits for the reply to the first: a follower whose
-//! disk is slow is not sent the same entries over and over.
+//! openraft abandons an append after one heartbeat interval and resends its range. Here the underlying call continues, and the
+//! resend waits for the first reply, so a follower with a slow disk does not get the same entries repeatedly.
 //!
-//! openraft sends no heartbeat to a follower while an append to it is on its way. So whenever the same
-//! range is asked for again, an empty append goes out beside it: a follower whose disk is slow goes
-//! on hearing its leader, and does not stand for election.
+//! openraft sends no heartbeat to a follower while an append to it is in flight. So each resend also sends an empty append in
+//! parallel: a follower with a slow disk keeps hearing from its leader and does not start an election.
 //!
-//! This node's own log may be behind what it sends (see `log`): that a follower has an entry is told only when it is on the disk
-//! of this node, too.
+//! This node's own log may lag behind what it sends (see `log`). A follower's acknowledgement is reported only once the entry is on
+//! this node's disk too.
 //!
-//! Heartbeats never share a reply: a read index relies on one that was sent after the question.
+//! Heartbeats never share a reply: a read index needs a heartbeat that was sent after the read began.
 //!
-//! openraft tells a follower of each commit by an append without entries, and sends the next ones when that is answered: with a
-//! distant follower each claim would wait for two round trips. So it is told at once that such an append has succeeded; whether the
-//! follower goes on following is seen by what comes next.
+//! openraft notifies a follower of each commit with an empty append, and waits for the reply before sending more entries. With a
+//! distant follower, each claim would wait for two round trips. So such an append is reported as successful at once; the next
+//! append shows whether the follower still follows.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -44,8 +42,7 @@ use crate::peers::snapshot::{self, SendError};
 use crate::peers::wire::{self, Append, AppendReply, Reply, Request};
 use crate::peers::{CallError, Directory, Link, Target};
 
-/// How long the reply to an append with entries is waited for. Dead connections are found out
-/// sooner, and a sync that hangs for longer ends its node.
+/// Timeout for an append with entries. Dead connections are detected sooner, and a node whose sync hangs longer stops itself.
 const APPEND_MAX: Duration = Duration::from_secs(10);
 
 type RpcError = RPCError<u64, Member, RaftError<u64>>;
@@ -132,7 +129,7 @@ pub(super) struct PeerNetwork {
 struct Following {
     /// Its log agrees with this node's up to here.
     matched: LogIdRecord,
-    /// What it was told to be committed.
+    /// The commit index that it was last sent.
     told: Option<LogIdRecord>,
 }
 
@@ -292,7 +289,7 @@ impl Drop for OnTheWay {
     }
 }
 
-/// The way to one follower, and how far this node's own log is.
+/// The link to one follower, and the progress of this node's own log.
 #[derive(Clone)]
 struct Way {
     node: u64,
@@ -303,10 +300,10 @@ struct Way {
 }
 
 impl Way {
-    /// Sends entries, or none. What the follower has is told when this node's own disk has it, too.
+    /// Sends an append. The follower's acknowledgement is reported only when this node's disk has the entries too.
     ///
-    /// A leader whose disk stalls sends nothing without entries, be it a sign of life or a question whether it still leads: it
-    /// could get nothing committed, and whoever hears it would elect no other.
+    /// A leader whose disk is stalled sends no empty appends, whether heartbeats or leadership checks: it could commit nothing, and
+    /// they would prevent an election.
     async fn append(&self, append: Append, limit: Duration) -> Result<AppendReply, CallError> {
         if append.entries.is_empty() && self.stalls() {
             return Err(CallError::NotSent("this node's disk is stalled".to_owned()));
@@ -337,7 +334,7 @@ impl Way {
         self.synced.under_way() > self.sync_max
     }
 
-    /// Tells a follower that answers what is committed. Should it be lost, the next append tells as much.
+    /// Notifies a responsive follower of the commit index. If that is lost, the next append carries it.
     fn tell(&self, committed: Append, limit: Duration) {
         if !self.stalls() {
             let deadline = Instant::now() + limit;
@@ -358,7 +355,7 @@ impl Way {
     }
 }
 
-/// Up to where the log of whoever replied agrees with this node's, where the reply says so; what was sent ends at `last`.
+/// How far the follower's log matches this node's, if the reply says so. The sent entries end at `last`.
 fn matched(reply: &AppendReply, last: Option<LogIdRecord>) -> Option<LogIdRecord> {
     match reply {
         AppendReply::Success => last,
@@ -375,7 +372,7 @@ fn unexpected(reply: &Reply) -> CallError {
     CallError::NoReply(reason)
 }
 
-/// The append with entries that is on its way to one peer, if any.
+/// The append with entries that is in flight to one peer, if any.
 #[derive(Default)]
 struct Outstanding(Mutex<Option<Sent>>);
 
@@ -388,8 +385,7 @@ struct Sent {
 }
 
 impl Outstanding {
-    /// Sends entries, unless some that begin at the same place are still on their way: then their
-    /// reply answers for both.
+    /// Sends entries, unless an append with the same start is still in flight: then its reply serves for both.
     async fn send(
         &self,
         way: &Way,
@@ -439,8 +435,8 @@ impl Sent {
         }
     }
 
-    /// Whether the reply to this one will do for another append: one that begins at the same place
-    /// under the same leadership, while no reply is there, or a good one.
+    /// Whether this append's reply can serve for another: one with the same start and leadership, while the reply is pending or
+    /// successful.
     fn answers_for(&self, append: &Append) -> bool {
         let useful = match self.reply.peek() {
             None => true,
@@ -449,8 +445,8 @@ impl Sent {
         useful && self.vote == append.vote && self.previous == append.previous
     }
 
-    /// The reply to this one as one to an append of the same beginning that ends at `last`. Both
-    /// are pieces of one leader's log, so that their ends compare by index.
+    /// Adapts this append's reply to an append with the same start that ends at `last`. Both are from one leader's log, so their
+    /// ends compare by index.
     fn as_reply_to(&self, reply: AppendReply, last: LogIdRecord) -> AppendReply {
         match reply {
             AppendReply::Success if self.last.index < last.index => {

@@ -1,8 +1,7 @@
-//! Up to where a node has to have applied the log before it reads, so that the read misses nothing that was answered before it was
-//! asked for.
+//! Raft's `ReadIndex`: finds the log index that a node must apply before a linearizable read.
 //!
-//! That is what the leader has committed, if it still leads after the question: if none of a quorum has voted for a later one by then.
-//! A follower says whom it follows when it asks, and of three nodes these two are a quorum. Otherwise the leader asks the others.
+//! That index is the leader's commit index, provided that a quorum confirms its leadership after the read began. A follower's
+//! request carries its vote, and in a cluster of three these two nodes are a quorum. Otherwise the leader asks the others.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +15,7 @@ use super::status::is_quorum;
 use super::{Consensus, Stopped};
 use crate::peers::wire::Follower;
 
-/// Why a leader could not say up to where to read.
+/// Why no read index could be determined.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum ReadIndexError {
     /// This node does not lead, or no quorum has confirmed that it does.
@@ -28,11 +27,10 @@ pub(crate) enum ReadIndexError {
 }
 
 impl Consensus {
-    /// The index up to which all is answered that was answered before the call, confirmed by a
-    /// quorum that this node still leads.
+    /// The read index: it covers every write acknowledged before this call. A quorum confirms that this node is still leader.
     ///
     /// # Errors
-    /// It does not lead a quorum, or Raft has stopped.
+    /// This node is not the leader of a quorum, or Raft has stopped.
     pub(crate) async fn read_index(&self) -> Result<u64, ReadIndexError> {
         match self.raft.get_read_log_id().await {
             Ok((read, _)) => Ok(read.map_or(0, |id| id.index)),
@@ -43,8 +41,8 @@ impl Consensus {
         }
     }
 
-    /// The same without a word to others, where this node and a follower that has just asked are a quorum; `None` where they are not, or
-    /// where it is not known.
+    /// The read index without a round trip, if this node and the requesting follower are a quorum; `None` if they are not, or that
+    /// is unknown.
     pub(crate) async fn read_index_with(&self, node: u64, follower: Follower) -> Option<u64> {
         let read = self.raft.with_raft_state(move |state| {
             if state.server_state != ServerState::Leader {
@@ -92,7 +90,7 @@ impl Leader<'_> {
             .is_some_and(|member| member.instance == follower.instance);
         let both = BTreeSet::from([self.vote.node, node]);
         let agree = is_quorum(self.membership.get_joint_config(), &both);
-        // Before an entry of its own is committed a leader does not know all that those before it have committed.
+        // Until it has committed an entry of its own, a leader does not know all that its predecessors committed.
         let committed = self
             .committed
             .filter(|id| (id.term, id.node) == leadership(self.vote));

@@ -1,4 +1,4 @@
-//! Where the leader is: here, at a peer that was heard lately, or nowhere that is known.
+//! Decides where to send a request for the leader: to this node, to a recently heard peer, or nowhere if no leader is known.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,8 +80,7 @@ impl Router {
     }
 }
 
-/// Waits until a value changes, at most until `until`: as long, too, where nobody will ever change it any more, since
-/// the caller looks again and would do nothing else.
+/// Waits until a value changes, or until `until`. It also waits if the sender is gone, since the caller would otherwise spin.
 async fn changed_until<T>(value: &mut watch::Receiver<T>, until: Instant) {
     let changed = async {
         if value.changed().await.is_err() {

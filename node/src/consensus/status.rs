@@ -1,4 +1,4 @@
-//! How this node stands in the cluster, published whenever Raft reports something.
+//! This node's Raft status, such as leader, term and membership, published on a watch channel whenever openraft reports a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::last_contact::LastContact;
 pub(crate) struct Leadership {
     /// The current term.
     pub(crate) term: u64,
-    /// The leader, where one is known.
+    /// The leader, if one is known.
     pub(crate) leader: Option<u64>,
     /// Whether it is this node.
     pub(crate) is_me: bool,
@@ -25,7 +25,7 @@ pub(crate) struct Leadership {
     pub(crate) stopped: Option<String>,
 }
 
-/// How this node stands.
+/// This node's Raft status.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RaftStatus {
     /// Who leads.
@@ -94,7 +94,7 @@ impl Members {
         self.voters.iter().any(|set| set.contains(&id))
     }
 
-    /// Whether these are enough to agree.
+    /// Whether these nodes are a quorum.
     pub(crate) fn is_quorum(&self, ids: &BTreeSet<u64>) -> bool {
         is_quorum(&self.voters, ids)
     }
@@ -105,7 +105,7 @@ impl Members {
     }
 }
 
-/// Whether these are enough to agree: more than half of each set of voters.
+/// Whether these nodes are a quorum: more than half of each voter set.
 pub(super) fn is_quorum(voters: &[BTreeSet<u64>], ids: &BTreeSet<u64>) -> bool {
     !voters.is_empty()
         && voters

@@ -1,5 +1,7 @@
-//! When a leader sends no signs of life any more, so that the others elect another one: when it is to leave, and while its own
-//! disk stalls. It could not get anything committed then, and would go on being heard.
+//! Makes a leader step down by suppressing its heartbeats, so that the others elect a new one.
+//!
+//! This happens when it is to leave, and while its own disk is stalled: it could commit nothing then, but its heartbeats would
+//! prevent an election.
 
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use tokio::time::sleep;
 
 use super::Timers;
 
-/// Why a leader is silent, if it is; clones are the same.
+/// The reasons for which a leader suppresses its heartbeats. Clones share the data.
 #[derive(Clone)]
 pub(super) struct StepDown {
     raft: Raft<TypeConfig>,
@@ -32,12 +34,12 @@ impl StepDown {
         }
     }
 
-    /// This node is to leave, or stays after all.
+    /// Sets or clears the request for this node to step down.
     pub(super) fn retire(&self, retired: bool) {
         self.change(|reasons| reasons.retired = retired);
     }
 
-    /// Looks after the disk until Raft stops.
+    /// Monitors the disk for stalls until Raft stops.
     pub(super) async fn run(self, synced: Synced, timers: Timers) {
         let metrics = self.raft.metrics();
         let mut was_stalled = false;
@@ -56,7 +58,7 @@ impl StepDown {
         }
     }
 
-    /// Under the lock to the end, or an earlier change could be the last to take effect.
+    /// Holds the lock throughout, so that an earlier change cannot take effect last.
     fn change(&self, change: impl FnOnce(&mut Reasons)) {
         let mut reasons = self.reasons.lock();
         change(&mut reasons);

@@ -1,4 +1,4 @@
-//! How often a leader is heard, and how long it may be silent.
+//! Raft timing: the heartbeat interval and election timeouts of each `--profile`.
 
 use std::time::Duration;
 

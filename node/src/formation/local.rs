@@ -1,4 +1,4 @@
-//! What this node says about itself, and the one thing that it learns: its cluster.
+//! The identity that this node presents to its peers, and the id of its cluster, which it learns once and stores.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,7 +18,7 @@ pub(crate) struct LocalNode {
     node_id: u64,
     instance: u128,
     http_url: String,
-    /// Those that its configuration names, and where they are.
+    /// The configured initial members and their addresses.
     named: BTreeMap<u64, String>,
     introductions: Mutex<BTreeMap<u64, Introduction>>,
     directory: Arc<Directory>,
@@ -49,7 +49,7 @@ impl LocalNode {
         }
     }
 
-    /// Raft has started and says how this node stands.
+    /// Connects this to Raft's status once Raft has started.
     pub(crate) fn attach(&self, standing: watch::Receiver<Arc<RaftStatus>>) {
         assert!(self.standing.set(standing).is_ok(), "Raft starts once");
     }
@@ -79,8 +79,8 @@ impl LocalNode {
         self.cluster.subscribe()
     }
 
-    /// The id under which this node may form a cluster: `drawn`, or the one that it drew before;
-    /// `None` if it has been taken into a cluster. It is on disk when this returns.
+    /// The id under which this node may form a cluster: `drawn`, or one that it generated earlier; `None` if it has joined a
+    /// cluster. The id is on disk when this returns.
     pub(crate) fn draw_cluster(&self, drawn: u128) -> io::Result<Option<u128>> {
         let own = self
             .directory
@@ -96,7 +96,7 @@ impl LocalNode {
         Ok(own)
     }
 
-    /// Marks the directory for programs that know the active version of the state, and for no others.
+    /// Marks the data directory so that only binaries that support the active state version open it.
     pub(crate) fn note_version(&self) {
         let noted = self.directory.note_version(self.applied.version());
         if let Err(error) = noted {

@@ -1,13 +1,11 @@
-//! How a cluster comes to be, once, and how an empty directory finds out that one is there.
+//! Cluster bootstrap: forms a new cluster once, and lets a node with an empty data directory discover an existing one.
 //!
 //! Invariants:
-//! 1. A cluster forms only when every named member answers and every one of them is empty. So two
-//!    of three wiped never make a new cluster: the third says that there is one.
-//! 2. Only the member with the lowest id forms it. It draws the cluster's id and writes it into its
-//!    directory before it tells anyone, and goes on with that id after a crash. An id that it has
-//!    from a cluster that took it in is not its to form under.
-//! 3. A node never puts itself into a cluster that is formed; it waits for a member of it to name
-//!    its directory.
+//! 1. A cluster forms only if every initial member responds and all of them are empty. So two wiped nodes out of three never form a
+//!    new cluster: the third reports the existing one.
+//! 2. Only the member with the lowest id forms the cluster. It generates the cluster id, stores it before telling any peer, and
+//!    reuses it after a crash. It never forms a cluster under an id that it got by joining one.
+//! 3. A node never adds itself to an existing cluster. It waits until a member adds its data directory.
 
 mod local;
 
@@ -53,11 +51,11 @@ pub(crate) struct Formation {
     pub(crate) local: Arc<LocalNode>,
     /// Its log.
     pub(crate) consensus: Consensus,
-    /// The members that are named for the first formation, by id, this node among them or not.
+    /// The initial members by id, which may or may not include this node.
     pub(crate) named: BTreeMap<u64, String>,
-    /// A restored state with which the cluster forms, in place of an empty one,
+    /// A restored state with which the cluster forms, instead of an empty one.
     pub(crate) restored: Option<PendingRestore>,
-    /// and where it goes.
+    /// The store into which that state is installed.
     pub(crate) store: StoreControl,
     /// Where the situation is published.
     pub(crate) situation: watch::Sender<Situation>,
@@ -93,7 +91,7 @@ impl Formation {
         self.situation.send_replace(Situation::InCluster);
     }
 
-    /// One look around; why to wait, or `None` when there is a log.
+    /// Probes the other members once. Returns the reason to wait, or `None` once this node has a log.
     async fn round(&self) -> Result<Option<String>, Stopped> {
         if self.consensus.is_initialized().await? {
             return Ok(None);
@@ -183,7 +181,7 @@ impl Formation {
     /// Forms the cluster; why to wait, if it could not.
     async fn form(&self, cards: Vec<Card>) -> Result<Option<String>, Stopped> {
         let me = self.local.node_id();
-        // While the others were asked, a cluster may have taken this node in.
+        // While the others were probed, a cluster may have added this node.
         let cluster = match self.local.draw_cluster(self.env.random_u128()) {
             Ok(Some(cluster)) => cluster,
             Ok(None) => {
@@ -226,7 +224,7 @@ impl Formation {
         }
     }
 
-    /// Begins with a restored state, which comes as a snapshot from a leadership before the first.
+    /// Forms the cluster from a restored state, which is installed as a snapshot from a term before the first.
     async fn form_with(
         &self,
         restored: &PendingRestore,
@@ -247,7 +245,7 @@ impl Formation {
     }
 }
 
-/// Why a node waits that is not among the first members. The last pod of a set that begins at 1 is such a node.
+/// The waiting reason for a node that is not an initial member, such as the last pod of a `StatefulSet` whose ordinals start at 1.
 fn not_named(me: u64, named: &BTreeMap<u64, String>) -> String {
     let first_host = named.get(&1).and_then(|address| address.split_once('.'));
     let other_cause = match first_host {

@@ -1,4 +1,4 @@
-//! Answers: JSON with the headers that tell at which state they were made.
+//! Builds HTTP responses: a JSON body, with headers that report the state's revision and the leader.
 
 use api::headers::{IPAM_LEADER, IPAM_REVISION, IPAM_STALENESS_MS, MERGE_PATCH};
 use api::problem::{self, Problem};
@@ -25,7 +25,7 @@ const ITEM_BYTES: usize = 640;
 pub(super) struct Stamp {
     /// Its revision.
     pub(super) revision: u64,
-    /// The leader, where one is known.
+    /// The leader, if one is known.
     pub(super) leader: Option<u64>,
     /// How old it may be at most, for a local read.
     pub(super) staleness_ms: Option<u64>,
@@ -173,7 +173,7 @@ impl Stamp {
         }
     }
 
-    /// Writes the headers where the handler has not come so far as to write its own.
+    /// Adds the headers, unless the handler has already set them.
     pub(super) fn write_if_absent(headers: &mut HeaderMap, stamp: impl FnOnce() -> Self) {
         if !headers.contains_key(&REVISION) {
             stamp().write(headers);
@@ -181,8 +181,7 @@ impl Stamp {
     }
 }
 
-/// A number as a header's value. `HeaderValue::from` would keep room for the longest number, and allocate
-/// once more to know of that room.
+/// A number as a header value. `HeaderValue::from` would reserve space for the longest number, which costs another allocation.
 fn number(number: u64) -> HeaderValue {
     HeaderValue::try_from(number.to_string()).expect("digits are a header's value")
 }

@@ -1,4 +1,4 @@
-//! A request as a handler sees it.
+//! The request as a handler receives it, with accessors for its path, query, headers and body.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -25,11 +25,11 @@ use super::request_id::RequestId;
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) parts: hyper::http::request::Parts,
-    /// Never locked: a body may go from thread to thread but not be shared, and the lock makes it
-    /// shareable, so that a handler can lend its call across an await.
+    /// Never locked. A body is `Send` but not `Sync`; the mutex makes it `Sync`, so that a handler can borrow its call across an
+    /// await.
     body: Mutex<Body>,
     path: RawPathParams,
-    /// What let it in.
+    /// The request's authorization.
     pub(super) admitted: Admitted,
     /// Its id, the client's or ours.
     pub(super) request_id: RequestId,
@@ -80,7 +80,7 @@ impl Call {
         found.map(|(_, value)| value)
     }
 
-    /// What decides who may ask.
+    /// The parts of the request that determine its authorization.
     pub(super) fn question<'a>(&'a self, operation: &'a str) -> Question<'a> {
         let name = |wanted: &[&str]| {
             let mut found = self.path.iter().filter(|(name, _)| wanted.contains(name));
@@ -102,7 +102,7 @@ impl Call {
         path::name(parameter, self.path(parameter))
     }
 
-    /// The query as it stands.
+    /// The raw query string.
     pub(super) fn query(&self) -> Option<&str> {
         self.parts.uri.query()
     }
@@ -143,7 +143,7 @@ impl Call {
             .transpose()
     }
 
-    /// Who asks, as history and audit write it; empty where nobody is known.
+    /// The caller's name for the history and the audit log; empty if anonymous.
     pub(super) fn actor(&self) -> &str {
         let identity = self.admitted.identity.as_ref();
         identity.map_or("", |identity| &identity.actor)
@@ -181,7 +181,7 @@ impl Call {
             .unwrap_or_else(|_| Err(Problem::request_timeout()))
     }
 
-    /// The room that its body has among the requests in progress. To be asked before the body is read.
+    /// The memory reserved for the request's body. Call this before the body is read.
     pub(super) fn body_room_bytes(&mut self, limits: &Limits) -> usize {
         let body = self.body.get_mut().unwrap_or_else(PoisonError::into_inner);
         let announced = body.size_hint().upper().and_then(|it| it.try_into().ok());
@@ -248,7 +248,7 @@ pub(super) fn require_host(request: &Request) -> Result<(), Problem> {
     ))
 }
 
-/// How many bytes the body of a request has as far as it says; where it does not, there is no bound.
+/// The body size that the request declares; unbounded if it declares none.
 pub(super) fn announced_bytes(request: &Request) -> usize {
     let size = request.body().size_hint();
     usize::try_from(size.upper().unwrap_or(u64::MAX)).unwrap_or(usize::MAX)

@@ -1,4 +1,4 @@
-//! Who asks: what the requests of one connection know of it.
+//! Per-connection client state, shared by its requests: source address, client certificate, cached token and retry time.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::access::TokenCache;
 use crate::tls::Certificate;
 
-/// A client's connection, with each of its requests. Clones are the same.
+/// A client's connection, shared by its requests. Clones share the data.
 #[derive(Debug, Clone)]
 pub(super) struct Caller(Arc<Known>);
 
@@ -16,13 +16,13 @@ pub(super) struct Caller(Arc<Known>);
 struct Known {
     /// As text, since every command carries it.
     source: String,
-    /// Of the certificate that it has shown.
+    /// The common name of the client certificate.
     certificate_name: Option<String>,
     /// When that certificate expires, in wall time.
     certificate_ends_at_ms: Option<u64>,
     /// Milliseconds of the process's monotonic time.
     return_at: AtomicU64,
-    /// Who it was by its last token, which most send with each request.
+    /// The identity behind its last token.
     last_token: TokenCache,
 }
 
@@ -42,7 +42,7 @@ impl Caller {
         &self.0.source
     }
 
-    /// The common name of the certificate that it has shown, from an authority of ours.
+    /// The common name of the verified client certificate.
     pub(super) fn certificate_name(&self) -> Option<&str> {
         self.0.certificate_name.as_deref()
     }
@@ -52,12 +52,12 @@ impl Caller {
         self.0.certificate_ends_at_ms
     }
 
-    /// Who it was by its last token.
+    /// The identity behind its last token.
     pub(super) fn last_token(&self) -> &TokenCache {
         &self.0.last_token
     }
 
-    /// A request was refused as too much, and told to come again at this monotonic time.
+    /// Records that a request got 429, with a `Retry-After` that ends at this monotonic time.
     pub(super) fn told_to_return_at(&self, at: Duration) {
         let at = u64::try_from(at.as_millis()).unwrap_or(u64::MAX);
         self.0.return_at.store(at, Ordering::Relaxed);

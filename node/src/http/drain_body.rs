@@ -1,7 +1,7 @@
-//! The rest of a body whose request was answered early: it is read and thrown away before the answer leaves.
+//! Reads and discards the rest of a request body before an early error response is sent.
 //!
-//! Otherwise hyper resets the stream or closes the connection. A client that is still sending, such as curl, then
-//! reports a broken connection in place of the refusal.
+//! Otherwise hyper resets the stream or closes the connection. A client that is still sending, such as curl, then reports a broken
+//! connection instead of the error.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::Limits;
 
-/// So many times the largest body is read at most.
+/// At most this many times the body size limit is discarded.
 const BODY_LIMITS: usize = 8;
 /// A client that sends nothing for so long gets its answer.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(super) struct Lent {
     is_coming: bool,
 }
 
-/// The request for its handler, and what will be left of it.
+/// Splits off the handle that receives the unread rest of the request's body.
 pub(super) fn lend(request: Request<Incoming>, limits: &Limits) -> (Request<Lent>, DrainBody) {
     let (back, rest) = oneshot::channel();
     let is_coming = !request.headers().contains_key(EXPECT);
@@ -65,7 +65,7 @@ impl DrainBody {
                 left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
             }
         };
-        // In a box, so that other requests do not carry it along.
+        // Boxed, to keep the future of other requests small.
         Box::pin(timeout(self.time_max, reading)).await.ok();
     }
 }

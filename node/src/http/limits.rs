@@ -1,8 +1,8 @@
-//! The bounds of the server.
+//! The HTTP server's resource limits and timeouts.
 
 use std::time::Duration;
 
-/// The bounds of the HTTP server, and what it does not do unless told.
+/// The HTTP server's limits, timeouts and opt-in features.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     /// Largest body of a request, in bytes.
@@ -12,8 +12,8 @@ pub struct Limits {
     /// Bytes of all bodies of the requests that are worked on; a request that would bring more is answered
     /// 429 and never waits. One that does not say how long it is counts as the largest.
     pub bodies_bytes_max: usize,
-    /// Requests worked on at once; one more is answered 429 at once. Whoever comes again on an HTTP/1 connection before its
-    /// `Retry-After` is over waits for a place until then.
+    /// Maximum concurrent requests; further ones get 429 at once. A client that retries on an HTTP/1 connection before its
+    /// `Retry-After` has passed waits for a slot until then.
     pub requests_in_flight_max: usize,
     /// Requests a second of one tenant; more are answered 429.
     pub tenant_rate_max: Option<u32>,
@@ -35,9 +35,9 @@ pub struct Limits {
     pub stop_timeout: Duration,
     /// Watches open at once; they are no requests in flight.
     pub watches_max: usize,
-    /// For how long a watch says nothing while nothing happens.
+    /// The interval of bookmarks on an idle watch.
     pub bookmark_interval: Duration,
-    /// Requests may move the log's clock: for tests only.
+    /// Whether requests may advance the replicated clock. Only for tests.
     pub test_clock: bool,
 }
 

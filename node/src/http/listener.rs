@@ -1,13 +1,11 @@
-//! Connections: HTTP/1.1 and HTTP/2 on one port, bounded in number and time.
+//! The HTTP listener: accepts HTTP/1.1 and HTTP/2 connections on one port, with connection limits and timeouts.
 //!
-//! 1. The caller owns the socket and the moment of the end; [`run`] returns when the listener is
-//!    closed and every connection has ended or been cut off.
-//! 2. A connection that does not bring a whole request head in [`Limits::header_timeout`] is
-//!    closed, whether it sends slowly or not at all.
-//! 3. A connection whose client does not read what it is sent for [`Limits::unread_timeout`] is cut, so
-//!    that it does not keep its place for ever.
+//! 1. The caller owns the socket and the shutdown signal. [`run`] returns when the listener is closed and every connection has
+//!    finished or been aborted.
+//! 2. A connection that does not send complete request headers within [`Limits::header_timeout`] is closed.
+//! 3. A connection whose client reads nothing for [`Limits::unread_timeout`] is closed, so that it does not hold its slot forever.
 //! 4. At most [`Limits::connections_max`] connections are open; more wait in the kernel's backlog.
-//! 5. Connections that fail before their first request are logged once a minute: whoever is refused may come again at once.
+//! 5. Connections that fail before their first request are logged once a minute, because a rejected client may reconnect at once.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -60,7 +58,7 @@ fn refused(kind: &LogThrottle, from: SocketAddr, reason: impl Display) {
     }
 }
 
-/// The answer to HTTP on a port of HTTPS.
+/// The response to plaintext HTTP on an HTTPS port.
 fn speaks_https() -> String {
     let detail = "This port requires HTTPS: use an https:// URL.";
     let problem = serde_json::to_string(&Problem::new(Code::InvalidParameter, detail));
@@ -169,7 +167,7 @@ fn set_options(stream: &TcpStream, from: SocketAddr, limits: &Limits) {
     }
 }
 
-/// Lets the kernel end a connection whose peer acknowledges nothing, or has no room, for so long.
+/// Makes the kernel close a connection whose peer acknowledges nothing, or has a full receive window, for this long.
 #[cfg(target_os = "linux")]
 fn unread_timeout(stream: &TcpStream, timeout: Duration) -> std::io::Result<()> {
     let milliseconds = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
@@ -183,7 +181,7 @@ fn unread_timeout(_stream: &TcpStream, _timeout: Duration) -> std::io::Result<()
     Ok(())
 }
 
-/// The connection, if it speaks as the port does. Who speaks HTTP to a port of HTTPS is told.
+/// The connection, if it uses the port's protocol. A plaintext request to an HTTPS port gets an explanation.
 async fn opened(
     acceptor: &Acceptor,
     stream: TcpStream,

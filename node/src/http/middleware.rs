@@ -1,5 +1,4 @@
-//! Around every handler: its place among the requests in flight, its id, its headers, its metrics,
-//! and what becomes of a panic.
+//! Middleware around every HTTP handler: concurrency limit, request id, response headers, metrics and panic recovery.
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -28,7 +27,7 @@ use super::server::Server;
 use crate::logging::events;
 use crate::metrics::http::RouteMetrics;
 
-/// A handler: one operation's three beats.
+/// The function that handles one operation.
 pub(super) type Handler = for<'a> fn(&'a Server, Call) -> BoxFuture<'a, Answered>;
 
 /// An operation of the API with what serves it.
@@ -40,9 +39,9 @@ pub(super) struct Route {
     pub(super) metrics: RouteMetrics,
     /// What it takes from a request beyond what every operation takes.
     pub(super) kind: Kind,
-    /// Whom it lets in.
+    /// The authorization that it requires.
     pub(super) needs: Needs,
-    /// What it answers comes from the state: nobody gets it from one that is damaged.
+    /// Whether it reads the state, and so must not be served from a damaged one.
     pub(super) is_of_the_state: bool,
     /// It edits or deletes something that has a revision of its own.
     pub(super) takes_if_revision: bool,
@@ -140,12 +139,12 @@ fn is_dry_run(uri: &Uri) -> bool {
     dry.next().is_some()
 }
 
-/// A place in the shares of tenant and token, and one among the requests in flight; `None` if the node is too busy.
+/// Acquires a slot in the tenant's and token's shares, and one among the requests in flight; `None` if the node is too busy.
 async fn place<'a>(server: &'a Server, call: &Call) -> Option<(Permit<'a>, SemaphorePermit<'a>)> {
     let token = call.admitted.identity.as_ref().map(|known| known.party());
     let share = server.fairness().place(call.tenant_named(), token).await;
     let share = share.ok()?;
-    // What waits is in a box, so that the rest does not carry it along.
+    // Boxed, to keep the future of other requests small.
     let slot = match server.slot() {
         Some(slot) => slot,
         None if share.is_owed() => Box::pin(server.slot_within(fairness::WAIT)).await?,
@@ -154,9 +153,9 @@ async fn place<'a>(server: &'a Server, call: &Call) -> Option<(Permit<'a>, Semap
     Some((share, slot))
 }
 
-/// A place for a request that found none. The first on a connection is refused at once. Who then comes again sooner than it was
-/// told waits for a place until that time: refusing it as often as it likes to ask would take from those who are worked
-/// on, and all that is kept of it is its head.
+/// Handles a request that found no free slot. The first on a connection is rejected at once. A client that retries before its
+/// `Retry-After` waits for a slot until that time: rejecting it in a tight loop would take CPU from admitted requests, while
+/// waiting costs only its headers.
 async fn slot_in_line<'a>(server: &'a Server, call: &Call) -> Option<SemaphorePermit<'a>> {
     let caller = call.parts.extensions.get::<Caller>();
     let caller = caller.filter(|_| call.parts.version <= Version::HTTP_11)?;
@@ -166,13 +165,13 @@ async fn slot_in_line<'a>(server: &'a Server, call: &Call) -> Option<SemaphorePe
     } else {
         server.slot_within(early).await
     };
-    // Also with a place: it stays in line for as long as it keeps asking.
+    // Even with a slot, the client stays queued for as long as it keeps sending.
     let rest = Problem::too_busy().retry_after_seconds()?;
     caller.told_to_return_at(server.now() + Duration::from_secs(rest.into()));
     slot
 }
 
-/// What every operation asks of a request before its handler sees it.
+/// The checks that apply to every request before its handler runs.
 fn begin(
     server: &Server,
     route: &Route,
@@ -200,7 +199,7 @@ fn begin(
     Call::new(request, params, request_id.clone(), arrived)
 }
 
-/// Finds out who asks, and whether he may.
+/// Authenticates and authorizes the request.
 async fn admit(server: &Server, route: &Route, call: &mut Call) -> Result<(), Problem> {
     let mut admitted = Admitted::default();
     let question = call.question(route.operation);

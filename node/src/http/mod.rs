@@ -1,14 +1,11 @@
-//! The HTTP API: what the `api` crate describes, served from one replica.
+//! The HTTP server: serves the API that the `api` crate defines, from this node's replica.
 //!
-//! 1. A handler has three beats: decode (`api::requests`), ask the replica, encode (`api::views`).
-//!    It decides nothing itself.
+//! 1. A handler has three steps: decode (`api::requests`), call the replica, encode (`api::views`). It makes no policy decisions.
 //! 2. Every operation of `api::routes` is served, and nothing else.
-//! 3. Whatever fails is a problem of the catalogue, also where no handler was reached: an unknown
-//!    path, a wrong method, a panic.
-//! 4. Every wait has a bound, and no lock is held across one. A request beyond the bound on those
-//!    in flight is answered at once.
-//! 5. Dropping a handler at any point is harmless: what was proposed happens or does not, and its
-//!    name tells which.
+//! 3. Every failure is a problem from the error catalogue, even if no handler ran: an unknown path, a wrong method, a panic.
+//! 4. Every wait has a timeout, and no lock is held across one. A request beyond the concurrency limit is rejected at once.
+//! 5. Cancelling a handler at any point is harmless: a proposed write is either applied or not, and a retry with its name shows
+//!    which.
 
 mod access;
 mod answer;
@@ -40,10 +37,10 @@ pub use self::server::Server;
 pub use crate::metrics::MetricsError;
 use crate::tls::Acceptor;
 
-/// Serves on a listener until `shutdown` ends, then ends the watches and lets open requests finish.
+/// Serves on a listener until `shutdown` resolves, then closes the watches and lets open requests finish.
 ///
-/// The caller owns the socket and the signal, so a test binds port 0 and stops the server in the
-/// way production does. With a `acceptor` the port speaks HTTPS.
+/// The caller owns the socket and the signal, so a test can bind port 0 and stop the server as production does. With an `acceptor`,
+/// the port serves HTTPS.
 pub async fn run(
     listener: TcpListener,
     acceptor: Option<Acceptor>,

@@ -1,4 +1,4 @@
-//! What is counted and logged of a write, once it is decided.
+//! Records the metrics and log lines for a write once its result is known.
 
 use allocator::answer::{Outcome, Rejection};
 use allocator::command::ClaimSpec;
@@ -18,7 +18,7 @@ pub(super) fn pool_of(spec: &ClaimSpec) -> Option<(Name, Name)> {
     Some((tenant.clone(), pool.name.clone()))
 }
 
-/// Operations that [`observe`] logs, with what came of them; of the others the request is logged.
+/// Operations whose results [`observe`] logs. For all others, the request is logged.
 pub(super) const TOLD: [&str; 7] = [
     "claim_create",
     "claim_release",
@@ -29,7 +29,7 @@ pub(super) const TOLD: [&str; 7] = [
     "allocation_reclaim",
 ];
 
-/// Counts and logs what was done to a claim. What had been done before is not told again.
+/// Counts and logs the result of a claim operation. An idempotent repeat is not logged again.
 pub(super) fn observe(server: &Server, call: &Call, outcome: &Outcome, revision: u64) {
     let duration = server.now().saturating_sub(call.arrived);
     let asked = Asked {

@@ -1,4 +1,4 @@
-//! Reads: wait until the state here is fresh enough, then look at it.
+//! The read path of the HTTP handlers: waits until the local state is fresh enough, then queries it.
 
 use allocator::State;
 use allocator::answer::Rejection;
@@ -22,14 +22,14 @@ pub(super) const STEP_POOLS: usize = 32;
 pub(super) struct Wanted<K> {
     /// Behind this one.
     pub(super) after: Option<K>,
-    /// Most items.
+    /// Maximum items.
     pub(super) limit: u64,
     /// Items that are read at once.
     pub(super) step: usize,
 }
 
-/// What `look` sees of the state, and the state that it was. The lock is held for `look` only; what
-/// becomes a document is made after it.
+/// Runs `look` on the state, and returns its result with the state's stamp. The lock is held only for `look`; serialization happens
+/// afterwards.
 pub(super) async fn read<T>(
     server: &Server,
     call: &Call,
@@ -68,11 +68,10 @@ pub(super) async fn read_reached<T>(
     }
 }
 
-/// A page of a list: what `look` finds after a key, so many at most, a step at a time, so that no claim
-/// waits for a whole page. What is written between two steps may be in it or not; its stamp is that of
-/// the first, so that one who watches from its revision misses nothing.
+/// Reads a page of a list with `look`, in steps, so that no claim waits for a whole page. Writes between two steps may or may not
+/// be included. The stamp is that of the first step, so a watch from its revision misses nothing.
 ///
-/// The page ends early behind a step that came short: then `look` has examined as many rows as it may.
+/// The page ends early after a short step: `look` has then examined as many rows as it may.
 pub(super) async fn read_page<T, K>(
     server: &Server,
     call: &Call,
@@ -114,7 +113,7 @@ fn items_that_fit(server: &Server) -> usize {
     server.limits().bodies_bytes_max / page_size(item_bytes).max(1)
 }
 
-/// Waits until what is known here is as fresh as the caller wants it.
+/// Waits until the local state is as fresh as the request requires.
 pub(super) async fn ready(
     server: &Server,
     call: &Call,
@@ -159,7 +158,7 @@ async fn ready_reached(
         }
         problem
     })?;
-    // The pass was looked at before the wait, in an older state than the one that is read.
+    // The credential was checked before the wait, in an older state than the one that is read.
     call.admitted.require_standing(server.replica().applied())?;
     Ok(granted)
 }

@@ -1,4 +1,4 @@
-//! The id of a request, the client's or one of ours: it stands in the log and in the answer.
+//! Request ids: taken from the client or generated, and included in the log and the response.
 
 use std::fmt::Write;
 
@@ -12,8 +12,8 @@ const GIVEN_BYTES_MAX: usize = 128;
 /// Room for the number in an id of ours.
 const NUMBER_BYTES: usize = 20;
 
-/// An id that is fit for a log line. It is kept as a header's value, so that whoever has it shares one text
-/// with the request that brought it and with the answer.
+/// A request id that is safe to log. It is stored as a header value, so that the request, the log and the response share one
+/// buffer.
 #[derive(Debug, Clone)]
 pub(super) struct RequestId(HeaderValue);
 

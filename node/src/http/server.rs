@@ -1,4 +1,4 @@
-//! What all handlers share, and the server's life.
+//! The state that all HTTP handlers share, and the server's startup and shutdown.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -101,7 +101,7 @@ impl Server {
         &self.0.allocations
     }
 
-    /// What watches are told from.
+    /// The shared event buffer for watches.
     pub(super) fn feed(&self) -> &Arc<Feed> {
         &self.0.feed
     }
@@ -126,22 +126,22 @@ impl Server {
         }
     }
 
-    /// Something has been applied here, so that there is a revision to tell of.
+    /// Whether this node has applied anything, and so has a revision to report.
     pub(super) fn has_state(&self) -> bool {
         self.0.replica.applied().at().index.is_some()
     }
 
-    /// The places of each tenant and token.
+    /// The shares of each tenant and token.
     pub(super) fn fairness(&self) -> &Fairness {
         &self.0.fairness
     }
 
-    /// A place among the requests that are worked on; `None` when there is none left.
+    /// A slot among the requests in flight; `None` if there is none left.
     pub(super) fn slot(&self) -> Option<SemaphorePermit<'_>> {
         self.0.in_flight.try_acquire().ok()
     }
 
-    /// The next place that is free, for those who wait for one in their order; `None` when there is none in time.
+    /// Waits in order for the next free slot; `None` on timeout.
     pub(super) async fn slot_within(&self, most: Duration) -> Option<SemaphorePermit<'_>> {
         let acquired = timeout(most, self.0.in_flight.acquire()).await;
         acquired.ok()?.ok()

@@ -1,4 +1,4 @@
-//! Mutations: a command goes to the replica, its answer comes back.
+//! The write path of the HTTP handlers: proposes a command through the replica, and turns the result into a response.
 
 use allocator::answer::{Answer, Rejection};
 use allocator::command::{ClaimFrom, ClaimRelease, Command, Envelope, Operation, PoolSelector};
@@ -16,7 +16,7 @@ use super::server::Server;
 use crate::metrics::lifecycle;
 use crate::replica::{ProposeError, Proposed};
 
-/// What the state machine answered, and who led it there.
+/// The state machine's result, and the leader that proposed the command.
 #[derive(Debug)]
 pub(super) struct Written {
     pub(super) answer: Answer,
@@ -72,7 +72,7 @@ impl Written {
     }
 }
 
-/// Most pools that are asked when they will have room.
+/// Maximum pools that are asked when they will have room.
 const LOOKED_AT_MAX: usize = 16;
 
 /// What is known of pools that had no room.
@@ -114,7 +114,7 @@ impl NoRoom {
     }
 }
 
-/// Proposes a command, or asks what it would be answered.
+/// Proposes a command, or runs it as a dry run.
 ///
 /// # Errors
 /// The command was not decided, or its outcome is not known.
@@ -165,7 +165,7 @@ pub(super) async fn write(
     })
 }
 
-/// Sent again, the command may undo what somebody else did after it was sent first.
+/// Whether a retry of the command could undo another client's later change.
 fn may_undo_something_newer(command: &Command) -> bool {
     let any = |release: &ClaimRelease| release.generation.is_none();
     match command {

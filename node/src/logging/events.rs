@@ -1,5 +1,4 @@
-//! What a node logs about the work that it answered. One function an event, so that its name and
-//! its fields stand in one place.
+//! The structured log events for completed requests. Each event has one function, which defines its name and fields.
 
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use super::{AUDIT, TARGET};
 pub(crate) struct Asked<'a> {
     /// The request's id.
     pub(crate) request_id: &'a str,
-    /// The subject; empty where nobody is known.
+    /// The subject; empty if nobody is known.
     pub(crate) actor: &'a str,
     /// The address.
     pub(crate) source: &'a str,
@@ -117,7 +116,7 @@ pub(crate) fn reclaimed_early(allocation: &AllocationView, asked: Asked<'_>) {
     );
 }
 
-/// The log's clock ended a lease or a grace. Nobody asked: the leader tells it.
+/// A lease or grace period expired. There is no request, so the leader logs it.
 pub(crate) fn timed(event: &EventView) {
     let what = match event.kind {
         EventKind::Expired => "expired",
@@ -159,13 +158,13 @@ pub(crate) fn approaching_exhaustion(
     );
 }
 
-/// A change of which no other line tells.
+/// A change that no other log event covers.
 pub(crate) fn changed(operation: &str, path: &str, actor: &str, source: &str, request_id: &str) {
     tracing::info!(target: AUDIT, operation, path, actor, source, request_id, "changed");
 }
 
-/// A mutation was refused, or somebody may not see what he asked for: what was asked, by whom, and the code of the problem. Not told of those
-/// that met a busy or leaderless cluster: nothing was decided about them, and they come in floods.
+/// A write or an unauthorized read was refused: logs the request, the caller and the error code. Requests that met a busy or
+/// leaderless cluster are not logged: nothing was decided about them, and they come in floods.
 pub(crate) fn refused(
     operation: &str,
     path: &str,

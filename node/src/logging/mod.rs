@@ -1,10 +1,9 @@
-//! The log of a node: structured lines on stderr, as text or JSON.
+//! Logging: structured lines on stderr, as text or JSON.
 //!
-//! 1. Each event is logged once, where it is answered or handled: an accepted claim or release by
-//!    `events`, a refused mutation under the target [`AUDIT`].
-//! 2. No line holds a secret: bodies and headers are never logged, names and blocks are.
-//! 3. Logging never waits for whoever reads stderr: a thread writes, and what does not fit before it
-//!    is dropped and counted.
+//! 1. Each event is logged once, where it is handled: an accepted claim or release by `events`, a rejected write under the target
+//!    [`AUDIT`].
+//! 2. No line contains a secret: bodies and headers are never logged, only names and blocks.
+//! 3. Logging never blocks on stderr: a separate thread writes, and lines that overflow its buffer are dropped and counted.
 
 pub(crate) mod events;
 
@@ -22,7 +21,7 @@ pub const TARGET: &str = "ipamd";
 /// Target of the lines about refused mutations: the node's audit log.
 pub const AUDIT: &str = "ipamd::audit";
 
-/// So long after a write the next one follows.
+/// The pause after each write.
 const REST: Duration = Duration::from_millis(10);
 
 /// The log format.

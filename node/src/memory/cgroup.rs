@@ -1,4 +1,4 @@
-//! The memory limit of this process's control group, version 1 or 2.
+//! Reads the memory limit of this process's cgroup (v1 or v2).
 //!
 //! A limit may be on any ancestor: a pod, or a systemd slice. Page cache counts against it, too, but the kernel reclaims that
 //! before it kills, and a node syncs what it writes, so none of it stays dirty.

@@ -1,4 +1,4 @@
-//! Finds the process's memory limit, and its use.
+//! Determines the process's effective memory limit and its current usage.
 
 use std::fmt;
 use std::fs::read_to_string;

@@ -1,4 +1,4 @@
-//! A size as an operator writes it: `1GiB`, `384Mi`, `2G`, or a number of bytes.
+//! Parses and formats byte sizes such as `1GiB`, `384Mi`, `2G`, or a plain number of bytes.
 
 use std::fmt;
 use std::str::FromStr;

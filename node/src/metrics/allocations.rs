@@ -1,4 +1,4 @@
-//! Claims and releases that this node answered, by pool.
+//! Metrics for the claims and releases that this node handled, by pool.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -67,8 +67,8 @@ impl AllocationMetrics {
             .increment(tally.released);
     }
 
-    /// A claim got nothing, because of the problem with this code. `family` tells the pool's where
-    /// there is such a pool: a name that anyone can make up must not make a series.
+    /// Counts a refused claim by error code. `family` is `None` if the pool does not exist, since arbitrary names must not create
+    /// series.
     pub(crate) fn refused(
         &self,
         pool: Option<&(Name, Name)>,

@@ -1,11 +1,10 @@
-//! Tells in the log when a pool is filling up.
+//! Logs a warning when a pool is close to exhaustion.
 //!
-//! 1. A warning is written when a pool's utilization passes 0.8, 0.9 or 0.95 on its way up; only the
-//!    highest of those passed since the last look, and by the leader only.
-//! 2. Every node looks, so that a new leader does not tell again what the last one told. What a
-//!    node finds in its first round it keeps to itself.
-//! 3. One look reads a bounded number of pools, so its cost does not grow with their number; a
-//!    round over all of them then takes several looks.
+//! 1. The leader warns when a pool's utilization rises past 0.8, 0.9 or 0.95. It reports only the highest threshold passed since
+//!    the last check.
+//! 2. Every node tracks utilization, so that a new leader does not repeat its predecessor's warnings. A node's first pass over the
+//!    pools logs nothing.
+//! 3. One check reads a bounded number of pools, so its cost does not grow with their number. A full pass may take several checks.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -17,24 +16,24 @@ use raft_store::AppliedState;
 use super::pools::{Cursor, next_page};
 use crate::logging::events;
 
-/// Between two looks.
+/// The interval between checks.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
-/// Pages of pools read at one look.
+/// Pages of pools read in one check.
 const PAGES_PER_LOOK: usize = 64;
 
-/// What passes from one look to the next.
+/// The state kept between checks.
 #[derive(Debug, Default)]
 pub(crate) struct ExhaustionWatch {
     cursor: Cursor,
     /// How many thresholds each pool is above, where it is above any.
     levels: HashMap<(Name, Name), u8>,
-    /// Pools of the round under way that are above a threshold.
+    /// Pools of the round in progress that are above a threshold.
     seen: HashMap<(Name, Name), u8>,
     first_round_done: bool,
 }
 
 impl ExhaustionWatch {
-    /// Looks at the next pools, and tells of those that passed a threshold if `tell`.
+    /// Checks the next pools and, if `tell`, logs those that passed a threshold.
     pub(crate) fn look(&mut self, applied: &AppliedState, tell: bool) {
         for _ in 0..PAGES_PER_LOOK {
             for pool in &next_page(applied, &mut self.cursor) {

@@ -1,4 +1,4 @@
-//! Prometheus' text format, for gauges that are read off the state and not kept.
+//! Writes the Prometheus text format, for gauges that are computed from the state at scrape time.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ pub(super) struct Exposition {
 }
 
 impl Exposition {
-    /// The text before which this one stands is already there.
+    /// Continues after existing text.
     pub(super) fn after(text: String) -> Self {
         Self { text }
     }

@@ -1,4 +1,4 @@
-//! How far back the history reaches, and whether its dates are right.
+//! Metrics for history retention, and for how far the cluster's wall time is ahead of the hosts' clocks.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Requests by route and status.
+//! Metrics for HTTP requests, by route and status.
 //!
-//! A handle is registered when a route is first answered with a status, and then kept: looking one
-//! up by its labels costs more than a local read.
+//! A metric handle is registered on the first response with a given route and status, and then cached: looking it up by its labels
+//! costs more than a local read.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -68,12 +68,12 @@ impl RouteMetrics {
     }
 }
 
-/// Refusals because of what others hold or did: 409 and 412.
+/// Counts conflicts: responses with 409 or 412.
 pub(super) fn conflicts() -> Counter {
     metrics::counter!(CONFLICTS)
 }
 
-/// Somebody asked who is not known, and was let in since access control is off.
+/// Counts an anonymous request that was accepted because access control is off.
 pub(crate) fn anonymous() {
     static ANSWERED: OnceLock<Counter> = OnceLock::new();
     ANSWERED

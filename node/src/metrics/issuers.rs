@@ -1,4 +1,4 @@
-//! The state of each JWT issuer's keys.
+//! Metrics for each JWT issuer: whether its keys could be loaded, and how many there are.
 
 use metrics::gauge;
 

@@ -1,4 +1,5 @@
-//! What became of blocks with time: counted by the node that answered, or that leads.
+//! Counters of expired leases, reclaimed blocks and returned blocks. Each is counted on the node that handled the request, or on
+//! the leader.
 
 use allocator::answer::Swept;
 
@@ -16,7 +17,7 @@ pub(crate) fn reclaimed(count: u32) {
     metrics::counter!(RECLAIMS).increment(u64::from(count));
 }
 
-/// What was due has been done.
+/// Counts the results of an expiry sweep.
 pub(crate) fn swept(swept: &Swept) {
     if swept.expired > 0 {
         metrics::counter!(EXPIRATIONS).increment(u64::from(swept.expired));
@@ -36,7 +37,7 @@ pub(super) fn describe() {
         RETURNS,
         "Released blocks that were returned to their previous holder."
     );
-    // A counter that nothing has happened to is there, and is zero.
+    // Register the counters, so that they are exported as zero.
     metrics::counter!(EXPIRATIONS).increment(0);
     metrics::counter!(RECLAIMS).increment(0);
     metrics::counter!(RETURNS).increment(0);

@@ -1,4 +1,4 @@
-//! Memory: of the process, and of the state against the cluster's limit.
+//! Metrics for memory: the process's usage and limit, and the state's size against the cluster's limit.
 
 use metrics::{describe_gauge, gauge};
 

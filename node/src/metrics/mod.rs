@@ -1,10 +1,10 @@
-//! What a node counts, and what a scrape of `/metrics` reads (SPEC §9).
+//! Prometheus metrics: what a node records, and what `/metrics` serves.
 //!
-//! 1. Counters and histograms count on the node that answered; they are kept by the recorder of
-//!    the `metrics` facade, one for the process.
-//! 2. Gauges of pools come from the state at the scrape, so a deleted pool leaves none behind. A
-//!    scrape holds the state's lock for one page of pools at a time.
-//! 3. Series are bounded: 1,000 pools by name, the rest together as `other`.
+//! 1. Counters and histograms are recorded on the node that handled the request, by the process-wide recorder of the `metrics`
+//!    crate.
+//! 2. Pool gauges are computed from the state at scrape time, so a deleted pool leaves no series behind. A scrape holds the state
+//!    lock for one page of pools at a time.
+//! 3. Cardinality is bounded: 1,000 pools have their own series, and the rest are summed as `other`.
 
 pub(crate) mod allocations;
 pub(crate) mod exhaustion;
@@ -29,7 +29,7 @@ use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 pub(crate) use scrape::heads;
 pub(crate) use scrape::scrape;
 
-/// Most pools that have series of their own.
+/// Maximum pools that have series of their own.
 const POOLS_MAX: usize = 1_000;
 /// The label of the pools beyond.
 const OTHER: &str = "other";
@@ -87,7 +87,7 @@ fn install() -> Result<PrometheusHandle, MetricsError> {
     Ok(handle)
 }
 
-/// Tells the recorder what each metric is.
+/// Registers the help texts.
 pub(crate) fn describe() {
     allocations::describe();
     lifecycle::describe();

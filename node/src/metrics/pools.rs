@@ -1,4 +1,4 @@
-//! A walk over all pools that never holds the state's lock for long.
+//! Iterates over all pools for the metrics, one page at a time, so that the state lock is never held for long.
 
 use allocator::count::Count;
 use allocator::filter::{PoolFilter, TenantKey};

@@ -1,4 +1,4 @@
-//! What the metrics of the log and of the state say of themselves; they are set where the work is done.
+//! Help texts of the Raft and storage metrics. Their values are recorded by the code that does the work.
 
 /// How long the lock of the state is held and waited for.
 pub(super) const LOCK: &str = "ipam_state_lock_seconds";

@@ -1,4 +1,4 @@
-//! The text of `/metrics`: what was counted, then what the state says of its pools.
+//! Renders the `/metrics` response: the recorded metrics, followed by pool gauges computed from the state.
 
 use allocator::count::Count;
 use allocator::prefix::Family;
@@ -88,7 +88,7 @@ pub(crate) fn scrape(
     out.into_text()
 }
 
-/// The heads of those that the recorder does not know.
+/// The `HELP` and `TYPE` lines of the metrics that are computed at scrape time.
 #[cfg(test)]
 pub(crate) fn heads() -> String {
     let mut out = Exposition::default();
@@ -96,7 +96,7 @@ pub(crate) fn heads() -> String {
     out.into_text()
 }
 
-/// Writes what the recorder does not know.
+/// Writes the metrics that are computed at scrape time.
 fn write(
     out: &mut Exposition,
     pools: &[PoolGauges],
@@ -146,7 +146,7 @@ fn read_pools(applied: &AppliedState) -> Vec<PoolGauges> {
     gathered.finish()
 }
 
-/// Gauges while a walk over the pools is under way.
+/// Gauges while a walk over the pools is in progress.
 #[derive(Debug)]
 struct Gathered {
     named: Vec<PoolGauges>,
@@ -165,7 +165,7 @@ impl Gathered {
 
     /// `named_max` pools have gauges of their own.
     fn add(&mut self, pool: &PoolView, named_max: usize) {
-        // One that is called like the sum of the others is a part of it: two series of the same name are refused.
+        // A pool that is named like the sum of the others is added to it, since duplicate series are invalid.
         let is_other = [&pool.spec.tenant, &pool.spec.name]
             .iter()
             .all(|name| name.as_str() == OTHER);
@@ -267,7 +267,7 @@ impl Others {
         self.holdable += gauge(capacity.total) - gauge(capacity.reserved);
     }
 
-    /// `None` where every pool has gauges of its own.
+    /// `None` if every pool has gauges of its own.
     fn gauges(self) -> Option<PoolGauges> {
         if self.pools == 0 {
             return None;

@@ -1,7 +1,7 @@
-//! How long a command is on its way, stage by stage: where a claim's time goes.
+//! Latency histograms for each stage of a write: queueing, forwarding, replication and applying.
 //!
-//! A record for each command that waits, otherwise one for each entry or message that carries many. What an
-//! entry takes from its proposal to its being applied, and each sync of the log, is recorded where it ends.
+//! Queue time is recorded per command; the other stages per log entry or message. Commit latency and log syncs are recorded where
+//! they complete.
 
 use metrics::{Histogram, Unit, histogram};
 use tokio::time::Instant;

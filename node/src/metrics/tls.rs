@@ -1,4 +1,4 @@
-//! What is counted of connections while TLS is on, and when its certificates end.
+//! Metrics for TLS: failed handshakes, plaintext connections, certificate expiry and failed reloads.
 
 use metrics::{Unit, counter, gauge};
 

@@ -1,4 +1,4 @@
-//! One connection: the hello at its start, and the task that writes to it.
+//! One connection to a peer: dialing, the initial handshake, and the task that writes its frames.
 
 use std::io;
 use std::time::Duration;
@@ -26,9 +26,9 @@ const DIAL_MAX: Duration = Duration::from_secs(1);
 /// How long the other side may take to read what is written.
 const WRITE_MAX: Duration = Duration::from_secs(10);
 
-/// What connections need to know about this node, and may change: its cluster, once.
+/// This node's identity, as connections need it. They may set its cluster, once.
 pub(crate) trait Local: Send + Sync + 'static {
-    /// What this node says about itself.
+    /// The identity that this node presents in a handshake.
     fn card(&self) -> Card;
 
     /// The instance that the membership has under an id.
@@ -42,10 +42,10 @@ pub(crate) trait Local: Send + Sync + 'static {
         self.trusted_addresses_of(node)
     }
 
-    /// One more than the log index of the newest membership; changes whenever a verdict may.
+    /// One more than the log index of the newest membership. When it changes, handshakes must be validated again.
     fn membership_version(&self) -> u64;
 
-    /// Makes a cluster this node's own, durably. Only a node without one may be asked.
+    /// Durably joins a cluster. Call this only on a node that has none.
     ///
     /// # Errors
     /// The identity could not be written.
@@ -239,8 +239,8 @@ pub(super) fn decode<T: Record>(message: &Message) -> io::Result<T> {
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Writes messages until there are no more senders or the connection breaks. Being the only one
-/// that writes, and never dropped in the middle of a frame, it leaves no half of one behind.
+/// Writes messages until all senders are dropped or the connection breaks. It is the only writer and is never cancelled mid-frame,
+/// so it leaves no partial frame.
 pub(super) async fn write_all(
     mut sink: WriteHalf,
     mut messages: mpsc::Receiver<Message>,

@@ -1,4 +1,4 @@
-//! What the bytes of a connection come to, without a connection: for whoever checks the reading itself.
+//! Decodes a captured byte stream of the peer protocol without a connection, so that fuzzers can test the decoder.
 
 use std::fmt::Debug;
 

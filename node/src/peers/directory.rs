@@ -1,4 +1,4 @@
-//! The links to all peers, made when first asked for.
+//! The registry of links to all peers. Each link is created on first use.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -35,8 +35,8 @@ struct Entry {
     asked: Instant,
 }
 
-/// How long a link to a node that is not a member is kept after somebody asked for it. Whoever
-/// says who is a member may not have heard of the newest yet, and replication asks only once.
+/// How long a link to a non-member is kept after it was requested. The membership seen here may lack the newest member, and
+/// replication requests its link only once.
 const STRANGER_KEPT: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for Directory {

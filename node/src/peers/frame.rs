@@ -1,15 +1,15 @@
-//! Frames: what stands on the wire between two length prefixes.
+//! Framing of the peer protocol: splits messages into length-prefixed frames and reassembles them.
 //!
 //! ```text
 //! length u32 | kind u8 | flags u8 | id u64 | part of a message
 //! ```
-//! Numbers are big-endian. A message longer than a part travels in several frames of one id; all
-//! but the last carry the flag `MORE`. Parts of different messages may alternate.
+//! Numbers are big-endian. A long message is sent as several frames with the same id; all but the last have the flag `MORE`. Frames
+//! of different messages may be interleaved.
 //!
 //! Invariants:
-//! 1. No frame is longer than [`FRAME_BYTES_MAX`], no message than [`MESSAGE_BYTES_MAX`]; a peer
-//!    that sends a longer one loses the connection before the memory is taken.
-//! 2. Unknown kinds and flags end the connection: what is not understood is never skipped.
+//! 1. No frame exceeds [`FRAME_BYTES_MAX`] and no message [`MESSAGE_BYTES_MAX`]. A peer that sends a longer one is disconnected
+//!    before the memory is allocated.
+//! 2. An unknown kind or flag closes the connection; nothing is skipped.
 
 use std::collections::BTreeMap;
 use std::io;

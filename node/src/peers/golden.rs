@@ -1,4 +1,4 @@
-//! Golden bytes of the messages between nodes.
+//! Golden tests that pin the encoded bytes of the messages between nodes.
 
 use raft_store::codec::{Record, STATE_VERSION, decode, encode};
 

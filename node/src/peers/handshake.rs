@@ -1,25 +1,24 @@
-//! Who may talk to whom: the first message of each connection, and the verdict on it.
+//! The peer handshake: the first message of each connection, and the decision to accept or refuse it.
 //!
-//! Whoever connects says who it is, whom it means to reach and what it knows; the other side
-//! answers the same about itself, or refuses with a reason that a person can act on.
+//! The connecting node sends a hello with its identity, the node that it expects to reach, and the versions that it knows. The
+//! other side replies with its own identity, or refuses with a reason that an operator can act on.
 //!
 //! Invariants:
-//! 1. A connection that is not a [`LinkKind::Probe`] is accepted only between two instances of one
-//!    cluster, each meaning the other.
-//! 2. A directory without a cluster takes part in one only when a member of that cluster names
-//!    this very directory by its instance: it was added, or it is there at the formation. So a
-//!    wiped member never slips back in under its old id.
-//! 3. The hello and its answers keep their bytes for ever: they are what versions are agreed on with.
-//! 4. An instance that is not in the membership is refused, unless it knows a newer membership
-//!    than ours: then it is we who are behind, and refusing could leave us behind for ever.
+//! 1. Except for a [`LinkKind::Probe`], a connection is accepted only between two instances of one cluster that each expect the
+//!    other.
+//! 2. An empty data directory joins a cluster only if a member names that directory's instance id, because it was added or was
+//!    present at formation. So a wiped member never rejoins under its old id unnoticed.
+//! 3. The encoding of the hello and its replies never changes, because they negotiate the protocol version.
+//! 4. An instance that is not in the membership is refused, unless it knows a newer membership: then this node is behind, and
+//!    refusing could keep it behind forever.
 
 use std::fmt;
 
 use allocator::planted_bugs::{Bug, planted};
 use serde::{Deserialize, Serialize};
 
-/// Lowest and highest version of the messages that this program speaks: that of the release before, and its own. A
-/// release has at most one new version, and a question that came with it is put only to who speaks it.
+/// The lowest and highest peer protocol version that this binary supports: that of the previous release, and its own. A release
+/// adds at most one version, and a new request is sent only to peers that support it.
 ///
 /// | version | what it added |
 /// |---|---|
@@ -41,12 +40,12 @@ pub(crate) enum LinkKind {
     Snapshot,
 }
 
-/// What a node says about itself.
+/// The identity and versions that a node presents in a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Card {
-    /// Lowest version of the messages that it speaks.
+    /// Lowest peer protocol version that it speaks.
     pub(crate) protocol_min: u16,
-    /// Highest version of the messages that it speaks.
+    /// Highest peer protocol version that it speaks.
     pub(crate) protocol_max: u16,
     /// The version at which its state writes.
     pub(crate) state_active: u32,
@@ -62,11 +61,11 @@ pub(crate) struct Card {
     pub(crate) membership: u64,
     /// Where clients reach it.
     pub(crate) http_url: String,
-    /// The ids that its configuration names for the first formation.
+    /// The ids of the initial members in its configuration.
     pub(crate) named: Vec<u64>,
 }
 
-/// The first message of whoever connects.
+/// The first message from the connecting node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     /// Who it is.
@@ -84,14 +83,14 @@ pub(crate) struct Hello {
 pub(crate) struct Welcome {
     /// Who answers.
     pub(crate) card: Card,
-    /// The instance under which the answering node knows whoever asked, as a member.
+    /// The instance id that the responding node has for the connecting node, if that is a member.
     pub(crate) knows_you_as: Option<u128>,
 }
 
 /// Why a hello was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// No version of the messages that both speak.
+    /// No peer protocol version that both speak.
     Protocol {
         /// What the refusing node speaks.
         min: u16,
@@ -220,17 +219,17 @@ pub(crate) const TLS_MIGRATION: &str =
 pub(crate) const MAJORITY_LOST: &str = "a majority of the members have empty or replaced data directories, so there can be no \
     leader; keep the remaining data, and follow \"A majority has lost its disks\" in docs/recipes/backup.md";
 
-/// How a member whose directory is gone comes back.
+/// The command that restores a member whose data directory is lost.
 pub(crate) fn way_back(node: u64) -> String {
     format!("run `ipamctl cluster replace {node}`")
 }
 
-/// How a node becomes a member.
+/// The command that adds a node to the cluster.
 pub(crate) fn way_in(node: u64) -> String {
     format!("run `ipamctl cluster add {node} --address HOST:PORT --voter`")
 }
 
-/// What the judging node knows.
+/// What the node that validates a handshake knows.
 #[derive(Debug, Clone)]
 pub(crate) struct Ours<'a> {
     /// Itself.
@@ -242,9 +241,9 @@ pub(crate) struct Ours<'a> {
 /// What to do with a connection that is accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Talk.
+    /// Accept it.
     Accept,
-    /// Talk, after having made this cluster ours.
+    /// Join this cluster, then accept it.
     Adopt(u128),
 }
 
@@ -291,10 +290,10 @@ pub(crate) fn judge_hello(ours: &Ours<'_>, hello: &Hello) -> Result<Verdict, Ref
     })
 }
 
-/// Judges the answer to our own hello: whoever answers must be whom we meant.
+/// Validates the reply to this node's hello: it must come from the expected node.
 pub(crate) fn judge_welcome(us: &Hello, peer: &Card) -> Result<(), Refusal> {
     if !speak_alike(&us.card, peer) {
-        // Told here, where the other one's versions are the news.
+        // Built here, since the useful information is the peer's versions.
         return Err(speaks_only(peer));
     }
     if peer.node != us.to_node {
@@ -323,7 +322,7 @@ fn speak_alike(us: &Card, peer: &Card) -> bool {
     us.protocol_min <= peer.protocol_max && peer.protocol_min <= us.protocol_max
 }
 
-/// Why a card's node does not talk to one that speaks no version that it speaks.
+/// The refusal for a peer that shares no protocol version with this card's node.
 fn speaks_only(card: &Card) -> Refusal {
     Refusal::Protocol {
         min: card.protocol_min,

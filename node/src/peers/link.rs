@@ -1,11 +1,10 @@
-//! A lasting way to one peer for one purpose: calls go in, a task of its own holds the socket.
+//! A link: a persistent, reconnecting RPC channel to one peer for one kind of traffic. A background task owns the socket.
 //!
 //! Invariants:
-//! 1. Only the link's tasks touch the socket; a caller that gives up leaves no half-written frame.
-//! 2. Every call ends at its deadline. A call that has not been written by then never is, and its
-//!    caller is told so ([`CallError::was_sent`]).
-//! 3. A connection on which nothing arrives for [`SILENCE_MAX`], although the peer's connection
-//!    layer is asked for a sign of life, is given up and made anew.
+//! 1. Only the link's tasks use the socket, so a cancelled call leaves no partial frame.
+//! 2. Every call returns by its deadline. A call that has not been written by then never is, and its caller learns that
+//!    ([`CallError::was_sent`]).
+//! 3. A connection that receives nothing for [`SILENCE_MAX`], despite pings, is closed and reopened.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,7 +33,7 @@ const CALLS_MAX: usize = 1_024;
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(400));
 /// Pause after a refusal, which only a person or a change of the membership can end.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
-/// Interval of signs of life.
+/// The ping interval.
 const PING_EVERY: Duration = Duration::from_millis(500);
 /// Longest silence.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
@@ -87,7 +86,7 @@ struct Call {
     payload: Bytes,
     deadline: Instant,
     stage: Arc<AtomicU8>,
-    /// `None` where no reply is wanted.
+    /// `None` if no reply is wanted.
     reply: Option<oneshot::Sender<Result<Message, CallError>>>,
 }
 
@@ -161,7 +160,7 @@ impl Link {
         }
     }
 
-    /// Sends a request whose reply nobody wants, so that there is none. It may be lost with the connection.
+    /// Sends a one-way request, which may be lost with the connection.
     ///
     /// # Errors
     /// It is not on its way.
@@ -237,7 +236,7 @@ impl LinkTask {
                     *self.state.refused.lock() = None;
                     pause = BACKOFF.0;
                     let served = self.serve(frames, first).await;
-                    // Another program may be there next time.
+                    // The peer may run another version when it reconnects.
                     *self.state.card.lock() = None;
                     if let Err(error) = served {
                         tracing::debug!(peer = self.target.node, link = ?self.kind, %error, "connection to peer lost");

@@ -1,9 +1,9 @@
-//! Other nodes: framed connections, who may talk to whom, questions and answers.
+//! The peer protocol: RPC between nodes over framed connections, with a handshake that decides who may connect.
 //!
 //! Invariants:
-//! 1. Nothing of openraft's is encoded here: what travels are our own, versioned structs.
-//! 2. Between two nodes each purpose has its own connection, in each direction, so that a snapshot
-//!    or a flood of forwarded commands cannot delay a heartbeat.
+//! 1. No openraft type is encoded here; messages are our own versioned structs.
+//! 2. Between two nodes, each kind of traffic has its own connection in each direction, so a snapshot or a flood of forwarded
+//!    commands cannot delay a heartbeat.
 //! 3. Every call has a deadline, and its caller learns whether the peer may have acted on it.
 
 mod connection;

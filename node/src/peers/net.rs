@@ -1,4 +1,4 @@
-//! The network as a trait, so that the simulation can stand in for TCP.
+//! The network between nodes as a trait, so that the simulation can replace TCP.
 
 use std::fmt;
 use std::future::Future;

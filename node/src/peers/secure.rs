@@ -1,6 +1,6 @@
-//! Connections between nodes that show each other certificates.
+//! Mutual TLS for connections between nodes.
 //!
-//! Handshakes go on side by side, so that one who is slow holds up nobody.
+//! Handshakes run concurrently, so that a slow peer does not block the others.
 
 use std::future::pending;
 use std::io;
@@ -23,7 +23,7 @@ use crate::tls::{Acceptor, Connection, LogThrottle, Refused, certificate_of, hos
 const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 /// How long a plaintext peer may take to send its hello and get the refusal.
 const REFUSAL_MAX: Duration = Duration::from_millis(500);
-/// Most handshakes at a time; more connections wait in the kernel's backlog.
+/// Maximum handshakes at a time; more connections wait in the kernel's backlog.
 const HANDSHAKES_MAX: usize = 64;
 
 /// TCP with TLS, both sides of which show a certificate.
@@ -31,7 +31,7 @@ const HANDSHAKES_MAX: usize = 64;
 pub struct SecureNet(Acceptor);
 
 impl SecureNet {
-    /// Connections that begin as the door says.
+    /// A network whose connections use the acceptor's TLS configuration.
     pub fn new(acceptor: Acceptor) -> Self {
         Self(acceptor)
     }

@@ -1,11 +1,11 @@
-//! The side that is connected to: hears the hello, judges it, and has requests answered.
+//! The server side of the peer protocol: accepts connections, validates their handshake and dispatches their requests.
 //!
 //! Invariants:
-//! 1. No request of a connection is answered before its hello was accepted, and none after the
-//!    membership has changed without the hello having been judged again.
-//! 2. Requests of one connection are handed on in the order in which they came; their answers may
-//!    overtake each other. A snapshot's are handled one after the other.
-//! 3. What a peer can make this node keep is bounded: connections, requests in flight, bytes.
+//! 1. No request is served before the connection's hello is accepted. After a membership change, the hello is validated again
+//!    first.
+//! 2. A connection's requests are dispatched in arrival order, but replies may be sent out of order. Snapshot requests are handled
+//!    sequentially.
+//! 3. The resources that a peer can consume are bounded: connections, requests in flight and bytes.
 
 use std::io;
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use super::snapshot::Receiving;
 use super::wire::{ForwardReply, NotProposed, Reply, Request};
 use crate::tls::{LogThrottle, host_of};
 
-/// Most connections at a time.
+/// Maximum connections at a time.
 const CONNECTIONS_MAX: usize = 512;
-/// Most requests of one connection that are being answered.
+/// Maximum requests of one connection that are being answered.
 const REQUESTS_MAX: usize = 1_024;
 /// Bytes of a request whose decoding is felt by others on the same thread.
 const LARGE: usize = 64 << 10;
@@ -50,7 +50,7 @@ pub(crate) struct Server {
     pub(crate) tasks: TaskTracker,
     /// Ends them.
     pub(crate) stop: CancellationToken,
-    /// Whoever is not let in may come again at once.
+    /// Throttles the log, since a refused peer may reconnect at once.
     pub(crate) strangers: LogThrottle,
 }
 
@@ -139,7 +139,7 @@ impl Server {
         Ok(Some(hello))
     }
 
-    /// A certificate counts for the node whose host it names, and for no other.
+    /// A certificate is valid only for the node whose host it names.
     fn require_named(&self, node: u64, from: &Origin) -> io::Result<()> {
         let addresses = self.local.trusted_addresses_of(node);
         let (Some(certificate), Some(first)) = (&from.certificate, addresses.first()) else {
@@ -180,8 +180,8 @@ impl Server {
         let mut check = interval(SILENCE_MAX / 4);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let room = Arc::new(Semaphore::new(REQUESTS_MAX));
-        // The lock is fair and the sender waits for each answer, so the stream stays in order. Only the end is asked after
-        // while it is worked on, by a beginning anew; should that come late, a later beginning replaces it.
+        // The lock is fair and the sender waits for each reply, so the stream stays in order. Only during the installation does
+        // the sender poll, with a new begin message; if that arrives late, a later one replaces it.
         let receiving = Arc::new(Mutex::new(Receiving::new(Arc::clone(&self.service))));
         loop {
             let message = tokio::select! {
@@ -222,7 +222,7 @@ impl Server {
                 // Many large ones in a row would keep this thread from what others send.
                 yield_now().await;
             }
-            // Reading goes on when there is no room, or the peer would hear no sign of life.
+            // Keep reading even when busy, or the peer's pings would go unanswered.
             let Ok(permit) = Arc::clone(&room).try_acquire_owned() else {
                 if message.id != UNANSWERED
                     && let Ok(slot) = replies.try_reserve()
@@ -275,7 +275,7 @@ async fn send_reply(replies: &mpsc::Sender<Message>, id: u64, reply: &Reply) {
 fn reply_into(slot: mpsc::Permit<'_, Message>, id: u64, reply: &Reply) {
     let payload = codec::encode(reply).or_else(|error| {
         codec::encode(&match reply {
-            // It may have been proposed: only whoever knows that it was not may say so.
+            // It may have been proposed. "Not proposed" may be reported only if that is certain.
             Reply::Proposed(replies) => {
                 Reply::Proposed(vec![ForwardReply::OutcomeUnknown; replies.len()])
             }

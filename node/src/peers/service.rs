@@ -1,4 +1,4 @@
-//! What peers can ask of a node, for whoever answers it.
+//! The trait through which the peer server passes other nodes' requests to their handler.
 
 use std::io;
 use std::pin::Pin;

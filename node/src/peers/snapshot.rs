@@ -1,8 +1,7 @@
-//! A snapshot as a stream of calls on a connection of its own: begin, chunks, end with a checksum
-//! over the whole.
+//! Transfers a snapshot to a peer over a dedicated connection: a begin message, chunks, and an end message with a checksum.
 //!
-//! To install a large one takes its time, so the reply to the end may be long in coming. Nothing else is replicated to the
-//! receiver meanwhile. So it is asked now and then whether it is there: should the reply be lost, that is soon known.
+//! Installing a large snapshot takes time, so the final reply may be slow, and nothing else is replicated to the receiver
+//! meanwhile. The sender therefore polls the receiver, to notice quickly if that reply was lost.
 
 use std::io;
 use std::sync::Arc;
@@ -101,7 +100,7 @@ pub(crate) async fn send(
     }
 }
 
-/// Begins anew until the receiver, which does one thing after the other, replies that all of it is there.
+/// Polls with begin messages until the receiver, which handles requests sequentially, replies that it has the snapshot.
 async fn ask(link: &Link, begin: &Request) -> Result<VoteRecord, CallError> {
     loop {
         sleep(ASK_EVERY).await;

@@ -1,15 +1,14 @@
-//! What a frame says, for who watches the network between nodes: the simulation, which loses some of them, repeats
-//! others, and remembers what was promised.
+//! Inspects peer protocol frames for the simulation, which drops or duplicates some of them and records what nodes have promised.
 
 use raft_store::codec;
 
 use super::frame::{Assembler, Kind};
 use super::wire::{Reply, Request};
 
-/// What a frame says, as far as somebody outside may want to know.
+/// The classification of a frame for the simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Seen {
-    /// A question of Raft's, which means the same when it comes twice, or after a later one.
+    /// A Raft request, which is safe to duplicate or reorder.
     Repeatable,
     /// The answer to a candidate that it has this node's vote.
     VoteGranted {
@@ -20,7 +19,7 @@ pub enum Seen {
     },
     /// Another question or answer.
     Call,
-    /// What makes the connection, or a part of a long message: without it the connection is of no use.
+    /// A handshake frame or part of a long message. Losing it breaks the connection.
     Connection,
 }
 

@@ -1,5 +1,4 @@
-//! Links and the server together, over a network in memory and with time that does not pass by
-//! itself.
+//! Tests of peer links against the peer server, over an in-memory network with paused time.
 
 use std::io;
 use std::sync::Arc;

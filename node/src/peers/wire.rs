@@ -1,8 +1,8 @@
-//! What nodes ask each other and answer: our own structs, encoded by the store's codec.
+//! The request and reply types of the peer protocol, encoded with the store's codec.
 //!
-//! Every document carries its schema version, so that a later release can read an earlier one's. What is here keeps its
-//! bytes: a new question or answer stands behind the others, and a new field is marked (`allocator::versioned`).
-//! Entries travel in the encoded form that the log has; they are not decoded on the way.
+//! Every message carries its schema version, so that a later release can read an earlier one's. Existing encodings never change: a
+//! new variant goes at the end, and a new field is marked (`allocator::versioned`). Log entries are sent as stored, without being
+//! decoded.
 
 use allocator::answer::Answer;
 use allocator::command::Envelope;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::frame::MESSAGE_BYTES_MAX;
 use super::handshake::{Hello, Refusal, Welcome};
 
-/// Most bytes of the messages around a hello.
+/// Maximum bytes of the messages around a hello.
 const HELLO_BYTES_MAX: usize = 64 << 10;
 
 impl Record for Hello {
@@ -34,30 +34,30 @@ impl Record for Refusal {
     const SIZE_MAX: usize = HELLO_BYTES_MAX;
 }
 
-/// A question to a peer.
+/// A request to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Entries for the follower's log, or none as a heartbeat.
     Append(Append),
     /// A candidate asks for a vote.
     Vote(Vote),
-    /// A node that misses its leader asks whether it would be voted for; it binds nobody.
+    /// A pre-vote, from a node that has lost contact with its leader. It is not binding.
     WouldVote {
         /// The end of its log.
         last: Option<LogIdRecord>,
     },
     /// Commands for the leader.
     Propose(Vec<Proposal>),
-    /// A command whose answer is wanted without its effect.
+    /// A dry run of a command.
     DryRun(Forward),
-    /// Up to which index has everything been answered that was answered before now?
+    /// Asks the leader for a read index.
     ReadIndex {
         /// Whom the sender follows: the leader needs no other's word when the two of them are a quorum.
         follower: Follower,
         /// How long whoever asks will wait.
         remaining_ms: u32,
     },
-    /// How the sender stands; the answer is the same of the other.
+    /// The sender's status. The reply is the receiver's.
     Report(Report),
     /// A change of the membership, for the leader.
     Member {
@@ -68,7 +68,7 @@ pub(crate) enum Request {
         /// How long whoever asks will wait.
         remaining_ms: u32,
     },
-    /// The leader is stopping and has the receiver stand for election now.
+    /// The leader is stopping, and asks the receiver to start an election now.
     TakeOver,
     /// The first message of a snapshot.
     SnapshotBegin {
@@ -91,32 +91,32 @@ pub(crate) enum Request {
         /// CRC-32C of all bytes.
         crc: u32,
     },
-    /// The digest of the state at the end of an entry. From version 2 of the messages on, as what follows.
+    /// Asks for the state digest after an entry. This and the following requests need protocol version 2.
     DigestAfter {
         /// The entry.
         index: u64,
     },
-    /// The receiver is to send its state, on a connection for snapshots.
+    /// Asks the receiver to send its state, on a snapshot connection.
     StateSend,
-    /// The receiver is to make its own state anew from another node's.
+    /// Asks the receiver to rebuild its state from another node's.
     StateRebuild,
-    /// The sender was told to stop: may it go now? For the leader.
+    /// Asks the leader whether the sender may shut down now.
     MayLeave,
-    /// The sender was let go, and stops now.
+    /// Announces that the sender has permission to shut down, and does so now.
     ShutdownLock,
-    /// A node is to lead. For the leader.
+    /// Asks the leader to transfer leadership to a node.
     Lead {
         /// Its id.
         node: u64,
     },
-    /// Which tenants and tokens ask the sender.
+    /// The tenants and tokens that are active on the sender.
     ActiveTenants {
         /// See `replica::active_tenants`.
         tenants: u64,
         /// Likewise.
         tokens: u64,
     },
-    /// What the hello has no room for. From version 3 of the messages on, as what follows.
+    /// The sender's version and address, which the hello cannot carry. This and the following requests need protocol version 3.
     Introduce(Introduction),
     /// Like `StateSend`, but the state must include an entry beyond this index.
     StateSendBeyond {
@@ -125,19 +125,19 @@ pub(crate) enum Request {
     },
 }
 
-/// An answer to a peer.
+/// A reply to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reply {
     /// To an append.
     Append(AppendReply),
     /// To a candidate.
     Vote(VoteReply),
-    /// Whether it would be.
+    /// To a pre-vote.
     WouldVote {
         /// No leader is heard here, and the log is not shorter than this one.
         yes: bool,
     },
-    /// To a command that was tried out.
+    /// To a dry run.
     TriedOut(ForwardReply),
     /// To a read index.
     ReadIndex(ReadIndexReply),
@@ -161,11 +161,11 @@ pub(crate) enum Reply {
     },
     /// To commands: one for each, in their order.
     Proposed(Vec<ForwardReply>),
-    /// To the question for a digest; `None` where the entry is to come, or too long ago.
+    /// To a digest request; `None` if the entry is not applied yet, or too old.
     DigestAfter(Option<u128>),
     /// The state was sent, and the one who asked has taken it.
     StateSent,
-    /// The state is being made anew, or has been.
+    /// The progress of a state rebuild.
     StateRebuild(Rebuilding),
     /// Whether the sender may stop.
     MayLeave {
@@ -242,7 +242,7 @@ pub(crate) struct Proposal {
     pub(crate) remaining_ms: u32,
 }
 
-/// A command that the leader is to try out.
+/// A command for a dry run on the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Forward {
     /// The command.
@@ -263,7 +263,7 @@ pub(crate) enum ForwardReply {
     },
     /// It was not proposed, and will not be.
     NotProposed(NotProposed),
-    /// It was handed to the log, and no more is known.
+    /// It was proposed, but the result is unknown.
     OutcomeUnknown,
 }
 
@@ -303,7 +303,7 @@ pub(crate) enum ReadIndexReply {
     NotLeader,
 }
 
-/// How a node stands.
+/// A node's periodic status report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Report {
     /// Its wall clock in milliseconds since the Unix epoch.
@@ -323,7 +323,7 @@ pub(crate) struct Introduction {
     pub(crate) address: Option<String>,
 }
 
-/// How far a node is that makes its state anew.
+/// The progress of a state rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Rebuilding {
     /// It goes on.
@@ -339,7 +339,7 @@ pub(crate) enum Rebuilding {
 pub(crate) enum MemberMode {
     /// It is made.
     Make,
-    /// All that speaks against it is looked at; nothing changes.
+    /// All checks run, but nothing changes.
     DryRun,
 }
 
@@ -370,7 +370,7 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// Whoever has the id now leaves.
+    /// Removes the member that currently has the id.
     pub const fn remove(id: u64) -> Self {
         Self::Remove { id, instance: None }
     }
@@ -381,11 +381,11 @@ impl MemberChange {
 pub(crate) enum MemberReply {
     /// It is committed, or was so before.
     Done,
-    /// Nothing speaks against it: the members that there would be.
+    /// The dry run passed: the resulting membership.
     Would(MembershipRecord),
     /// The receiver does not lead; nothing was changed.
     NotLeader,
-    /// It was handed to the log, and no more is known.
+    /// It was proposed, but the result is unknown.
     OutcomeUnknown,
     /// See `MemberError` of the same names.
     Unknown {
@@ -418,7 +418,7 @@ pub(crate) enum MemberReply {
         /// Who could not answer, as a clause.
         reason: String,
     },
-    /// Another change is under way.
+    /// Another change is in progress.
     InProgress,
 }
 

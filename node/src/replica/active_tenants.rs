@@ -1,7 +1,8 @@
-//! Which tenants and tokens ask, here and at the other nodes. The HTTP server divides its places by that.
+//! Tracks which tenants and tokens are sending requests, on this node and on the others. The HTTP server uses this for fair
+//! sharing.
 //!
-//! A flood comes through all nodes, and a neighbour may ask only one of them. So nodes tell each other once a second who is
-//! there: nobody, one, or several.
+//! One tenant's flood may hit all nodes while another tenant uses only one. So once a second, nodes tell each other whether none,
+//! one or several are active.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -12,9 +13,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use twox_hash::XxHash64;
 
-/// For how long a party counts as there after it asked.
+/// How long a party counts as active after a request.
 const THERE: Duration = Duration::from_secs(1);
-/// For how long the word of another node counts.
+/// How long another node's report stays valid.
 const TOLD: Duration = Duration::from_secs(3);
 
 /// Nobody has asked.
@@ -34,7 +35,7 @@ impl Party {
     }
 }
 
-/// See the module.
+/// The active tenants and tokens on all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveTenantsByNode {
     pub(crate) tenants: ActiveTenants,
@@ -57,7 +58,7 @@ struct Here {
 }
 
 impl ActiveTenants {
-    /// A party asks here.
+    /// Records a local request from a party.
     pub(crate) fn note(&self, party: Party, now: Instant) {
         let mut here = self.here.lock();
         if let Some((before, at)) = here.last.replace((party, now))
@@ -84,13 +85,13 @@ impl ActiveTenants {
         }
     }
 
-    /// Another node has told who is there.
+    /// Records another node's report.
     pub(super) fn told(&self, node: u64, who: u64) {
         self.told.lock().insert(node, (who, Instant::now()));
         self.settle();
     }
 
-    /// Takes together what the others have told lately.
+    /// Combines the other nodes' recent reports.
     pub(super) fn settle(&self) {
         let mut told = self.told.lock();
         told.retain(|_, (who, at)| *who != NOBODY && at.elapsed() < TOLD);

@@ -1,4 +1,4 @@
-//! A runtime on a thread of its own.
+//! A Tokio runtime on a dedicated thread, so that HTTP load cannot delay Raft.
 
 use std::io;
 use std::thread;

@@ -1,4 +1,5 @@
-//! How each operation of the replica can fail. A refusal by policy is not here: it is an answer.
+//! The error types of the replica's operations. A command rejected by the state machine is a normal result, not one of these
+//! errors.
 
 use thiserror::Error;
 
@@ -11,8 +12,8 @@ pub enum ProposeError {
     /// No leader was found before the deadline. The command was not proposed.
     #[error("no leader within the deadline")]
     NoLeader,
-    /// The command was handed to the log and its fate is not known: it may yet happen. The caller
-    /// sends the same name again and gets the answer.
+    /// The command was proposed but not confirmed: it may still be applied. The caller retries with the same name to get the
+    /// result.
     #[error("the outcome is unknown: the command may still be applied")]
     OutcomeUnknown,
     /// The command is larger than an entry may be. It was not proposed.
@@ -23,7 +24,7 @@ pub enum ProposeError {
         /// The most that is allowed.
         limit: u64,
     },
-    /// It came with a version of the state that is not switched on. It was not proposed.
+    /// It needs a state version that is not active. It was not proposed.
     #[error("this needs state version {needed}, but version {active} is active")]
     NotActive {
         /// The version that has it.
@@ -36,10 +37,10 @@ pub enum ProposeError {
     Stopping,
 }
 
-/// Why the newest version of the state was not switched on.
+/// Why the newest state version was not activated.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UpgradeError {
-    /// Some members run a program that does not know it.
+    /// Some members run a binary that does not support it.
     #[error(
         "{} no state version newer than {known}; install the new binary on {} first",
         knows(nodes),
@@ -62,10 +63,10 @@ pub enum UpgradeError {
         /// Those members.
         nodes: Vec<u64>,
     },
-    /// No leader was found before the deadline. Nothing was switched.
+    /// No leader was found before the deadline. Nothing was activated.
     #[error("no leader within the deadline")]
     NoLeader,
-    /// The switch was handed to the log and its fate is not known.
+    /// The activation was proposed but not confirmed.
     #[error("the outcome is unknown: the version may still be activated")]
     OutcomeUnknown,
     /// This node is stopping.
@@ -124,7 +125,7 @@ pub enum MemberError {
     /// No leader was found before the deadline. Nothing was changed.
     #[error("no leader within the deadline")]
     NoLeader,
-    /// The change was handed to the log and its fate is not known.
+    /// The change was proposed but not confirmed.
     #[error("the outcome is unknown: the change may still be applied")]
     OutcomeUnknown,
     /// No member has that id.
@@ -169,7 +170,7 @@ pub enum MemberError {
         /// Why, as a clause.
         reason: String,
     },
-    /// Another change of the membership is under way.
+    /// Another change of the membership is in progress.
     #[error("another membership change is in progress")]
     InProgress,
     /// This node is stopping.
@@ -188,7 +189,7 @@ pub enum StartError {
     Listen {
         /// The address.
         address: String,
-        /// What the system said.
+        /// The OS error.
         #[source]
         source: std::io::Error,
     },

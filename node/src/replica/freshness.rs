@@ -1,5 +1,4 @@
-//! How old the state of this node may be: the time since a question to the leader whose answer has
-//! been applied here.
+//! Bounds the staleness of this node's state: the time since it last requested a read index that it has since applied.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +17,7 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 const ASK_IDLE_EVERY: Duration = Duration::from_secs(1);
 /// How long one question is waited for.
 const ASK_MAX: Duration = Duration::from_secs(1);
-/// Most answers that wait to be applied here.
+/// Maximum answers that wait to be applied here.
 const POINTS_MAX: usize = 64;
 
 /// What is known about the age of the state.
@@ -35,19 +34,19 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Answers whose index is not applied here yet, oldest first.
+    /// Read indexes that are not applied here yet, oldest first.
     ahead: VecDeque<ReadPoint>,
-    /// The latest question whose answer is.
+    /// The send time of the latest read index request whose index is applied.
     fresh_at: Option<Instant>,
 }
 
 impl Known {
     /// Notes an answer; all up to `applied` is applied here.
     fn learned(&mut self, point: ReadPoint, applied: Option<u64>) {
-        // Often nobody asks for a long time: what has been applied meanwhile waits no more.
+        // There may be no reads for a long time, so drop the points that have been applied meanwhile.
         self.reached(applied);
-        // Those that wait are applied first: a node that is steadily further behind than they reach learns
-        // from them how far, and would never if they made room for newer ones.
+        // Keep the older points when full. A node that lags steadily learns its staleness from them, and never would if newer ones
+        // replaced them.
         if self.ahead.len() < POINTS_MAX {
             self.ahead.push_back(point);
         }
@@ -65,7 +64,7 @@ impl Known {
 }
 
 impl Freshness {
-    /// How old the state may be at most; asks for more to be found out.
+    /// An upper bound on the age of the state. Also triggers a refresh.
     pub(super) fn staleness(&self, applied: &AppliedState) -> Option<Duration> {
         self.shared.wanted.store(true, Ordering::Relaxed);
         self.age(applied)

@@ -1,5 +1,5 @@
-//! Where this node stands, as gauges. One that has nothing to say any more says so (NaN): a former
-//! leader knows nothing of its followers, and without a majority there is no time to be apart from.
+//! Updates the gauges for this node's Raft status. A gauge that no longer applies is NaN: a former leader has no follower lag, and
+//! without a majority there is no clock offset.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ impl Gauges {
     ) {
         let last = standing.last_log_index().unwrap_or(0);
         metrics::gauge!("ipam_raft_term").set(gauge(standing.leadership.term));
-        // openraft keeps a leader in office after it has lost its followers.
+        // openraft keeps a node as leader after it has lost its followers.
         let leads = standing.leads_quorum(UNCONFIRMED_MAX);
         metrics::gauge!("ipam_raft_is_leader").set(if leads { 1.0 } else { 0.0 });
         metrics::gauge!("ipam_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);

@@ -1,4 +1,4 @@
-//! What this node says about itself and the cluster.
+//! Computes this node's liveness, readiness and warnings, and its view of the cluster's status.
 
 use std::time::Duration;
 
@@ -84,7 +84,7 @@ impl Inner {
         }
         health.not_ready.extend(self.damage());
         if let Some(hold) = &*self.store.lock() {
-            // Disks of one size are full together: were their nodes not ready, nobody would serve while all still can.
+            // Equal disks fill up together. If that made nodes unready, none would get traffic although all can still serve.
             health.warnings.extend(hold.control.warnings());
         }
         health.warnings.extend(self.time_warning());

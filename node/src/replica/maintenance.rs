@@ -1,6 +1,5 @@
-//! What is done again and again, whether requests come or not: reports between the nodes, the
-//! wall clock, links to those who left, half-done changes of the membership, snapshots and purges,
-//! gauges.
+//! The replica's periodic background work: status reports between nodes, wall clock sampling, closing links to removed members,
+//! completing membership changes, snapshots, log purges and gauges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -20,12 +19,11 @@ use crate::peers::Target;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Report, Request};
 
-/// The version of the messages that has introductions.
+/// The peer protocol version that has introductions.
 pub(super) const INTRODUCED_SINCE: u16 = 3;
 /// Interval of the rounds.
 const ROUND_EVERY: Duration = Duration::from_secs(1);
-/// The same as long as no majority's wall time is known: what is written until then has no time
-/// that people could read.
+/// The interval until the majority's wall time is known. Anything written before then has no usable timestamp.
 const FIRST_ROUNDS_EVERY: Duration = Duration::from_millis(20);
 /// How long a peer may take to report.
 const REPORT_MAX: Duration = Duration::from_millis(900);
@@ -87,7 +85,7 @@ pub(super) async fn run(replica: Weak<Inner>) {
 }
 
 impl Inner {
-    /// Tells every other member how this node stands, and hears how it does.
+    /// Exchanges status reports with every other member.
     async fn exchange_reports(&self) {
         if self.leaving.is_cancelled() {
             // The next report of this node is that of the one which was started again.
@@ -162,7 +160,7 @@ impl Inner {
         *apart = now_apart;
     }
 
-    /// Says once that a member is not heard any more, and that it is again.
+    /// Logs once when a member stops responding, and once when it responds again.
     fn tell_of_silence(&self, silent: &mut BTreeSet<u64>) {
         let me = self.local.node_id();
         let members = Arc::clone(&self.consensus.standing().members);
@@ -179,7 +177,7 @@ impl Inner {
         }
     }
 
-    /// Links to nodes that are not members any more end.
+    /// Closes the links to former members.
     fn forget_strangers(&self) {
         let members = &self.consensus.standing().members;
         if members.version() > 0 {
@@ -188,7 +186,7 @@ impl Inner {
         }
     }
 
-    /// The end of the shortest log among the members that are there. One that is not holds nothing back.
+    /// The end of the shortest log among the responsive members. Unresponsive ones do not hold back the purge.
     fn least_matched(&self) -> Option<u64> {
         let is_there = |id: u64| {
             let heard = self.peers.heard(id);
@@ -219,9 +217,8 @@ impl Inner {
     }
 }
 
-/// Up to where to purge: not beyond what a follower has, or will have with the snapshot that it is being
-/// sent, or its log would end before the leader's begins. One for whom the log grows too long has to
-/// begin anew.
+/// How far to purge: not beyond what a follower has, or will have after the snapshot in transfer, or its log would end before the
+/// leader's begins. A follower too far behind gets a snapshot.
 fn purge_upto(due: u64, needed_after: Option<u64>, too_long: bool) -> u64 {
     needed_after
         .filter(|_| !too_long)

@@ -1,7 +1,6 @@
-//! A change of the membership on its way to the leader.
+//! Routes a membership change to the leader and runs it there.
 //!
-//! The change itself runs in a task of the replica: whoever waits for it may give up at any moment,
-//! and it goes on to its end or its deadline all the same.
+//! The change runs in a background task, so it continues until it completes or times out even if its caller is cancelled.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +49,7 @@ impl Inner {
         })
     }
 
-    /// This node's word on the cluster, with other members.
+    /// This node's view of the cluster, with a different membership.
     fn status_with(&self, members: MembershipRecord) -> ClusterStatus {
         let status = self.status();
         let MembershipRecord { voters, members } = members;
@@ -78,7 +77,7 @@ impl Inner {
         ClusterStatus { members, ..status }
     }
 
-    /// Asks the leader until it knows; for a dry run it answers with the members that there would be.
+    /// Sends the change to the leader, retrying until there is a result. A dry run returns the resulting members.
     async fn member_ask(
         self: &Arc<Self>,
         mut change: MemberChange,
@@ -86,7 +85,7 @@ impl Inner {
         deadline: Instant,
     ) -> Result<Option<MembershipRecord>, MemberError> {
         let again = self.again(&change);
-        // Once nobody knows what became of a change, a refusal of the next attempt says nothing of it.
+        // After an attempt with an unknown outcome, a refusal of the retry says nothing about that attempt.
         let mut in_doubt = false;
         loop {
             let answer = if self.stop.is_cancelled() {
@@ -117,8 +116,8 @@ impl Inner {
         }
     }
 
-    /// What is asked for once nobody knows what became of a change. A removal then names the directory, too, and spares
-    /// whoever has got the id since; there is none if this node does not know the member yet.
+    /// The request for a retry after an unknown outcome. A removal then names the data directory too, to spare a new member with
+    /// the same id; `None` if this node does not know the member yet.
     pub(super) fn again(&self, change: &MemberChange) -> Option<MemberChange> {
         let MemberChange::Remove { id, instance: None } = *change else {
             return Some(change.clone());
@@ -200,8 +199,8 @@ impl Inner {
         change_here(self.member_parts(), &turn, change, mode, deadline).await
     }
 
-    /// A leader that is to be removed hands over first, if the others can do without it; the next
-    /// one removes it.
+    /// A leader that is being removed first transfers leadership, if the others have a quorum without it. The next leader removes
+    /// it.
     async fn leave(&self, turn: &Turn<'_>) -> MemberReply {
         if let Err(reason) = self.member_parts().quorum_without_me().await {
             return MemberReply::WouldLoseQuorum { reason };

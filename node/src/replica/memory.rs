@@ -1,11 +1,11 @@
-//! This node's part in the memory alarm: it writes its budget into the log, and reports how full the cluster is.
+//! This node's part in the memory alarm: it writes its memory budget to the Raft log, and reports how full the cluster is.
 //!
-//! The budget follows from the limit. If the process nears its limit all the same, through fragmentation or many
-//! connections, the node lowers its budget to the present size of the state. The state then cannot grow, but may reuse what
-//! releases free.
+//! The budget is derived from the memory limit. If the process still nears its limit, through fragmentation or many connections,
+//! the node lowers its budget to the current size of the state. The state then cannot grow, but may reuse memory that releases
+//! free.
 //!
-//! Before state version 4 the log has no budgets. A node that is full then refuses growth by itself, before it proposes, and
-//! history cannot be trimmed.
+//! Before state version 4 the log has no budgets. A node that is full then refuses growth locally, before proposing, and history
+//! cannot be trimmed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -23,17 +23,17 @@ use super::{Inner, Proposed, Replica};
 use crate::memory::{ByteSize, Limit, Shares, resident_bytes};
 use crate::metrics;
 
-/// Interval between two looks at the state,
+/// The interval between checks of the state's size.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// and between two measurements of the process.
+/// The interval between measurements of the process.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// How long a budget may take to reach the log before it is sent again.
 const PROPOSE_MAX: Duration = Duration::from_secs(2);
 /// From this share of a limit on, the node warns.
 const WARN_PERCENT: u64 = 80;
-/// The node lowers its budget when the process has used this share of its limit
+/// The node lowers its budget when the process has used this share of its limit.
 const FREEZE_PERCENT: u64 = 90;
-/// in so many measurements in a row.
+/// That must hold for this many measurements in a row.
 const FREEZE_MEASUREMENTS: u32 = 2;
 /// While memory is tight, answers of this size are made one at a time.
 const LARGE_ANSWER_BYTES: u64 = 2 << 20;
@@ -41,7 +41,7 @@ const LARGE_ANSWER_BYTES: u64 = 2 << 20;
 const LARGE_ANSWER_COMMAND_BYTES_MIN: usize = 512;
 /// How long such a command waits for its turn.
 const LARGE_ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The first version of the state with budgets.
+/// The first state version with budgets.
 const BUDGETS_SINCE: u32 = 4;
 
 /// The result of the last look. It stays empty for a replica whose memory is not watched.

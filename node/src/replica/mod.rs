@@ -1,11 +1,11 @@
-//! One node's copy of the state, kept equal to the others': commands go in, answers come out.
+//! The replica: this node's copy of the Raft-replicated state, with the interface for proposing commands and reading.
 //!
 //! Invariants:
-//! 1. A command that was handed to the log is never proposed a second time, on no node: what is
-//!    not known about it is said to be unknown.
-//! 2. A linearizable read sees all that was answered, on any node, before it began.
-//! 3. Raft, replication and the peers run where HTTP's load cannot delay them for long; what this type does
-//!    on behalf of a request runs where the request does.
+//! 1. A command that was proposed to the log is never proposed again, by any node. If its result is not known, the outcome is
+//!    reported as unknown.
+//! 2. A linearizable read sees every write that any node acknowledged before the read began.
+//! 3. Raft, replication and peer connections run on a runtime that HTTP load cannot delay for long. Work done for a request runs on
+//!    the request's runtime.
 //! 4. Every wait has a deadline, which the caller sets.
 
 pub(crate) mod active_tenants;
@@ -80,8 +80,8 @@ use crate::formation::{LocalNode, Situation};
 use crate::members::MemberChanges;
 use crate::peers::Directory;
 
-/// A handle on this node's replica; cheap to clone. When the last one is dropped, the replica's
-/// tasks end, without good order: that is what [`Replica::stop`] is for.
+/// A handle on this node's replica; cheap to clone. Dropping the last one aborts the replica's tasks; use [`Replica::stop`] for a
+/// graceful shutdown.
 #[derive(Clone, Debug)]
 pub struct Replica {
     inner: Arc<Inner>,
@@ -112,7 +112,7 @@ struct Inner {
     started: Instant,
     /// Ends all of the replica.
     stop: CancellationToken,
-    /// This node is about to stop: it hands over and leads no more. Cancelled with `stop`.
+    /// Cancelled when this node is about to stop and must give up leadership. Also cancelled with `stop`.
     leaving: CancellationToken,
     /// It has handed over, or had nothing to hand over.
     retired: OnceCell<()>,
@@ -120,7 +120,7 @@ struct Inner {
     runtime: Handle,
     /// Where requests are worked on, away from Raft.
     callers: Handle,
-    /// Places for commands that peers want tried out here.
+    /// Slots for the dry runs that peers request.
     dry_runs: Arc<Semaphore>,
     own_runtime: Mutex<Option<DedicatedRuntime>>,
     store: Mutex<Option<StoreHold>>,
@@ -185,7 +185,7 @@ impl Replica {
             .await
     }
 
-    /// The exact answer that a command would get now; nothing changes.
+    /// Returns the result that a command would get now, without changing anything.
     ///
     /// # Errors
     /// No leader within the deadline, or a command that is too large.
@@ -199,7 +199,7 @@ impl Replica {
             .await
     }
 
-    /// Waits until what is applied here is fresh enough; then look with [`Replica::applied`].
+    /// Waits until the local state is fresh enough. Then read it with [`Replica::applied`].
     ///
     /// # Errors
     /// It was not within the deadline.
@@ -223,7 +223,7 @@ impl Replica {
         self.inner.status()
     }
 
-    /// How this node stands: the part of [`Replica::status`] that costs nothing.
+    /// This node's Raft position: the cheap part of [`Replica::status`].
     pub fn stand(&self) -> ReplicaPosition {
         let standing = self.inner.consensus.standing();
         ReplicaPosition {
@@ -238,10 +238,9 @@ impl Replica {
         self.inner.health()
     }
 
-    /// Makes a change of the membership: a node joins as a learner (it is asked for its directory's id at
-    /// its address), a learner becomes a voter once it has caught up with the log, for which it is given
-    /// until the deadline, or a member leaves, also one whose directory is gone. What is so already is
-    /// changed no further. A change whose leader is lost is asked of the next one until the deadline.
+    /// Changes the membership: adds a learner (after asking it for its data directory's id), promotes a learner (waiting until the
+    /// deadline for it to catch up), or removes a member, even one whose directory is lost. A change that is already in effect
+    /// succeeds. If the leader is lost, the change is retried on the next one until the deadline.
     ///
     /// # Errors
     /// Nothing was changed, except perhaps after [`MemberError::OutcomeUnknown`].
@@ -269,17 +268,16 @@ impl Replica {
             .await
     }
 
-    /// Switches the cluster to the newest version of the state that this program knows; the version that was active.
-    /// Nothing happens where it is active already.
+    /// Activates the newest state version that this binary supports, unless it is active. Returns the previously active version.
     ///
     /// # Errors
-    /// A member does not know it, or does not answer. Nothing was switched, except perhaps after
+    /// A member does not support it, or does not respond. Nothing was activated, except perhaps after
     /// [`UpgradeError::OutcomeUnknown`].
     pub async fn upgrade(&self, dry_run: bool, deadline: Duration) -> Result<u32, UpgradeError> {
         self.inner.upgrade(dry_run, Instant::now() + deadline).await
     }
 
-    /// Has a member make its state anew from another one's; how far it is. To be asked again until it has ended.
+    /// Starts rebuilding a member's state from another node's, and returns the progress. Call it again until the rebuild has ended.
     ///
     /// # Errors
     /// There is no such member, or it does not answer.
@@ -293,7 +291,7 @@ impl Replica {
         self.inner.state_rebuild(node, dry_run, deadline).await
     }
 
-    /// Has a voter lead the cluster; done once this node follows it.
+    /// Transfers leadership to a voter. Returns once this node follows it.
     ///
     /// # Errors
     /// It is no voter, or has not taken over. Another node may lead for a moment after
@@ -309,29 +307,28 @@ impl Replica {
             .await
     }
 
-    /// Which tenants and tokens ask, here and elsewhere.
+    /// The active tenants and tokens on all nodes.
     pub(crate) fn crowds(&self) -> Arc<ActiveTenantsByNode> {
         Arc::clone(&self.inner.crowds)
     }
 
-    /// Nobody may be served from this node's state; [`Replica::health`] says why.
+    /// Whether this node's state is damaged and must not be served; [`Replica::health`] says why.
     pub fn is_damaged(&self) -> bool {
         self.inner.check.is_damaged()
     }
 
-    /// Waits until this node may stop without harm to the quorum, but no longer than that. It goes on serving meanwhile.
+    /// Waits, for at most that long, until this node can stop without breaking the quorum. It keeps serving meanwhile.
     pub async fn leave_in_turn(&self, longest: Duration) {
         self.inner.leave_in_turn(longest).await;
     }
 
-    /// Hands the leadership over, if this node has it: commands wait meanwhile and go on to the
-    /// next leader, so that none fails. This node leads no more and goes on serving as a follower.
-    /// To be called before the HTTP server is drained.
+    /// Transfers leadership if this node has it. Commands wait meanwhile and go to the next leader, so none fails. This node then
+    /// serves only as a follower. Call this before draining the HTTP server.
     pub async fn retire(&self) {
         self.inner.retire().await;
     }
 
-    /// Ends the replica: hands over, if that was not done, then ends Raft, the peers and the store.
+    /// Stops the replica: transfers leadership if necessary, then stops Raft, the peer connections and the store.
     pub async fn stop(&self) {
         self.inner.stop().await;
     }

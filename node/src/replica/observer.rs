@@ -1,4 +1,4 @@
-//! The store's figures as metrics.
+//! Records the store's timings as metrics: log syncs, checkpoints, snapshots and use of the state lock.
 
 use std::time::Duration;
 

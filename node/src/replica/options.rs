@@ -1,10 +1,10 @@
-//! What a replica is told at its start.
+//! The options with which a replica is started.
 
 use std::collections::BTreeMap;
 
 use crate::consensus::Timers;
 
-/// What a replica is told at its start.
+/// The options with which a replica is started.
 #[derive(Debug)]
 pub struct ReplicaOptions {
     /// This node's id, above 0.
@@ -20,7 +20,7 @@ pub struct ReplicaOptions {
     pub http_url: String,
     /// Heartbeats and elections.
     pub timers: Timers,
-    /// Most commands that wait for the log on this node; one more is refused as too busy.
+    /// Maximum commands that wait for the log on this node; one more is refused as too busy.
     pub queue_commands_max: usize,
     /// Where Raft and the peers run.
     pub placement: Placement,

@@ -1,4 +1,4 @@
-//! A command's way to the log, over and over until there is word of it; and the same without its effect.
+//! Proposes a command to the Raft log, retrying until there is a result or the deadline passes. Also runs dry runs.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ impl Inner {
         }
     }
 
-    /// The command as it will stand in an entry: of a form that every member can read.
+    /// Encodes the command for a log entry, in a format that every member can read.
     async fn fitted(
         &self,
         envelope: &mut Envelope,

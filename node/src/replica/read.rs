@@ -1,4 +1,4 @@
-//! Leave to read what is applied here.
+//! The read barrier: waits until the local state is fresh enough for a read's consistency level.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ impl Inner {
         if let Some(max) = max_staleness_ms.map(Duration::from_millis)
             && staleness.is_none_or(|staleness| staleness > max)
         {
-            // Nobody may have read here for a while; what is old to our knowledge can be fresh.
+            // If there were no recent reads, the staleness bound may be high although the state is fresh.
             if let Some(point) = self.rounds.point(deadline).await
                 && self.applied_here(point.index, deadline).await
             {

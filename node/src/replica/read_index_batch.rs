@@ -1,4 +1,4 @@
-//! Read indexes, shared: all that ask while one round is on its way are served by the next.
+//! Batches `ReadIndex` requests: all linearizable reads that arrive during one round trip share the next one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const AGAIN_AFTER: Duration = Duration::from_millis(20);
 /// What a round found out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ReadPoint {
-    /// Everything answered before `sent_at` is at or below this index.
+    /// Every write acknowledged before `sent_at` is at or below this index.
     pub(super) index: u64,
     /// When the question was sent.
     pub(super) sent_at: Instant,
@@ -54,7 +54,7 @@ impl ReadIndexBatcher {
         (ReadIndexBatcher { asks }, task)
     }
 
-    /// A read point whose question is sent after this call; `None` at the deadline.
+    /// A read index that is requested after this call begins; `None` at the deadline.
     pub(super) async fn point(&self, deadline: Instant) -> Option<ReadPoint> {
         let ask = async {
             let (reply, point) = oneshot::channel();

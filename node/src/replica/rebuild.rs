@@ -1,10 +1,9 @@
-//! A node's state made anew: another member sends its own, and this node's log is applied to it from there on.
+//! Rebuilds a node's damaged state: the leader sends a snapshot, and this node applies its own log from there on.
 //!
-//! The node stays the member that it is, with its log and its vote. Its state is asked for from the leader, which sends a
-//! snapshot as it does to one that is too far behind. If its log has diverged from the leader's (`divergence.rs`), that
-//! snapshot replaces the log, too.
+//! The node remains the same member, and keeps its log and its vote. The leader sends the snapshot as it would to a follower that
+//! is too far behind. If the node's log has diverged from the leader's (`divergence.rs`), the snapshot replaces the log too.
 //!
-//! The previous state is kept as a backup file first: it may be the only copy of writes that the others have lost.
+//! The previous state is first saved as a backup file: it may be the only copy of writes that the others have lost.
 
 use std::io;
 use std::path::PathBuf;
@@ -30,12 +29,12 @@ use crate::peers::{Link, ServiceFuture, SnapshotSink, Target, probe_member, snap
 const SENT_WITHIN: Duration = Duration::from_mins(10);
 /// How long a node that is asked to begin may take to say that it has.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// Since which version of the messages a state is sent.
+/// Since which peer protocol version a state is sent.
 const SENT_SINCE: u16 = 2;
 /// The same for a node whose log has diverged.
 const SENT_BEYOND_SINCE: u16 = 3;
 
-/// How far this node is with it.
+/// The progress of this node's rebuild.
 #[derive(Debug, Default)]
 pub(super) struct Rebuild(Mutex<Stage>);
 
@@ -45,11 +44,11 @@ enum Stage {
     Idle,
     /// The present state is being written to a backup.
     Keeping,
-    /// A state that comes now is taken.
+    /// An incoming state is accepted now.
     UnderWay,
-    /// It was.
+    /// The new state has been accepted.
     Taken,
-    /// It has ended; nobody was told yet.
+    /// The rebuild has ended, and its result is not reported yet.
     Ended(Result<(), String>),
 }
 
@@ -69,7 +68,7 @@ impl Rebuild {
 }
 
 impl Inner {
-    /// Has a member make its state anew; how far it is.
+    /// Starts rebuilding a member's state, and returns the progress.
     pub(super) async fn state_rebuild(
         self: &Arc<Self>,
         node: u64,
@@ -115,7 +114,7 @@ impl Inner {
         }
     }
 
-    /// Whether a member answers and speaks a version of the messages; if not, why.
+    /// Whether a member answers and speaks a peer protocol version; if not, why.
     async fn speaks(&self, node: u64, protocol: u16) -> Result<(), String> {
         let standing = self.consensus.standing();
         let member = standing.members.all.get(&node);
@@ -129,7 +128,7 @@ impl Inner {
         }
     }
 
-    /// Begins with it, unless it goes on already. Each end is told once.
+    /// Starts a rebuild unless one is running. Each result is reported once.
     pub(super) fn rebuild_here(self: &Arc<Self>) -> Rebuilding {
         let mut stage = self.rebuild.0.lock();
         match &*stage {

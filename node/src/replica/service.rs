@@ -1,4 +1,4 @@
-//! What this node answers its peers.
+//! Handles the requests that other nodes send to this one, such as Raft messages, forwarded commands and snapshots.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -21,9 +21,9 @@ use crate::peers::wire::{
 };
 use crate::peers::{Service, ServiceFuture, SnapshotSink};
 
-/// A follower takes further entries only when fewer committed bytes than this wait to be applied,
+/// A follower accepts further entries only when fewer committed bytes than this wait to be applied.
 const APPLY_BACKLOG_BYTES_MAX: u64 = 4 << 20;
-/// or after this time.
+/// The maximum wait for that backlog to shrink.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Answers for a replica, as long as it is there.
@@ -79,7 +79,7 @@ impl Service for PeerService {
                 // All of it is in the state already: installed a moment ago, and the reply was lost.
                 return Err(Reply::SnapshotDone { vote });
             }
-            // Not by way of openraft, for which a full disk is the end.
+            // Bypass openraft, which treats a full disk as fatal.
             let file = store
                 .snapshot_create()
                 .map_err(|error| unable(&format!("no disk space for a snapshot: {error}")))?;
@@ -135,15 +135,15 @@ impl SnapshotSink for Sink {
         Box::pin(async move {
             let (consensus, store, applied) = parts.ok_or("this node is stopping")?;
             if meta.last_log_id.map(|id| id.index) <= applied {
-                // It tells nothing new, and openraft passes it over; it must not get a name that would
-                // explain a log which has lost its end.
+                // The snapshot has nothing new, and openraft ignores it. It must not be stored under a name that would hide a
+                // truncated log.
                 return consensus
                     .snapshot_install(vote, meta, Box::new(file))
                     .await
                     .map_err(|error| error.to_string());
             }
-            // Openraft purges the log as soon as it hears of the snapshot, and stops for good when it
-            // does not check: it has to be checked and durable before.
+            // openraft purges the log as soon as it learns of the snapshot, and stops for good if the snapshot is invalid. So it
+            // must be verified and durable first.
             let received = store.snapshot_receive(meta.clone(), file).await;
             let file = received.map_err(|error| with_causes(&error))?;
             consensus
@@ -270,7 +270,7 @@ impl Inner {
         ended.into_iter().map(forward_reply).collect()
     }
 
-    /// Trying a command out is work that Raft's thread must not do.
+    /// A dry run must not run on Raft's thread.
     async fn answer_dry_run(self: Arc<Self>, forward: Forward) -> ForwardReply {
         let deadline = Instant::now() + Duration::from_millis(forward.remaining_ms.into());
         if !matches!(self.router.route(), Route::Me(_)) {
@@ -313,7 +313,7 @@ impl Inner {
         }
     }
 
-    /// How this node stands.
+    /// This node's status report.
     pub(super) fn own_report(&self) -> Report {
         Report {
             wall_ms: self.clock.own_wall_ms(),

@@ -1,10 +1,9 @@
-//! Leaving in good order.
+//! Graceful shutdown of a replica, including the transfer of leadership.
 //!
-//! openraft 0.9 has no transfer of the leadership; this is one made of its parts. The leader lets
-//! no more commands go, waits until what is on its way has ended and a voter has the whole log,
-//! and asks that voter to stand for election. The leader's own vote makes it a majority of three
-//! at once; in larger clusters the others follow when their leases have run out. Commands wait
-//! meanwhile and go to the new leader.
+//! openraft 0.9 has no leadership transfer, so this builds one. The leader stops proposing, waits until the entries in flight are
+//! finished and a voter has the whole log, and asks that voter to start an election. In a cluster of three, the old leader's vote
+//! completes a majority at once; in larger clusters the others follow when their leases expire. Commands wait meanwhile, and then
+//! go to the new leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +20,7 @@ use crate::peers::wire::{Reply, Request};
 const DRAIN_MAX: Duration = Duration::from_secs(1);
 /// How long the next leader may take to be elected.
 const ELECTION_MAX: Duration = Duration::from_secs(4);
-/// How long a voter may take to say that it will stand for election.
+/// How long a voter may take to agree to start an election.
 const TAKE_OVER_MAX: Duration = Duration::from_millis(500);
 /// A voter that was not heard for this long is not waited for.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -32,7 +31,7 @@ const CHECKPOINT_MAX: Duration = Duration::from_secs(10);
 /// How long the store and the tasks may take to end.
 const END_MAX: Duration = Duration::from_secs(5);
 
-/// While it is there, commands wait and this node does not lead; however it ends, they go on.
+/// A guard that pauses commands and leadership during a transfer, and resumes them on drop.
 struct HandingOver<'a>(&'a Inner);
 
 impl<'a> HandingOver<'a> {
@@ -52,14 +51,13 @@ impl Drop for HandingOver<'_> {
 }
 
 impl Inner {
-    /// Hands the leadership over for good, once: this node stands for no more elections.
+    /// Gives up leadership permanently: this node starts no more elections.
     pub(super) async fn retire(&self) {
         self.retired.get_or_init(|| self.retire_now()).await;
     }
 
     async fn retire_now(&self) {
-        // Changes of the membership end with this, so that the turn comes soon; what is done
-        // without it has the next leader finish.
+        // This cancels membership changes, so the lock becomes free soon. The next leader completes what is left unfinished.
         self.leaving.cancel();
         let turn = timeout(DRAIN_MAX, self.members.turn()).await.ok();
         self.consensus.stand_no_more();
@@ -68,13 +66,13 @@ impl Inner {
         }
     }
 
-    /// Hands the leadership to another voter, if this node has it. Whether another leads now.
-    /// Dropping the future undoes what was begun. Only a node that stops may do without a turn.
+    /// Transfers leadership to another voter, if this node has it. Returns whether another node is now leader. Dropping the future
+    /// undoes the attempt. Only a stopping node may call this without the membership lock.
     pub(super) async fn hand_over(&self, turn: Option<&Turn<'_>>) -> bool {
         self.hand_over_but(BTreeSet::new(), turn).await
     }
 
-    /// The same, to none of those that are `passed_over`.
+    /// Like `hand_over`, but skips the voters in `passed_over`.
     pub(super) async fn hand_over_but(
         &self,
         mut passed_over: BTreeSet<u64>,
@@ -125,7 +123,7 @@ impl Inner {
         }
     }
 
-    /// Asks a voter to stand for election; whether it does.
+    /// Asks a voter to start an election, and returns whether it agreed.
     async fn takes_over(&self, heir: &Target) -> bool {
         let link = self.peers.link(heir, LinkKind::Calls);
         let asked = link.call(&Request::TakeOver, Instant::now() + TAKE_OVER_MAX);

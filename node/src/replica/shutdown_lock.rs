@@ -1,12 +1,12 @@
-//! Stopping in turn: the leader lets one node stop at a time.
+//! A cluster-wide shutdown lock: the leader lets only one node stop at a time, to preserve the quorum.
 //!
-//! A rolling update, drained machines or `systemctl restart` on all hosts stop nodes without a look at the others. So a node
-//! that is told to stop asks the leader first, and goes on serving until it may go.
+//! Rolling updates, drained hosts and `systemctl restart` on all hosts stop nodes without checking the others. So a node that gets
+//! a shutdown signal asks the leader first, and keeps serving until it may stop.
 //!
 //! Invariants:
-//! 1. The next node may go once the one before it is back and has caught up, or after [`AWAY_MAX`].
-//! 2. Without the node that goes, a majority of the voters is there and has caught up.
-//! 3. Nobody waits for longer than he was told to, and who cannot harm a quorum does not wait.
+//! 1. The next node may stop once the previous one is back and has caught up, or after [`AWAY_MAX`].
+//! 2. Without the stopping node, a majority of the voters is reachable and has caught up.
+//! 3. No node waits longer than its configured limit, and a node that cannot affect the quorum does not wait.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,11 +23,11 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Report, Request};
 use crate::peers::{Target, probe_member};
 
-/// Version of the messages between nodes that has these questions.
+/// Peer protocol version that has these questions.
 pub(super) const ASKED_SINCE: u16 = 2;
-/// A node that was let go is not waited for any longer.
+/// How long to wait for a stopped node to come back.
 const AWAY_MAX: Duration = Duration::from_mins(1);
-/// What a node has reported within this time after it was let go, it may have sent before.
+/// A report within this time after a node got permission to stop may predate the stop.
 const LAST_REPORTS: Duration = Duration::from_secs(1);
 /// Pause between two questions.
 const ASK_EVERY: Duration = Duration::from_millis(250);
@@ -38,7 +38,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Who lacks more entries has not caught up.
 const LAG_MAX: u64 = 1_024;
 
-/// The nodes that were let go, and when; and why this one is still here.
+/// The nodes that got permission to stop, and why this node is still waiting.
 #[derive(Debug, Default)]
 pub(super) struct ShutdownLock {
     away: Mutex<BTreeMap<u64, Instant>>,
@@ -46,7 +46,7 @@ pub(super) struct ShutdownLock {
 }
 
 impl ShutdownLock {
-    /// A node reports: if it was let go, it has been started again. It counts once it has caught up.
+    /// Records a node's report. If it had stopped, it has restarted, and counts again once it has caught up.
     pub(super) fn reported(&self, node: u64, report: Report) {
         let mut away = self.away.lock();
         let is_back = away
@@ -93,11 +93,11 @@ enum Seen {
     Away,
 }
 
-/// Why a node has to wait, if it does. `others` are the voters beside it.
+/// Why a node must wait before stopping, if it must. `others` are the other voters.
 fn must_wait(others: &BTreeMap<u64, Seen>) -> Option<String> {
     let majority = others.len().div_ceil(2) + 1;
     if others.len() < majority {
-        // One or two voters: there is no majority without it, whoever waits.
+        // With one or two voters, any stop loses the quorum, so waiting does not help.
         return None;
     }
     let those = |wanted: Seen| -> Vec<String> {
@@ -118,7 +118,7 @@ fn must_wait(others: &BTreeMap<u64, Seen>) -> Option<String> {
 }
 
 impl Inner {
-    /// Waits until this node may stop, for as long as given; tells the others that it does.
+    /// Waits, for at most that long, until this node may stop, and announces the stop to the others.
     pub(super) async fn leave_in_turn(&self, longest: Duration) {
         let until = Instant::now() + longest;
         while let Some(reason) = self.ask_to_leave().await {
@@ -178,7 +178,7 @@ impl Inner {
         })
     }
 
-    /// Lets a node go, or says why it has to wait.
+    /// Permits a node to stop, or says why it must wait.
     pub(super) fn answer_leave(&self, node: u64) -> Option<String> {
         let standing = self.consensus.standing();
         if !standing.leadership.is_me {
@@ -221,7 +221,7 @@ impl Inner {
         self.leaves.let_go(node);
     }
 
-    /// Whoever leads next knows of it, too.
+    /// Announces the stop, so that the next leader knows of it too.
     async fn tell_of_leave(&self) {
         let standing = self.consensus.standing();
         let me = self.local.node_id();
@@ -235,7 +235,7 @@ impl Inner {
             };
             let link = self.peers.link(&target, LinkKind::Calls);
             (card.protocol_max >= ASKED_SINCE).then_some(async move {
-                // Who does not hear it sees that this node is gone a moment later.
+                // A node that misses this notices the stop a moment later.
                 drop(
                     link.call(&Request::ShutdownLock, Instant::now() + ANSWER_MAX)
                         .await,

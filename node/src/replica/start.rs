@@ -1,4 +1,4 @@
-//! How a replica comes up: store, listener, Raft, tasks.
+//! Starts a replica: opens the store, listens for peers, and starts Raft and the background tasks.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use crate::members::MemberChanges;
 use crate::peers::{Directory, Listener, Local, Net, Server, TokioListener};
 use crate::tls::LogThrottle;
 
-/// Most commands of peers that are tried out here at a time; one more is refused as too busy.
+/// Maximum commands of peers that are tried out here at a time; one more is refused as too busy.
 const DRY_RUNS_MAX: usize = 64;
 
 impl Replica {

@@ -1,13 +1,12 @@
-//! Whether this node's state is that of the others, looked at once a minute.
+//! Checks once a minute that this node's state is not corrupt and matches the other members'.
 //!
-//! Two things can be wrong: a record in memory is not what was written there, or the state has come to differ from that of a
-//! majority of the voters after the same entry. Either way the node answers nobody from its state any more and does not
-//! lead, until the state was made anew (`rebuild.rs`).
+//! Two faults are detected: a corrupt record in memory, and a digest that differs from the majority's after the same entry. In
+//! either case the node stops serving requests and gives up leadership until its state is rebuilt (`rebuild.rs`).
 //!
 //! Invariants:
-//! 1. A node judges itself alone: what the others have is asked, never told to them.
-//! 2. It counts as different only where a majority agrees on another digest, twice in a row. Where no majority agrees, nobody
-//!    knows which state is right: all go on, and say so.
+//! 1. A node judges only itself: it asks the others for their digests, and never marks them as damaged.
+//! 2. It counts as diverged only if a majority agrees on another digest, twice in a row. Without such a majority the correct state
+//!    is unknown, so all nodes keep serving and report a warning.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,12 +32,12 @@ const CHECK_EVERY: Duration = Duration::from_mins(1);
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 /// How long the others may take to come to the same entry.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// How long a leader may take to let go of the lead, as one that cannot be trusted.
+/// Timeout for a leader with a damaged state to transfer leadership.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
-/// The version of the messages that asks for digests.
+/// The peer protocol version that asks for digests.
 const ASKED_SINCE: u16 = 2;
 
-/// What is known of this node's state.
+/// The result of the checks of this node's state.
 #[derive(Debug, Default)]
 pub(super) struct StateCheck {
     is_damaged: AtomicBool,
@@ -55,9 +54,9 @@ pub(super) enum Damage {
     Differs {
         /// The entry.
         index: u64,
-        /// The digest here,
+        /// This node's digest.
         ours: u128,
-        /// and there.
+        /// The majority's digest.
         theirs: u128,
     },
     /// The state is sound, but the leader lacks entries that it contains (`divergence.rs`).
@@ -169,7 +168,7 @@ impl Inner {
         self.freshness.age(&self.applied).is_some()
     }
 
-    /// Looks at the records, then at the others.
+    /// Checks the records, then compares digests with the other voters.
     pub(super) async fn state_check(&self) {
         let control = self.store.lock().as_ref().map(|hold| hold.control.clone());
         let Some(control) = control else { return };
@@ -204,7 +203,7 @@ impl Inner {
         }
     }
 
-    /// Why nobody is served from this node's state, if it is so, and the way out.
+    /// Why this node's state is not served, if it is not, and the remedy.
     pub(super) fn damage(&self) -> Option<String> {
         let damage = self.check.damage()?;
         let node = self.local.node_id();
@@ -295,7 +294,7 @@ impl Inner {
         self.applied.digest_after_entry(index)
     }
 
-    /// Has another node lead, if this one does. While it does, nothing is proposed.
+    /// Transfers leadership if this node has it. Until then, nothing is proposed.
     async fn lead_no_more(&self) {
         self.batcher.hold(true);
         if !self.consensus.leadership().borrow().is_me {
@@ -311,12 +310,12 @@ impl Inner {
                 "this node's state is damaged, but leadership could not be transferred to another node"
             );
         }
-        // Handing over lets commands go again.
+        // The transfer unpauses the batcher.
         self.batcher.hold(true);
         self.consensus.stand_no_more();
     }
 
-    /// The state was made anew: this node serves and may lead again.
+    /// The state was rebuilt: this node serves again and may become leader.
     pub(super) fn state_is_sound(&self) {
         self.check.set(None);
         if !self.leaving.is_cancelled() {

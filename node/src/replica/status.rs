@@ -1,4 +1,4 @@
-//! What a replica says about itself and its cluster.
+//! The types in which a replica reports its health and its view of the cluster.
 
 use allocator::answer::Answer;
 
@@ -23,11 +23,11 @@ pub enum Consistency {
         /// Refuse if the state may be older than this.
         max_staleness_ms: Option<u64>,
     },
-    /// All that was answered before the read began, on any node.
+    /// Includes every write that any node acknowledged before the read began.
     Linearizable,
 }
 
-/// How a node stands, in a few numbers: for who looks often.
+/// A node's Raft position, cheap enough to poll often.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaPosition {
     /// The vote that it has given: the term, and to whom.
@@ -38,10 +38,10 @@ pub struct ReplicaPosition {
     pub last_log_index: u64,
 }
 
-/// Leave to read what is applied here, now.
+/// Proof that the local state is fresh enough to read now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadStamp {
-    /// The leader, where one is known.
+    /// The leader, if one is known.
     pub leader: Option<u64>,
     /// How old the state may be at most; `None` for a linearizable read, and for a local one when
     /// no leader has confirmed anything yet.
@@ -57,7 +57,7 @@ pub struct ClusterStatus {
     pub node_id: u64,
     /// The id of this node's data directory.
     pub instance: u128,
-    /// The leader, where one is known.
+    /// The leader, if one is known.
     pub leader: Option<u64>,
     /// The current term.
     pub term: u64,
@@ -87,7 +87,7 @@ pub struct MemberStatus {
     pub matched_index: Option<u64>,
     /// Milliseconds since it was last heard of; 0 for this node itself.
     pub last_contact_ms: Option<u64>,
-    /// The newest version of the state that its program knows, if this node was connected to it.
+    /// The newest state version that its program knows, if this node was connected to it.
     pub knows_version: Option<u32>,
     /// The version of its binary, while this node is connected to it.
     pub version: Option<String>,
@@ -111,7 +111,7 @@ pub struct Health {
     pub not_live: Vec<String>,
     /// Why no requests should be sent here; empty when it is ready.
     pub not_ready: Vec<String>,
-    /// What somebody should do something about, though the node works.
+    /// Conditions that need attention, although the node works.
     pub warnings: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Another node is made to lead, on request.
+//! Transfers Raft leadership to a chosen voter at an operator's request.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use super::{Inner, MemberError};
 use crate::consensus::route::Route;
 use crate::peers::wire::{Reply, Request};
 
-/// Version of the messages between nodes that can ask for it.
+/// Peer protocol version that can ask for it.
 const ASKED_SINCE: u16 = 2;
 /// Pause between two looks at who leads.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
 
 impl Inner {
-    /// Has a voter lead; done once this node follows it.
+    /// Transfers leadership to a voter. Returns once this node follows it.
     pub(super) async fn lead(
         &self,
         node: u64,

@@ -1,7 +1,7 @@
-//! Switching to the newest version of the state, once every member knows it.
+//! Activates the newest state version once every member's binary supports it.
 //!
-//! The members are asked, learners too. Should one go back to the program before at this very moment, it stops at the entry
-//! that switches, which it cannot read, rather than decide otherwise than the rest.
+//! All members are asked, including learners. If one is downgraded at that very moment, it stops at the activation entry, which it
+//! cannot decode, instead of diverging from the others.
 
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ impl Inner {
             _ => UpgradeError::NoLeader,
         })?;
         match answer.answer.result {
-            // Somebody else has switched it on meanwhile.
+            // Another request has activated it meanwhile.
             Err(Rejection::VersionRefused { active, .. }) if active >= version => Ok(()),
             Err(_) => Err(UpgradeError::OutcomeUnknown),
             Ok(_) => Ok(()),

@@ -1,4 +1,4 @@
-//! Compares the wall time in the state with the clocks of the hosts.
+//! Compares the wall time in the replicated state with the hosts' clocks, and warns if it is ahead.
 
 use allocator::command::Command;
 

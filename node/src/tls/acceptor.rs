@@ -1,4 +1,4 @@
-//! How a connection that arrives begins: with TLS, or without where that is still let in.
+//! Accepts an incoming connection: performs the TLS handshake, or allows plaintext if `--allow-plain` is set.
 
 use std::io;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ pub struct Acceptor {
     lets_plain_in: bool,
 }
 
-/// Why somebody was not let in.
+/// Why a connection was not accepted.
 #[derive(Debug)]
 pub enum Refused {
-    /// He speaks without TLS; what he said has not been read.
+    /// The client sent plaintext, which has not been read yet.
     Plain(TcpStream),
     /// The handshake failed, or the connection did.
     Failed(io::Error),
 }
 
 impl Acceptor {
-    /// A door with these certificates. While a cluster is being closed, it lets in who speaks without TLS, too.
+    /// An acceptor with these certificates. During a migration to TLS it also accepts plaintext.
     pub fn new(keys: Arc<Keys>, lets_plain_in: bool) -> Self {
         Self {
             keys,
@@ -82,7 +82,7 @@ impl Acceptor {
     }
 }
 
-/// The certificate that whoever connected has shown.
+/// The certificate that the other side presented.
 pub(crate) fn certificate_of(connection: &Connection) -> Option<Certificate> {
     let Either::Left(stream) = connection else {
         return None;

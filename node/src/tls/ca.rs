@@ -1,4 +1,4 @@
-//! `ipamd cert`: an authority and its certificates, for whoever has none.
+//! `ipamd cert`: creates a CA and issues node and client certificates, for operators who have no CA.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -76,14 +76,14 @@ pub enum CaError {
     /// A CA already exists. Replacing it would invalidate its certificates.
     #[error("{} already exists; choose another directory, or remove it if nothing uses it", .0.display())]
     There(PathBuf),
-    /// There is no authority in the folder.
+    /// There is no CA in the directory.
     #[error("cannot read {}; create a CA with `ipamd cert ca {}`", path.display(), folder.display())]
     NoAuthority {
         /// The file that is not there.
         path: PathBuf,
         /// The folder.
         folder: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// The certificate is not that of the key, or not one of ours.
@@ -92,7 +92,7 @@ pub enum CaError {
     /// The name cannot be a folder's.
     #[error("{0:?} is not a valid name; use letters, digits, `.`, `-` and `_`")]
     Name(String),
-    /// A host or the authority cannot stand in a certificate.
+    /// A host or the CA is not valid in a certificate.
     #[error("cannot create the certificate")]
     Certificate(#[from] rcgen::Error),
     /// A file cannot be written.
@@ -100,7 +100,7 @@ pub enum CaError {
     Unwritable {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
 }

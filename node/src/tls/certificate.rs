@@ -1,4 +1,4 @@
-//! The certificate that somebody showed, and whom it names.
+//! The certificate that a TLS client or peer presented: the names in it, and its expiry.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use webpki::EndEntityCert;
 
 use super::x509::{Fields, Validity};
 
-/// A certificate that an authority of ours has signed.
+/// A certificate that a trusted CA has signed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
     leaf: CertificateDer<'static>,
@@ -36,7 +36,7 @@ impl Certificate {
         Some(ends.saturating_mul(1_000))
     }
 
-    /// The common name of whom it is for.
+    /// The subject's common name.
     pub(crate) fn common_name(&self) -> Option<String> {
         Fields::of(&self.leaf)?.common_name()
     }

@@ -1,4 +1,4 @@
-//! Why clients or peers would refuse a certificate that loads without an error.
+//! Diagnoses why clients or peers would reject a certificate that loads without an error, such as one that has expired.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The files of a port: a certificate with its chain, its key, and the authorities of whoever connects.
+//! Reads a port's TLS files: the certificate chain, its private key, and the CA certificates for verifying the other side.
 
 use std::fmt;
 use std::fs;
@@ -15,11 +15,11 @@ const AUTHORITY: &str = "ca.crt";
 /// Where they are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Files {
-    /// The certificate, and those that lead from it to its authority.
+    /// The certificate chain.
     pub certificate: PathBuf,
     /// Its key.
     pub key: PathBuf,
-    /// Certificates of the authorities that clients or peers have theirs from.
+    /// The CA certificates for verifying clients or peers.
     pub authority: Option<PathBuf>,
 }
 
@@ -45,7 +45,7 @@ pub enum TlsError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         error: io::Error,
     },
     /// A file has something else in it.
@@ -103,8 +103,8 @@ pub(super) fn read_pem(path: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 impl Files {
-    /// Files, or folders that have them under the names of a Kubernetes secret. `None` where nothing was named at all; an
-    /// error names the switch that is missing.
+    /// Resolves files, or directories that use the file names of a Kubernetes secret. `None` if nothing was given; an error names
+    /// the missing flag.
     ///
     /// # Errors
     /// A key without a certificate, or the reverse.
@@ -141,7 +141,7 @@ impl Files {
         }))
     }
 
-    /// The same with the folder's own authority, where none was named.
+    /// Defaults the CA to the one in the certificate's directory.
     #[must_use]
     pub fn or_authority_beside(mut self) -> Self {
         let beside = self.certificate.with_file_name(AUTHORITY);

@@ -1,4 +1,4 @@
-//! The certificates of a port as rustls wants them, read again when their files change.
+//! Builds a port's rustls configuration from its certificate files, and reloads it when they change.
 
 use std::fmt;
 use std::mem::discriminant;
@@ -299,7 +299,7 @@ impl Loaded {
 
 type WantsCertificate = rustls::ConfigBuilder<ServerConfig, rustls::server::WantsServerCert>;
 
-/// Who has to show a certificate here, and from whom.
+/// The server configuration: whether a client certificate is required, and from which CAs.
 fn server_config(
     port: Port,
     provider: Arc<CryptoProvider>,

@@ -1,4 +1,4 @@
-//! What may happen many times a second, and is told once a minute.
+//! Throttles a frequent log message to once a minute.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use tokio::time::Instant;
 
 const REST: Duration = Duration::from_mins(1);
 
-/// When something was told last.
+/// When a message was last logged.
 #[derive(Debug, Default)]
 pub(crate) struct LogThrottle(Mutex<Option<Instant>>);
 
 impl LogThrottle {
-    /// Whether it is told now.
+    /// Whether the message may be logged now.
     pub(crate) fn now(&self) -> bool {
         let mut last = self.0.lock();
         let is_due = last.is_none_or(|last| last.elapsed() >= REST);

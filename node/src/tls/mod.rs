@@ -1,10 +1,10 @@
-//! TLS: the certificates of each port, as their files are now, and what a connection begins with.
+//! TLS for the HTTP and peer ports: loads and reloads certificates, and accepts connections.
 //!
 //! Invariants:
-//! 1. Files that cannot be used, or that clients or peers would newly refuse, change nothing: the
-//!    previous ones stay in use, and the log, `/readyz` and a metric say so.
-//! 2. A connection keeps the certificates that it began with, so that new ones end none.
-//! 3. No key stands in a log, an error or a `Debug`.
+//! 1. New files that are unusable, or that clients or peers would newly reject, change nothing: the previous ones stay in use, and
+//!    the log, `/readyz` and a metric report it.
+//! 2. A connection keeps the certificates with which it began, so a reload closes no connection.
+//! 3. No private key appears in a log, an error or `Debug` output.
 
 mod acceptor;
 pub mod ca;

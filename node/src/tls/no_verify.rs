@@ -1,4 +1,5 @@
-//! Asks without proof of who answers: this machine's own node, for its health, as a kubelet does.
+//! A TLS client configuration that skips certificate verification. It is only for the health check of the local node, like a
+//! kubelet's probe.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use super::provider::provider;
 #[derive(Debug)]
 struct Anyone(CryptoProvider);
 
-/// A client that shows nothing and believes everyone.
+/// A client configuration that has no certificate and verifies none.
 pub(crate) fn trusting_anyone() -> Arc<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()

@@ -1,4 +1,4 @@
-//! What TLS calculates with.
+//! Selects the cryptography provider for rustls.
 
 use rustls::crypto::CryptoProvider;
 

@@ -1,4 +1,4 @@
-//! Whom this node believes when it asks somebody else.
+//! The TLS client configuration for outgoing requests: trusts a given CA, or else the system's root certificates.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use rustls::{ClientConfig, RootCertStore};
 use super::files::{TlsError, read_pem};
 use super::provider::provider;
 
-/// Whose certificates are from an authority, or else from one that this machine trusts.
+/// A client configuration that trusts a given CA, or else the system's root certificates.
 ///
 /// # Errors
 /// [`TlsError`]: the file cannot be read, or has no certificate.

@@ -1,4 +1,4 @@
-//! The fields of a certificate (RFC 5280 §4.1) that the TLS library does not expose.
+//! Parses the fields of an X.509 certificate (RFC 5280 §4.1) that the TLS library does not expose.
 
 #![expect(
     clippy::redundant_closure_for_method_calls,

@@ -1,4 +1,4 @@
-//! Lists over all tenants, and the filters of lists.
+//! HTTP tests of the lists across all tenants, and of list filters.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! What is wrong with a request is told by name, and changes nothing.
+//! HTTP tests that an invalid request gets an error naming the cause, and changes nothing.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! The server serves the contract: every operation of it, and nothing else.
+//! HTTP tests that the server serves every operation in the route table, and nothing else.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Every mutation can be tried.
+//! HTTP tests that every write supports `dryRun`, and changes nothing with it.
 
 use api::routes::{Method, operations};
 use node::http::Limits;

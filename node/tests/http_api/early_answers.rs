@@ -1,4 +1,4 @@
-//! A refusal that needs no body reaches a client that is still sending one.
+//! HTTP tests that an early error response reaches a client that is still sending the request body.
 
 use std::convert::Infallible;
 use std::time::Duration;

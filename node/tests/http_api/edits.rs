@@ -1,4 +1,4 @@
-//! Edits over HTTP.
+//! HTTP tests of editing objects with `PATCH`.
 
 use hyper::body::Bytes;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! A node in this process on ports of its own, and a client that sends whatever it is told to.
+//! Test harness: an in-process node on free ports, and an HTTP client that can send arbitrary requests.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What stands in the headers of requests and answers.
+//! HTTP tests of request and response headers.
 
 use std::time::Duration;
 

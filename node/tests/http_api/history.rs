@@ -1,4 +1,4 @@
-//! The past, seen from outside: who held what, and who had an address at a revision or time.
+//! HTTP tests of the allocation history, and of looking up an address at a past revision or time.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The life of a block, seen from outside: leases, grace, returns, reclaims.
+//! HTTP tests of a block's lifecycle: leases, grace periods, returns and reclaims.
 
 use node::http::Limits;
 use serde_json::{Value, json};

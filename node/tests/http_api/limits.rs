@@ -1,4 +1,4 @@
-//! Bounds: what is too much, too slow or too late.
+//! HTTP tests of the server's limits and timeouts: concurrency, request size, slow clients and shutdown.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The HTTP API of one node, over real sockets and a real replica of one.
+//! Integration tests of the HTTP API, over real sockets against a single-node cluster.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

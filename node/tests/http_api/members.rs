@@ -1,4 +1,4 @@
-//! Members over HTTP.
+//! HTTP tests of the cluster membership operations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

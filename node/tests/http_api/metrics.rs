@@ -1,4 +1,4 @@
-//! What a scrape reads after some work.
+//! HTTP tests of the values that `/metrics` reports after some requests.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! What is judged before an operation sees a request: headers, bodies, methods, the encoding of a path.
+//! HTTP tests of the checks made before a handler runs: headers, bodies, methods and path encoding.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Connections that go on on another thread: whoever asks over them notices nothing.
+//! HTTP tests that a client notices nothing when the server moves its connection to another thread.
 
 use http_body_util::Full;
 use hyper::Request;

@@ -1,4 +1,4 @@
-//! What a pool hands to its holders, over HTTP.
+//! HTTP tests of the network configuration that a pool passes to its claims: routes, DNS, MTU and parameters.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Claims from the blocks of a machine, as a CNI plugin asks for them.
+//! HTTP tests of claims with `nodeBlock`, which allocate from a host's own child pools, as the CNI plugin does.
 
 use node::http::Limits;
 use serde_json::{Value, json};

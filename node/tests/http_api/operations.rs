@@ -1,4 +1,4 @@
-//! What the operations do, seen from outside.
+//! HTTP tests of the basic operations on tenants, pools and claims.
 
 use serde_json::{Value, json};
 

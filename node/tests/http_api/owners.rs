@@ -1,4 +1,4 @@
-//! What owners hold, seen from outside.
+//! HTTP tests of releasing and reconciling blocks by owner.
 
 use node::http::Limits;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Pages that are longer than what is read of the state at once.
+//! HTTP tests of list pages that are too long to be read from the state in one step.
 
 use serde_json::{Value, json};
 

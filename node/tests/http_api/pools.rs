@@ -1,4 +1,4 @@
-//! Pools over HTTP: their layout, sharing, and claims that select them.
+//! HTTP tests of pools: their address map, sharing between tenants, and pool selectors.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Search: what is found, in which order, and by whom.
+//! HTTP tests of the text search: matches, their order, and who may see them.
 
 use serde_json::{Value, json};
 

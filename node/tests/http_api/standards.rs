@@ -1,4 +1,4 @@
-//! What any HTTP client or tool counts on.
+//! Tests of standard HTTP behaviour that generic clients rely on, such as `Location`, caching and preconditions.
 
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,4 +1,4 @@
-//! Watches over real sockets.
+//! HTTP tests of watch streams over real sockets.
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ use crate::scalar::NUMBER_MAX;
 pub type HistoryList = List<HistoryFilter, HistoryKey>;
 
 impl HistoryList {
-    /// Parses the query string for the holdings of one tenant, or of all.
+    /// Parses the query string for the history of one tenant, or of all.
     pub fn parse(query: Option<&str>, tenant: Option<&Name>) -> Result<Self, Problem> {
         let parameters = Parameters::of("history_list", query)?;
         let filter = HistoryFilter {
@@ -83,7 +83,7 @@ impl EventList {
 pub struct Lookup {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `space`; `default` where none is stated.
+    /// `space`; `default` if none is stated.
     pub space: Name,
     /// `at`: a revision or a time; the present where neither is stated.
     pub at: Option<Moment>,

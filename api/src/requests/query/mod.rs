@@ -170,7 +170,7 @@ fn require_length_of(family: Family, length: Option<u8>) -> Result<(), Problem> 
 pub struct InSpace {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `space`; `default` where none is stated.
+    /// `space`; `default` if none is stated.
     pub space: Name,
 }
 
@@ -204,7 +204,7 @@ fn space(parameters: &Parameters) -> Result<Name, Problem> {
 pub struct Digest {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `revision`; the latest where none is stated.
+    /// `revision`; the latest if none is stated.
     pub revision: Option<u64>,
 }
 
@@ -237,7 +237,7 @@ pub struct List<F, K> {
 pub trait PageKey: Sized {
     /// As text.
     fn to_text(&self) -> String;
-    /// From text; `None` where it is not a key.
+    /// From text; `None` if it is not a key.
     fn from_text(text: &str) -> Option<Self>;
 }
 

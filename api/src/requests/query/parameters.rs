@@ -104,7 +104,7 @@ impl Parameters {
         }
     }
 
-    /// What makes this list another list, in an order that does not depend on the caller.
+    /// The filters that identify this list, in canonical order.
     pub(super) fn filters(&self) -> Vec<String> {
         let no_filters = [
             "limit",

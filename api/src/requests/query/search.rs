@@ -6,7 +6,7 @@ use super::parameters::Parameters;
 use super::{List, PageKey};
 use crate::problem::Problem;
 
-/// What is looked for: all of these words.
+/// Parameters of a search. The filter is the list of words, all of which must match.
 pub type Search = List<Vec<String>, SearchKey>;
 
 /// The sort key of a search result.
@@ -23,7 +23,7 @@ impl SearchKey {
     pub const INEXACT: u8 = u8::MAX;
 }
 
-/// Most bytes of what is looked for.
+/// Maximum bytes of what is looked for.
 const QUERY_BYTES_MAX: usize = 256;
 
 impl Search {

@@ -1,3 +1,5 @@
+//! Tests of query string parsing: list filters, page tokens, and the errors for invalid parameters.
+
 use std::fmt::Write as _;
 
 use allocator::filter::AllocationKey;

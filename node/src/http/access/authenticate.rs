@@ -1,4 +1,4 @@
-//! Authentication: who the caller is, by a token of ours, a JWT or a client certificate.
+//! Authentication: identifies the caller by an API token, a JWT or a client certificate.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,15 +15,15 @@ use super::token_cache::Identified;
 use super::{Access, Identity, Shown, hash};
 use crate::replica::Consistency;
 
-/// How long somebody who is not known here waits until this node has caught up.
+/// How long a request with an unknown credential waits for this node to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_millis(500);
 /// Longest token that is looked at.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
-/// For how long a connection is known by its last token: so late at most does it get what somebody gave it meanwhile.
+/// How long a connection's identity is cached. Newly granted roles take effect on it after at most this long.
 const KNOWN_MS: u64 = 5_000;
 
 impl Access {
-    /// Who somebody is: looked up once for a connection that shows one token again and again.
+    /// The caller's identity, cached for a connection that repeats the same token.
     pub(super) async fn known(
         &self,
         headers: &HeaderMap,
@@ -53,7 +53,7 @@ impl Access {
         Ok(identity)
     }
 
-    /// Who somebody is, by what he shows.
+    /// Identifies the caller from its token or certificate.
     async fn identify(&self, headers: &HeaderMap, shown: Shown<'_>) -> Result<Identity, Problem> {
         let identity = match bearer_token(headers)? {
             None => self.of_certificate(shown).await?,
@@ -85,10 +85,10 @@ impl Access {
     }
 
     async fn of_token(&self, token: &str) -> Result<Identity, Problem> {
-        // What is said of a token that is not known and of one that is over is the same.
+        // Unknown and expired tokens get the same message.
         let refused = || Problem::unauthenticated("The token is unknown, revoked or expired.");
         let bearer = [Bearer::Token(hash(token))];
-        // Nobody is asked about what cannot be one of ours.
+        // A token that cannot be one of ours is rejected without asking the leader.
         let mut credentials = if is_well_formed(token) {
             self.held(&bearer).await?
         } else {
@@ -122,8 +122,8 @@ impl Access {
         })
     }
 
-    /// The passes of somebody. If none is known here, this node catches up first: his may be a moment old. While it cannot, it
-    /// does not know him, and another node may.
+    /// The caller's credentials. If none is known locally, this node catches up first, since one may have just been created. If it
+    /// cannot, the caller should try another node.
     async fn held(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
         let here = self.held_here(bearers);
         if !here.is_empty() || self.is_open() {

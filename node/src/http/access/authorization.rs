@@ -1,4 +1,4 @@
-//! What let a request in, and how far that still counts when the state is read.
+//! The authorization granted to a request, which is checked again when the request reads the state.
 
 use std::sync::Arc;
 
@@ -14,23 +14,23 @@ use super::Identity;
 /// A revision that never comes.
 const NEVER: u64 = u64::MAX;
 
-/// What let a request in.
+/// The authorization of a request.
 #[derive(Debug, Clone, Default)]
 pub(in crate::http) struct Admitted {
     pub(in crate::http) identity: Option<Arc<Identity>>,
     /// For the state machine; `None` while access control is off.
     pub(in crate::http) credential: Option<PresentedCredential>,
-    /// The tenant for which the pass was shown.
+    /// The tenant for which the credential was presented.
     pub(super) tenant: Option<Name>,
     /// How stale the state may be that this request reads, whatever the caller accepts.
     pub(in crate::http) staleness_ms_max: Option<u64>,
 }
 
 impl Admitted {
-    /// Looks at the pass again, in a state that may be newer than the one that let the request in.
+    /// Checks the credential again, in a state that may be newer than the one that authorized the request.
     ///
     /// # Errors
-    /// `unauthenticated` if it was revoked; `tenant_not_found` if its role has ended with its tenant.
+    /// `unauthenticated` if it was revoked; `tenant_not_found` if its role ended with its tenant.
     pub(in crate::http) fn require_standing(&self, applied: &AppliedState) -> Result<(), Problem> {
         let Some(identity) = self.identity.as_ref().filter(|_| applied.is_closed()) else {
             return Ok(());
@@ -63,7 +63,7 @@ impl Admitted {
             .unwrap_or(NEVER)
     }
 
-    /// Takes third tenants out of refusals. Users of a shared pool know its owner, and not each other.
+    /// Removes other tenants' names from rejections. Users of a shared pool know its owner, but not each other.
     pub(in crate::http) fn conceal(&self, result: &mut Result<Outcome, Rejection>) {
         match result {
             Ok(Outcome::Batch(results)) => results.iter_mut().for_each(|one| self.conceal(one)),
@@ -94,7 +94,7 @@ impl Admitted {
     }
 }
 
-/// A tenant that somebody may not see is answered like one that does not exist.
+/// A tenant that the caller may not see is reported as not found.
 pub(super) fn hidden(tenant: &Name, revision: u64) -> Problem {
     let tenant = tenant.clone();
     Problem::from_rejection(

@@ -1,4 +1,4 @@
-//! The issuers of identities that a node is told of.
+//! Parses `--jwt-issuer`, the configuration of a trusted external token issuer.
 
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -13,12 +13,12 @@ use crate::fetch::Origin;
 pub struct Issuer {
     /// As its tokens name it.
     pub(super) name: String,
-    /// Whom the tokens are for: one of these.
+    /// The accepted audiences.
     pub(super) audiences: Vec<String>,
     pub(super) keys: KeySource,
-    /// The authority of its address; by default those that this machine trusts.
+    /// The CA for its URL. Defaults to the system's root certificates.
     pub(super) authority: Option<PathBuf>,
-    /// A token that its address asks for.
+    /// A file with the bearer token that its URL requires.
     pub(super) token: Option<PathBuf>,
     /// The claim that has the groups: a name, or a path with dots.
     pub(super) groups: String,
@@ -33,10 +33,10 @@ pub(super) enum KeySource {
     Url(String),
 }
 
-/// The text is no issuer.
+/// Why a `--jwt-issuer` value is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidIssuer {
-    /// Nobody would know whom its tokens are for.
+    /// The audience is missing.
     #[error("`{0}` has no audience; add `,audience=ipamd`, and issue tokens for that audience")]
     NoAudience(String),
     /// The keys have to come from somewhere safe.
@@ -87,7 +87,7 @@ impl FromStr for Issuer {
     }
 }
 
-/// Nobody on the way can change what an address answers: it is one of https, or on this machine.
+/// Whether a URL is safe from tampering in transit: it uses https, or is on this host.
 pub(super) fn is_safe(address: &str) -> bool {
     Origin::of(address).is_some_and(|origin| origin.is_safe())
 }

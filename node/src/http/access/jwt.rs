@@ -1,4 +1,4 @@
-//! Tokens of others: JWTs of the issuers that a node was told of.
+//! Verifies JWTs from the configured external issuers, and matches their subjects and groups to role bindings.
 
 use std::path::Path;
 
@@ -16,11 +16,11 @@ use super::issuer::Issuer;
 use super::keys::{Keys, Undecided};
 use super::signature;
 
-/// So much may the clocks of issuer and node differ, in seconds.
+/// The clock skew allowed between issuer and node, in seconds.
 const CLOCKS_DIFFER: u64 = 30;
 const UNREADABLE: &str = "it is malformed";
 
-/// Who somebody is, by the word of an issuer.
+/// The identity in a verified JWT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Proved {
     issuer: Box<str>,
@@ -28,7 +28,7 @@ pub(super) struct Proved {
     groups: Vec<Box<str>>,
     /// The claim in which the groups were looked for.
     groups_claim: Box<str>,
-    /// The machine on which the pod runs that has the token.
+    /// The Kubernetes node that runs the token's pod.
     pub(super) node: Option<Name>,
     pub(super) ends_at_ms: u64,
 }
@@ -43,7 +43,7 @@ impl Proved {
         ))
     }
 
-    /// For whom a binding may be.
+    /// The subject and groups that a binding may match.
     pub(super) fn bearers(&self) -> impl Iterator<Item = Bearer> {
         let identity = |name: &str| Identity {
             issuer: self.issuer.clone(),
@@ -75,7 +75,7 @@ struct OfIssuer {
     iss: String,
 }
 
-/// See the module.
+/// The configured JWT issuers with their keys.
 #[derive(Debug)]
 pub(super) struct Issuers(Vec<(Issuer, Keys)>);
 
@@ -86,7 +86,7 @@ impl Issuers {
         Self(issuers.into_iter().map(with_keys).collect())
     }
 
-    /// Keeps up with their keys, for as long as it is polled.
+    /// Refreshes their keys for as long as it is polled.
     pub(super) async fn keep_up(&self) {
         join_all(self.0.iter().map(|(_, keys)| keys.keep_up())).await;
     }

@@ -1,4 +1,4 @@
-//! An issuer's last key set on disk, for a node that restarts while the issuer is unreachable.
+//! Caches a JWT issuer's last key set on disk, for a node that restarts while the issuer is unreachable.
 
 use std::fs;
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! The signing keys of an issuer: refreshed periodically, and kept while it is unreachable.
+//! The signing keys of a JWT issuer: refreshed periodically, and kept while the issuer is unreachable.
 
 use std::path::Path;
 use std::time::Duration;
@@ -50,7 +50,7 @@ struct Known {
     problem: Option<String>,
 }
 
-/// See the module.
+/// The current signing keys of one issuer.
 #[derive(Debug)]
 pub(super) struct Keys {
     issuer: Issuer,

@@ -1,4 +1,4 @@
-//! The warning for a change that leaves the cluster without an administrator.
+//! Warns when a revocation or deletion removes the cluster's last admin credential.
 
 use allocator::access::{CredentialKind, CredentialSpec, CredentialView, Permission};
 use raft_store::AppliedState;

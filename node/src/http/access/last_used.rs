@@ -1,4 +1,4 @@
-//! When passes were last used: noted to the hour, so that no request costs a write.
+//! Records when each token or binding was last used, to the hour, so that requests do not each cost a write.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const HOUR_MS: u64 = 3_600_000;
 const EVERY: Duration = Duration::from_mins(1);
 const USES_MAX: usize = 1_000;
 
-/// Uses that the state does not know of yet, by the number of the pass.
+/// Uses that are not yet recorded in the state, by credential id.
 #[derive(Debug, Default)]
 pub(super) struct LastUsed(Mutex<BTreeMap<u64, u64>>);
 
@@ -35,7 +35,7 @@ impl LastUsed {
         }
     }
 
-    /// Has them noted, for as long as it is polled.
+    /// Writes them to the log periodically, for as long as it is polled.
     pub(super) async fn note(&self, replica: &Replica) {
         loop {
             sleep(EVERY).await;

@@ -1,10 +1,10 @@
-//! Who asks, and whether he may.
+//! Access control for the HTTP API: authenticates each request and checks its permissions.
 //!
-//! 1. While access control is on, nobody reaches a handler without a pass that covers the operation. Since the state knows that
-//!    it is on, every node enforces it, whatever it was started with.
-//! 2. What a caller may not see is answered as if it were not there.
-//! 3. A write is looked at once more by the state machine, so that one of a revoked pass is done on no node.
-//! 4. No secret stands in a log, an error, a metric or a `Debug`.
+//! 1. While access control is enabled, no request reaches a handler without a credential that permits the operation. The setting is
+//!    part of the replicated state, so every node enforces it regardless of its flags.
+//! 2. Objects that the caller may not see are reported as not found.
+//! 3. The state machine checks each write's credential again, so no node applies a write whose credential was revoked.
+//! 4. No secret appears in a log, an error, a metric or `Debug` output.
 
 mod authenticate;
 mod authorization;
@@ -53,7 +53,7 @@ use crate::replica::Replica;
 use crate::replica::active_tenants::Party;
 use crate::tls::Keys;
 
-/// A token of ours begins so, which scanners for secrets look for: then 64 hex digits follow.
+/// The prefix of an API token, for secret scanners. It is followed by 64 hex digits.
 const TOKEN_PREFIX: &str = "ipam_";
 /// How many requests wait at once for this node to catch up. They have no place among the requests in flight.
 const CATCHING_UP_MAX: usize = 256;
@@ -61,14 +61,14 @@ const CATCHING_UP_MAX: usize = 256;
 /// is cut off does not learn of revocations.
 const ADMIN_STALENESS_MS_MAX: u64 = 3_000;
 
-/// What a node is told of those who ask.
+/// The access control configuration of a node.
 #[derive(Debug, Clone, Default)]
 pub struct AccessOptions {
-    /// Whose tokens count beside our own.
+    /// The issuers whose JWTs are accepted in addition to API tokens.
     pub issuers: Vec<Issuer>,
     /// The first administrator's token, with which access control begins.
     pub first_token: Option<TokenHash>,
-    /// Where a new one is looked for when all are lost.
+    /// Where to look for `new-admin-token`.
     pub data_dir: Option<std::path::PathBuf>,
     /// The certificates of the ports that have TLS.
     pub certificates: Vec<Arc<Keys>>,
@@ -78,7 +78,7 @@ pub struct AccessOptions {
     pub staleness_ms_max: Option<u64>,
 }
 
-/// See the module.
+/// Authenticates and authorizes requests.
 #[derive(Debug)]
 pub(super) struct Access {
     env: Arc<dyn Env>,
@@ -93,19 +93,19 @@ pub(super) struct Access {
     staleness_ms_max: Option<u64>,
 }
 
-/// Somebody who has proved who he is.
+/// An authenticated caller.
 #[derive(Debug, Clone)]
 pub(super) struct Identity {
-    /// As history and audit write it.
+    /// The caller's name in the history and the audit log.
     pub(super) actor: Box<str>,
     credentials: Vec<Held>,
-    /// The machine that his token names.
+    /// The host that the caller's token names.
     node: Option<Name>,
-    /// When what he has shown ends, in wall time.
+    /// When the caller's token or certificate expires, in wall time.
     pub(super) ends_at_ms: Option<u64>,
 }
 
-/// What a connection shows beside the headers of a request.
+/// The client certificate of a request's connection.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Shown<'a> {
     /// The common name of its certificate.
@@ -116,25 +116,25 @@ pub(super) struct Shown<'a> {
 }
 
 impl Identity {
-    /// All that he may do.
+    /// All of the caller's roles.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.credentials
             .iter()
             .flat_map(|credential| &credential.spec.grants)
     }
 
-    /// The tenants that he sees; `None` for all.
+    /// The tenants that the caller may see; `None` for all.
     pub(super) fn tenants(&self) -> Option<BTreeSet<&Name>> {
         self.grants().map(Grant::tenant).collect()
     }
 
-    /// He has a role in that tenant.
+    /// Whether the caller has a role in that tenant.
     fn sees(&self, tenant: &Name) -> bool {
         let mut tenants = self.grants().map(Grant::tenant);
         tenants.any(|own| own.is_none_or(|own| own == tenant))
     }
 
-    /// Whose share of the requests in flight he uses. The machines of one service account have one each.
+    /// The key of the caller's share of concurrent requests. Each host of a service account has its own.
     pub(super) fn party(&self) -> Party {
         Party::of((&self.actor, self.node.as_ref().map(Name::as_str)))
     }
@@ -163,7 +163,7 @@ impl Access {
         }
     }
 
-    /// Keeps up with issuers, makes the first token and notes uses, for as long as it is polled.
+    /// Refreshes issuers' keys, creates the bootstrap token and records token use, for as long as it is polled.
     pub(super) async fn upkeep(&self) {
         let issuers = async {
             // Keys are saved in the data directory, which must stay empty until the node has joined.
@@ -225,18 +225,18 @@ impl Access {
         })
     }
 
-    /// Somebody who has no pass is let in.
+    /// Whether anonymous requests are accepted.
     pub(super) fn is_open(&self) -> bool {
         !self.replica.applied().is_closed()
     }
 
-    /// A backup has come without its tokens, and the first one is on its way.
+    /// Whether the cluster was restored without its tokens, and the bootstrap token is not created yet.
     pub(super) fn is_token_due(&self) -> bool {
         let applied = self.replica.applied();
         self.first_token.is_given() && applied.read(State::awaits_first_token)
     }
 
-    /// Nobody is let in before access control has begun.
+    /// Whether requests are refused until access control is enabled.
     pub(super) fn is_awaited(&self) -> bool {
         self.is_open() && self.first_token.is_awaited() && !self.awaits_upgrade()
     }
@@ -246,10 +246,10 @@ impl Access {
         self.first_token.awaits_upgrade(&self.replica)
     }
 
-    /// Lets a request in, or says why not. Who asks is noted in either case, if he is known.
+    /// Authenticates and authorizes a request. The caller, if identified, is recorded even on failure.
     ///
     /// # Errors
-    /// `unauthenticated`, `forbidden`, `tenant_not_found`; `no_leader` where access control is about to begin.
+    /// `unauthenticated`, `forbidden`, `tenant_not_found`; `no_leader` if access control is about to be enabled.
     pub(super) async fn admit(
         &self,
         headers: &HeaderMap,
@@ -299,7 +299,7 @@ impl Access {
         if !self.awaits_upgrade() {
             return Err(waiting());
         }
-        // A node that replays an old log must not take its past for the present.
+        // A node that is replaying an old log must not treat that state as current.
         self.catch_up().await?;
         if !self.awaits_upgrade() {
             return Err(waiting());
@@ -317,7 +317,7 @@ impl Access {
         })
     }
 
-    /// The pass that covers it.
+    /// The credential that permits the request.
     fn covering(
         &self,
         identity: &Identity,
@@ -341,7 +341,7 @@ impl Access {
                     let node = grant.node.as_ref().or(identity.node.as_ref());
                     tenant == Some(&grant.tenant)
                         && node.is_some_and(|node| {
-                            // Of a write the state machine decides.
+                            // For a write, the state machine decides.
                             permission != Permission::Read
                                 || question.is_of_node(grant, node, self.replica.applied())
                         })
@@ -358,7 +358,7 @@ impl Access {
         Err(Problem::forbidden(permission.role(), tenant))
     }
 
-    /// A new token, and what is kept of it.
+    /// Generates a token, and returns it with its hash.
     pub(super) fn draw(&self) -> (String, TokenHash) {
         let (one, two) = (self.env.random_u128(), self.env.random_u128());
         let token = format!("{TOKEN_PREFIX}{one:032x}{two:032x}");
@@ -372,7 +372,7 @@ impl Access {
     }
 }
 
-/// What is kept of a token.
+/// The hash of a token, which is all that is stored.
 pub(super) fn hash(token: &str) -> TokenHash {
     let digest = digest::digest(&digest::SHA256, token.as_bytes());
     let mut hash = [0; 32];

@@ -1,10 +1,10 @@
-//! What a machine may look at: its own claims, and the pools that it takes from.
+//! Read permissions of the `node` role: a host may read its own claims and the pools that it allocates from.
 
 use allocator::access::{NodeGrant, is_of_node};
 use allocator::name::{Name, Owner};
 use raft_store::AppliedState;
 
-/// What a request asks, as far as that decides who may.
+/// The parts of a request that determine its authorization.
 #[derive(Debug)]
 pub(in crate::http) struct Question<'a> {
     /// The operation's id.
@@ -18,7 +18,7 @@ pub(in crate::http) struct Question<'a> {
 }
 
 impl Question<'_> {
-    /// It is about what the machine has.
+    /// Whether the request concerns only what the host owns or allocates from.
     pub(super) fn is_of_node(
         &self,
         grant: &NodeGrant,

@@ -1,8 +1,8 @@
-//! `new-admin-token`: a file in a node's data directory becomes an administrator's token, once.
+//! Recovery of admin access: the file `new-admin-token` in a node's data directory becomes an admin token, once.
 //!
-//! Any node takes the file, since an operator without a token cannot ask which one leads. From
-//! state version 4 on the state remembers the token, so that a copy on another node cannot revive
-//! it. Before that, a file that may have been waiting for some time is not used.
+//! Any node accepts the file, because an operator without a token cannot find out which node is the leader. From state version 4
+//! on, the state remembers the token, so a copy on another node cannot revive it after revocation. With earlier versions, a file
+//! that may have been waiting for some time is not used.
 
 use std::fs;
 use std::path::Path;

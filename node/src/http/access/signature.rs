@@ -1,4 +1,4 @@
-//! Signatures of tokens, calculated by ring as those of TLS are.
+//! JWT signature verification with ring, the same cryptography library that TLS uses.
 
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error, ErrorKind};
@@ -6,7 +6,7 @@ use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature as ring;
 
-/// What counts. None of them is one whose key both sides have.
+/// The accepted algorithms. None is symmetric.
 pub(super) const ALGORITHMS: [Algorithm; 9] = [
     Algorithm::RS256,
     Algorithm::RS384,
@@ -25,7 +25,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Has tokens checked here; done once a process.
+/// Installs this verifier for `jsonwebtoken`, once per process.
 pub(super) fn install() {
     PROVIDER.install_default().ok();
 }

@@ -1,4 +1,4 @@
-//! Who a connection was by its last token, which most send with each request.
+//! Caches the identity behind a connection's last bearer token, since most clients send the same token with every request.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,15 +8,15 @@ use parking_lot::Mutex;
 
 use super::Identity;
 
-/// See the module.
+/// The identity behind a connection's last token.
 #[derive(Default)]
 pub(in crate::http) struct TokenCache(Mutex<Option<Identified>>);
 
-/// Somebody, and by what he was known.
+/// An identity, and the token that proved it.
 #[derive(Clone)]
 pub(super) struct Identified {
     pub(super) token: HeaderValue,
-    /// Nobody has lost anything since.
+    /// The entry is valid only while this is unchanged: it changes when any caller loses access.
     pub(super) epoch: (u64, u64),
     /// Wall time.
     pub(super) at_ms: u64,
@@ -30,7 +30,7 @@ impl fmt::Debug for TokenCache {
 }
 
 impl TokenCache {
-    /// Who it was, if it is the same one.
+    /// The cached identity, if the token is the same.
     pub(super) fn identified(&self, token: &HeaderValue) -> Option<Identified> {
         let identified = self.0.lock();
         identified

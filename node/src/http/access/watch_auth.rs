@@ -1,4 +1,4 @@
-//! What let a watch in, looked at again as long as it lasts.
+//! Rechecks a watch's authorization for as long as it is open, so that a revoked or expired credential ends it.
 
 use std::future::pending;
 use std::time::Duration;
@@ -8,19 +8,19 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Admitted;
 
-/// See the module.
+/// The authorization of an open watch.
 #[derive(Debug)]
 pub(in crate::http) struct WatchAuth {
     admitted: Admitted,
     ends: Option<Instant>,
-    /// `None` at first: the pass may have gone while the request waited.
+    /// `None` at first: the credential may have been revoked while the request waited.
     looked: Option<(u64, u64)>,
 }
 
 impl WatchAuth {
     pub(in crate::http) fn of(admitted: &Admitted, wall_ms: u64) -> Self {
         let identity = admitted.identity.as_ref();
-        // While access control is off, nothing depends on what somebody shows.
+        // While access control is off, credentials do not matter.
         let ends_at_ms = identity
             .filter(|_| admitted.credential.is_some())
             .and_then(|identity| identity.ends_at_ms);
@@ -32,7 +32,7 @@ impl WatchAuth {
         }
     }
 
-    /// It still counts here.
+    /// Whether the watch is still authorized.
     pub(in crate::http) fn holds(&mut self, applied: &AppliedState) -> bool {
         if self.admitted.credential.is_none() {
             return !applied.is_closed();
@@ -47,7 +47,7 @@ impl WatchAuth {
         self.ends.is_none_or(|end| end > Instant::now())
     }
 
-    /// Ends when it ends by itself, which may be never.
+    /// Resolves when the credential expires, which may be never.
     pub(in crate::http) async fn end(&self) {
         match self.ends {
             Some(end) => sleep_until(end).await,

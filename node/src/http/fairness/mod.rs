@@ -1,12 +1,13 @@
-//! Places among the requests in flight, divided between tenants and between their tokens.
+//! Fair sharing and rate limiting: divides the slots for concurrent requests between tenants, and between a tenant's tokens.
 //!
-//! 1. A tenant or token that is alone may have all places. As soon as another asks, too, each has at most its share. More of
-//!    its requests wait, and hold no place of a neighbour while they do.
-//! 2. Each may be given a rate. What comes above it is refused at once. What a token's rate refuses costs its tenant nothing.
-//! 3. Only requests that were let in come here: a stranger takes nothing from the tenant that he names.
-//! 4. Requests without a tenant, such as a look at the cluster's status, have one share together. They take nobody's places away.
+//! 1. A tenant or token that is alone may use all slots. Once another is active, each gets at most its share. Its further requests
+//!    wait without holding a slot.
+//! 2. Each may have a rate limit. Requests above it are rejected at once. A request rejected by a token's limit does not count
+//!    against its tenant's.
+//! 3. Only authorized requests get here, so an unauthenticated caller cannot use up a tenant's share.
+//! 4. Requests without a tenant, such as the cluster status, have one share together. They do not reduce the others' shares.
 //!
-//! A subject of another issuer, each machine of that subject, and a certificate count as a token.
+//! An external subject, each host of that subject, and a client certificate each count as a token.
 
 mod shares;
 
@@ -19,26 +20,26 @@ use self::shares::{Flooded, Shares};
 use super::Limits;
 use crate::replica::active_tenants::{ActiveTenants, ActiveTenantsByNode, Party};
 
-/// What one of several may have of the requests in flight. More of them would not be done sooner, and whoever asks once would
-/// wait behind them.
+/// The share of concurrent requests for one of several active parties. More would not finish sooner, and would delay occasional
+/// clients.
 const SHARES: usize = 128;
 const SHARE_MIN: usize = 8;
-/// Places above a tenant's share for its tokens that have none, since one token can fill the share.
+/// Extra slots above a tenant's share for its tokens that have none, since one token can fill the share.
 const SPARE: usize = 2;
-/// How long a request waits for a place.
+/// How long a request waits for a slot.
 pub(super) const WAIT: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// The shares and rate limits of tenants and tokens.
 #[derive(Debug)]
 pub(super) struct Fairness {
     share: usize,
     tenants: Shares,
     tokens: Shares,
-    /// Who else is there, at any node.
+    /// The active tenants and tokens on all nodes.
     crowds: Arc<ActiveTenantsByNode>,
 }
 
-/// A place, free again when it is dropped.
+/// A slot for one request, released on drop.
 #[derive(Debug)]
 pub(super) struct Permit<'a> {
     tenant: shares::Permit<'a>,
@@ -46,7 +47,7 @@ pub(super) struct Permit<'a> {
 }
 
 impl Permit<'_> {
-    /// If the node is full, a neighbour has filled it beyond its share.
+    /// Whether the request is entitled to a slot even on a full node, because another party exceeds its share.
     pub(super) fn is_owed(&self) -> bool {
         self.tenant.is_owed || self.token.as_ref().is_some_and(|token| token.is_owed)
     }
@@ -63,7 +64,7 @@ impl Fairness {
         }
     }
 
-    /// A place for a request, as soon as there is one.
+    /// Waits for a slot for a request.
     pub(super) async fn place(
         &self,
         tenant: Option<&str>,

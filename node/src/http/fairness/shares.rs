@@ -1,4 +1,4 @@
-//! Requests in flight and their rate, counted for each party: a tenant, or a token.
+//! Counts concurrent requests and the request rate for each tenant or token, to enforce its share and rate limit.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::replica::active_tenants::Party;
 
-/// So many parties are remembered without a look at whether they need be.
+/// Idle accounts are not pruned below this number of parties.
 const PARTIES_MIN: usize = 64;
 
-/// See the module.
+/// The accounts of all parties of one kind.
 #[derive(Debug)]
 pub(super) struct Shares {
     share: usize,
@@ -25,16 +25,16 @@ pub(super) struct Shares {
 #[derive(Debug, Default)]
 struct Known {
     accounts: HashMap<Party, Account>,
-    /// At this number the accounts are looked through for those that may be forgotten.
+    /// Idle accounts are pruned when there are this many.
     full: usize,
-    /// Places that are held above a share, by all parties together.
+    /// Slots held above a share, by all parties together.
     borrowed: usize,
 }
 
 #[derive(Debug)]
 struct Account {
     in_flight: usize,
-    /// All that it asked for up to now is paid for at this time.
+    /// The time at which its rate allowance covers all its requests so far.
     paid_at: Instant,
     freed: Arc<Notify>,
 }
@@ -47,7 +47,7 @@ impl Account {
     }
 }
 
-/// A place, free again when it is dropped.
+/// A slot for one request, released on drop.
 #[derive(Debug)]
 pub(super) struct Permit<'a> {
     shares: &'a Shares,
@@ -58,7 +58,7 @@ pub(super) struct Permit<'a> {
     pub(super) is_owed: bool,
 }
 
-/// There is no place for the request.
+/// There is no slot for the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::http) struct Flooded;
 
@@ -76,7 +76,7 @@ impl Shares {
         }
     }
 
-    /// A place, as soon as the party has fewer than `most` says at that time.
+    /// Waits until the party has fewer requests in flight than `most` currently returns.
     pub(super) async fn place(
         &self,
         party: Party,
@@ -90,7 +90,7 @@ impl Shares {
                 Taken::Permit(place) => return Ok(place),
                 Taken::WaitFor(freed) => freed,
             };
-            // In a box, so that the others do not carry it along.
+            // Boxed, to keep the future of other requests small.
             let is_free = Box::pin(timeout_at(until, freed.notified())).await;
             is_free.map_err(|_| Flooded)?;
             let now = Instant::now();
@@ -117,7 +117,7 @@ impl Shares {
             freed: Arc::default(),
         });
         if let Some(rate) = rate {
-            // A second's worth may come at once.
+            // Allow a burst of one second's worth.
             let paid_at = account.paid_at.max(now) + Duration::from_secs(1) / rate;
             if paid_at > now + Duration::from_secs(1) {
                 return Err(Flooded);
@@ -128,7 +128,7 @@ impl Shares {
             return Ok(Taken::WaitFor(Arc::clone(&account.freed)));
         }
         account.in_flight += 1;
-        // Of several that were freed at once a waiting one may have heard only of the first.
+        // If several slots were freed at once, a waiter may have been woken only for the first.
         if account.in_flight < most {
             account.freed.notify_one();
         }

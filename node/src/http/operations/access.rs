@@ -1,4 +1,4 @@
-//! Tokens, bindings, who somebody is, and who did what.
+//! HTTP handlers for access control: tokens, role bindings and the caller's identity.
 
 use allocator::access::CredentialKind;
 use allocator::answer::Outcome;

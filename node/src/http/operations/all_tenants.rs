@@ -1,4 +1,4 @@
-//! Lists over all tenants, for one who may see them all.
+//! HTTP handlers that list pools, claims and allocations across all tenants.
 
 use allocator::State;
 use allocator::filter::TenantKey;

@@ -1,4 +1,4 @@
-//! Allocations: what is held, by claims, child pools and reservations.
+//! HTTP handlers for allocations: the blocks held by claims, child pools and reservations.
 
 use api::problem::{Problem, Viewer};
 use api::requests::query::{AllocationList, Consistency, InSpace, Mutation};

@@ -1,4 +1,4 @@
-//! The state as a file.
+//! The HTTP handler that streams a backup of the cluster's state.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! Batches of claims and releases.
+//! The HTTP handler for batches of claims and releases.
 
 use allocator::answer::Outcome;
 use allocator::command::{Command, Operation};

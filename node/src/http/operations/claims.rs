@@ -1,4 +1,4 @@
-//! Claims: the main job.
+//! HTTP handlers that create, read, edit, renew and release claims.
 
 use std::cell::Cell;
 
@@ -136,7 +136,7 @@ pub(super) async fn claim_renew(server: &Server, mut call: Call) -> Answered {
     written.reply(Viewer::Tenant(&tenant))
 }
 
-/// The command, and its name where that is drawn here: whoever sent it does not know it.
+/// The command, and its name if the server generated it, since the client does not know that name.
 fn named(
     server: &Server,
     body: &[u8],

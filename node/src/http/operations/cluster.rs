@@ -1,4 +1,4 @@
-//! The cluster: its members, and the digest of the state.
+//! HTTP handlers for cluster administration: status, membership changes, upgrades and the state digest.
 
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, Reading};
@@ -99,8 +99,8 @@ async fn changed(
     done.map_err(|error| refused(server, &error))
 }
 
-/// What is to be done when a node that was alone has got company: one that is named alone forms a
-/// new cluster should its directory be lost.
+/// The operator's next step when a single-node cluster grows: a node that lists only itself would form a new cluster if it lost its
+/// data directory.
 fn note_to_grow(members: &[MemberStatus]) -> Option<String> {
     let [first, second] = members else {
         return None;
@@ -125,7 +125,7 @@ pub(super) async fn member_remove(server: &Server, call: Call) -> Answered {
     Ok(cluster(server, &status, None))
 }
 
-/// Has a member lead.
+/// Transfers leadership to a member.
 pub(super) async fn member_lead(server: &Server, call: Call) -> Answered {
     let id = path::member_id(call.path("id"))?;
     let Mutation { dry_run } = Mutation::parse(call.query())?;
@@ -135,7 +135,7 @@ pub(super) async fn member_lead(server: &Server, call: Call) -> Answered {
     Ok(cluster(server, &replica.status(), None))
 }
 
-/// Has a member make its state anew, or says how far it is.
+/// Starts rebuilding a member's state, or reports the progress.
 pub(super) async fn member_rebuild(server: &Server, call: Call) -> Answered {
     let id = path::member_id(call.path("id"))?;
     let Mutation { dry_run } = Mutation::parse(call.query())?;
@@ -181,7 +181,7 @@ fn cluster(server: &Server, status: &ClusterStatus, staleness_ms: Option<u64>) -
     )
 }
 
-/// Moves the log's clock, where the operator lets tests do that.
+/// Moves the replicated clock, where the operator lets tests do that.
 pub(super) async fn clock_advance(server: &Server, mut call: Call) -> Answered {
     let Mutation { dry_run } = Mutation::parse(call.query())?;
     let body = call.body(server.limits()).await?;

@@ -1,4 +1,4 @@
-//! The contract, for programs and for people.
+//! HTTP handlers for the API documentation: `/openapi.json` and `/docs`.
 
 use std::sync::LazyLock;
 
@@ -10,7 +10,7 @@ use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue};
 use crate::http::answer::{self, Answered};
 use crate::http::call::Call;
 
-/// Nothing is loaded, from here or elsewhere, but the page's own style.
+/// A content security policy that allows only the page's inline style.
 const NOTHING_LOADED: HeaderValue =
     HeaderValue::from_static("default-src 'none'; style-src 'unsafe-inline'");
 

@@ -1,4 +1,4 @@
-//! Events for an archive.
+//! The HTTP handler for `GET /v1/events`, the paginated event feed that archives read.
 
 use allocator::State;
 use api::problem::{Problem, Viewer};

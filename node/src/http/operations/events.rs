@@ -1,4 +1,4 @@
-//! Events, as a stream for whoever watches.
+//! HTTP handlers that open a watch, a stream of server-sent events.
 
 use allocator::answer::Rejection;
 use allocator::name::Name;
@@ -34,7 +34,7 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
     }
     let granted = ready(server, call, Reading::default()).await?;
     let applied = server.replica().applied();
-    // One that goes on is told the end of a tenant, too, and may know more than this node does.
+    // A resumed watch also receives the tenant's deletion, and may be ahead of this node.
     let (after, there, kept) = applied.read(|state| {
         let hidden = call.admitted.sees_from(state).checked_sub(1);
         let after = asked.unwrap_or_else(|| state.events_end());
@@ -77,7 +77,7 @@ async fn watch(server: &Server, call: &Call, tenant: Option<&Name>) -> Answered 
     };
     stamp.write(headers);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // A proxy that gathers events before it passes them on would keep them from being told in time.
+    // A buffering proxy would delay the events.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }

@@ -1,4 +1,4 @@
-//! Whether the node works, and what it counts.
+//! HTTP handlers for `/livez`, `/readyz` and `/metrics`.
 
 use api::requests::query::none;
 use api::views::Health;

@@ -1,4 +1,4 @@
-//! The history of allocations, and the audit log.
+//! HTTP handlers for the allocation history and the audit log.
 
 use allocator::State;
 use allocator::answer::Rejection;

@@ -1,4 +1,4 @@
-//! Who has an address, or had it.
+//! The HTTP handler that looks up who holds an address, now or at a past revision or time.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ pub(super) async fn lookup_show(server: &Server, call: Call) -> Answered {
     Ok(answer::json(StatusCode::OK, &document, stamp))
 }
 
-/// Most pools among which other spaces are looked for, and most of these that are shown.
+/// Maximum pools among which other spaces are looked for, and most of these that are shown.
 const ELSEWHERE_MAX: (usize, usize) = (64, 16);
 
 /// The same address in the tenant's other spaces.

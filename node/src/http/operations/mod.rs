@@ -1,5 +1,5 @@
-//! What serves each operation of the API: a file for each resource, a function for each operation, in three beats. Nothing is
-//! decided here.
+//! The HTTP handlers: one file per resource and one function per operation. Each decodes the request, calls the replica and encodes
+//! the result; policy is decided elsewhere.
 
 mod access;
 mod all_tenants;

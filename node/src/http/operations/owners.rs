@@ -1,4 +1,4 @@
-//! What is done to all that an owner holds.
+//! HTTP handlers that release an owner's blocks in bulk, and reconcile a list of live owners.
 
 use api::problem::Viewer;
 use api::requests::query::Mutation;

@@ -1,4 +1,4 @@
-//! Pools.
+//! HTTP handlers that create, read, edit and delete pools.
 
 use allocator::command::Command;
 use api::headers::IF_REVISION;

@@ -1,4 +1,4 @@
-//! The recovery after a restore.
+//! HTTP handlers for the recovery after a restore from backup: status, hosts' reports and reopening pools.
 
 use allocator::command::Command;
 use api::problem::Viewer;

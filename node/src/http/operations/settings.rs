@@ -1,4 +1,4 @@
-//! The cluster's settings.
+//! HTTP handlers that show and edit the cluster-wide settings.
 
 use api::problem::Viewer;
 use api::requests::SettingsPatch;

@@ -1,4 +1,4 @@
-//! Tenants.
+//! HTTP handlers that create, read, edit and delete tenants.
 
 use allocator::command::Command;
 use api::headers::IF_REVISION;

@@ -1,4 +1,4 @@
-//! Sets the cluster's wall time back.
+//! The HTTP handler that corrects the cluster's wall time when it is ahead of the hosts' clocks.
 
 use allocator::command::Command;
 use api::problem::{Problem, Viewer};

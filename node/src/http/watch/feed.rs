@@ -1,10 +1,10 @@
-//! The newest events, read from the state once for all who watch.
+//! The shared event buffer for watches: the newest events are read from the state once for all watchers.
 //!
-//! 1. The window is a run of events without a gap. Whoever is behind it reads the ring itself, a page
-//!    at a time and when it has room for it: no reader, however slow, has anything kept for it.
-//! 2. While nobody watches, nothing is read.
-//! 3. A few watchers are told at once. Many are told one after the other, each once in a [`ROUND`]: telling a watcher costs as much
-//!    for one event as for many, and no request is to wait for all of them.
+//! 1. The buffer is a contiguous window of events. A watcher that is behind it reads the event history directly, a page at a time
+//!    and at its own pace, so nothing is buffered for a slow reader.
+//! 2. Nothing is read while there are no watchers.
+//! 3. A few watchers are notified at once. Many are notified in turn, each once per [`ROUND`]: a notification costs the same for
+//!    one event as for many, and no request should wait for all of them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -27,14 +27,14 @@ const STEP: Duration = Duration::from_millis(4);
 /// How long a round lasts, and from how many watchers on there are any.
 const ROUND: Duration = Duration::from_millis(45);
 const MANY: usize = 64;
-/// Most events read under one hold of the state's lock.
+/// Maximum events read under one hold of the state's lock.
 pub(super) const READ_EVENTS: usize = 128;
 /// Events from which on a page of the window is full.
 const PAGE_EVENTS: usize = 256;
 /// Pages in the window: what a watcher may lie behind without reading by itself.
 const PAGES_MAX: usize = 32;
 
-/// See the module.
+/// The window of recent events, and the positions of the watchers.
 #[derive(Debug)]
 pub(in crate::http) struct Feed {
     window: Mutex<Window>,
@@ -53,7 +53,7 @@ pub(in crate::http) struct Feed {
 #[derive(Debug)]
 struct Window {
     pages: VecDeque<Arc<Page>>,
-    /// It has all events behind this place …
+    /// The window has all events after this position …
     start: EventId,
     /// … up to this one.
     end: EventId,
@@ -66,18 +66,18 @@ struct Positions {
     revisions: BTreeMap<u64, Arc<AtomicU64>>,
 }
 
-/// What comes behind a place.
+/// The events after a position.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// This, up to a place; empty if nothing concerns the watcher.
+    /// Encoded events up to a position; empty if none matches the watcher's filter.
     Told(Bytes, EventId),
     /// Nothing is known yet.
     Head,
-    /// Something that the window has no more.
+    /// The position is before the window.
     Behind,
 }
 
-/// A place among those who watch.
+/// A slot for one watcher.
 #[derive(Debug)]
 pub(super) struct WatchPermit {
     feed: Arc<Feed>,
@@ -113,7 +113,7 @@ impl Feed {
         &self.end
     }
 
-    /// How many watch, and how many revisions the last of them has yet to be told.
+    /// The number of watchers, and by how many revisions the slowest is behind.
     pub(in crate::http) fn lag(&self, revision: u64) -> (usize, u64) {
         let positions = self.positions.lock();
         let told = positions.revisions.values();
@@ -122,7 +122,7 @@ impl Feed {
         (positions.revisions.len(), lag)
     }
 
-    /// A place for one more; `None` when all are taken.
+    /// A slot for another watcher; `None` if all are taken.
     pub(super) fn seat(self: &Arc<Self>, after: EventId) -> Option<WatchPermit> {
         let permit = Arc::clone(&self.seats).try_acquire_owned().ok()?;
         let revision = Arc::new(AtomicU64::new(after.revision));
@@ -142,7 +142,7 @@ impl Feed {
         })
     }
 
-    /// What comes behind a place, for one who looks through `lens`.
+    /// The events after a position, filtered by `lens`.
     pub(super) fn next(&self, after: EventId, lens: &EventScope) -> Next {
         let page = {
             let window = self.window.lock();
@@ -180,7 +180,7 @@ impl Feed {
         }
     }
 
-    /// Begins anew: what follows comes behind all that has happened.
+    /// Restarts the window at the current end of the history.
     fn restart(&self, applied: &AppliedState) {
         let end = applied.read(allocator::State::events_end);
         {
@@ -256,7 +256,7 @@ impl WatchPermit {
         sleep(Duration::from_millis(until)).await;
     }
 
-    /// The watcher has been told all up to that revision.
+    /// Records that the watcher has been sent everything up to that revision.
     pub(super) fn told(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
     }

@@ -1,8 +1,8 @@
-//! Watches: what happens, told as it happens, as server-sent events.
+//! Watches: streams of changes to clients, as server-sent events.
 //!
-//! 1. Events are told in order, each once, and a watch can go on behind any of them on any node: they
-//!    are read from the state, which all nodes share.
-//! 2. A watch is no request in flight: its bounds are of its own, and it does not hold a stop up.
+//! 1. Events are sent in order, each once. A watch can resume after any event on any node, because events are read from the
+//!    replicated state.
+//! 2. A watch does not count as a request in flight: it has its own limits, and does not delay a shutdown.
 
 pub(super) mod feed;
 mod page;
@@ -20,8 +20,8 @@ use self::stream::Watcher;
 use super::access::WatchAuth;
 use super::server::Server;
 
-/// The stream of what passes a filter behind a place; it begins with a bookmark where `begins_now`. Those of one `identity` are
-/// told the same. `None` when there are as many watches as may be.
+/// The stream of matching events after a position, starting with a bookmark if `begins_now`. Watches with the same `identity` get
+/// the same bytes. `None` if the limit of watches is reached.
 pub(super) fn stream(
     server: &Server,
     filter: EventFilter,

@@ -1,4 +1,4 @@
-//! Events that follow each other, encoded once for all who are told the same.
+//! A page of consecutive events, encoded once and shared by all watchers with the same filters.
 
 use std::sync::Arc;
 
@@ -9,18 +9,18 @@ use api::views::WatchEvent;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// Most ways of telling one page that are kept; what is beyond is encoded for whoever asks.
+/// Maximum cached encodings of one page. Beyond that, it is encoded for each watcher.
 const RENDERED_MAX: usize = 64;
 
-/// What one watcher is told, and how.
+/// Which events a watcher gets, and how they are shown.
 #[derive(Debug, Clone)]
 pub(super) struct EventScope {
     pub(super) filter: EventFilter,
-    /// Equal for those who are told the same.
+    /// Equal for watchers that get the same bytes.
     pub(super) identity: Arc<str>,
 }
 
-/// All events behind one place and up to another.
+/// All events between two positions.
 #[derive(Debug)]
 pub(super) struct Page {
     after: EventId,
@@ -45,7 +45,7 @@ impl EventScope {
 }
 
 impl Page {
-    /// What was read behind a place and up to another, unfiltered.
+    /// A page of the unfiltered events between two positions.
     pub(super) fn new(after: EventId, reached: EventId, events: Vec<WatchedEvent>) -> Self {
         Self {
             after,
@@ -60,7 +60,7 @@ impl Page {
         self.reached
     }
 
-    /// What of it lies behind a place, for one watcher; empty where nothing concerns it.
+    /// The page's events after a position, encoded for one watcher; empty if none matches.
     pub(super) fn tell(&self, lens: &EventScope, after: EventId) -> Bytes {
         if after > self.after {
             let first = self.events.partition_point(|event| event.id <= after);

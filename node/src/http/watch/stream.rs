@@ -1,4 +1,4 @@
-//! One watcher: what it is told next, when it has room for it.
+//! One watcher's response stream: tracks its position, and produces the next events when the client is ready for them.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -15,24 +15,24 @@ use super::page::EventScope;
 use crate::http::access::WatchAuth;
 use crate::replica::Replica;
 
-/// Events of the first page that a watcher reads by itself; each that follows has twice as many, up to [`READ_EVENTS`]. So one
-/// that resumes far behind is told the first soon, and costs little if it is cut off again.
+/// Size of the first page that a lagging watcher reads directly. Each further page doubles, up to [`READ_EVENTS`], so a watch that
+/// resumes far behind starts quickly, and costs little if it disconnects again.
 const FIRST_READ_EVENTS: usize = 8;
 /// A line that a reader of events passes over: the connection is alive.
 const COMMENT: &[u8] = b": nothing yet\n\n";
 
-/// A watcher between two things that it is told.
+/// The state of one watcher's stream.
 #[derive(Debug)]
 pub(super) struct Watcher {
     replica: Replica,
     seat: WatchPermit,
     reached: watch::Receiver<EventId>,
     lens: EventScope,
-    /// All up to here has been told.
+    /// Everything up to here has been sent.
     after: EventId,
     /// Events of the next page that it reads by itself.
     page_events: usize,
-    /// When it is told that nothing has happened.
+    /// When the next bookmark is due.
     bookmark_at: Instant,
     /// Ends then or before: it is not set anew for each event.
     timer: Pin<Box<Sleep>>,
@@ -95,7 +95,7 @@ impl Watcher {
                     continue;
                 }
             };
-            // The pass is looked at again, since the bytes may be of a newer state than the one above.
+            // Check the credential again, since the bytes may be from a newer state than the one above.
             if !bytes.is_empty() && self.standing.holds(self.replica.applied()) {
                 self.bookmark_at = Instant::now() + self.bookmark_every;
                 return Some(bytes);
@@ -108,7 +108,7 @@ impl Watcher {
         self.seat.told(place.revision);
     }
 
-    /// Waits until there may be something to tell, or it is time to tell that there is nothing.
+    /// Waits until there may be new events, or a bookmark is due.
     async fn wait(&mut self) {
         if self.timer.is_elapsed() {
             self.timer.as_mut().reset(self.bookmark_at);
@@ -121,8 +121,7 @@ impl Watcher {
         }
     }
 
-    /// All up to a revision was told; of one that has not come yet, or was told in part, there is nothing to
-    /// say.
+    /// A bookmark for a fully sent revision. There is none for a future or partly sent revision.
     fn bookmark(&self) -> Bytes {
         let applied = self.replica.applied();
         let (applied, wall_ms) = applied.read(|state| (state.revision(), state.clock().wall_ms()));
@@ -135,7 +134,7 @@ impl Watcher {
         bytes.into()
     }
 
-    /// A page from the ring itself; the last word where the ring does not reach back so far.
+    /// Reads a page directly from the history, or the final `compacted` event if it is no longer retained.
     fn read_behind(&mut self) -> Bytes {
         let (after, events) = (self.after, self.page_events);
         self.page_events = READ_EVENTS.min(events * 2);

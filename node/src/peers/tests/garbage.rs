@@ -1,3 +1,5 @@
+//! Tests that malformed data from a peer closes its connection and has no other effect.
+
 use allocator::command::{Command, Envelope};
 use raft_store::codec::EncodedCommand;
 

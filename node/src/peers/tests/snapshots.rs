@@ -1,3 +1,5 @@
+//! Tests of snapshot transfer between peers: it is all or nothing, and survives a lost final reply.
+
 use std::collections::BTreeMap;
 
 use raft_store::codec::{MembershipRecord, StoredMembershipRecord};

@@ -1,3 +1,5 @@
+//! Tests that a newly requested link is kept even if its peer is not in the membership yet.
+
 use std::time::Duration;
 
 use tokio::time::sleep;

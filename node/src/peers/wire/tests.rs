@@ -1,4 +1,4 @@
-//! Tests of the messages between nodes.
+//! Tests of the encoding of the peer protocol's requests and replies.
 
 use allocator::command::Command;
 use proptest::prelude::*;

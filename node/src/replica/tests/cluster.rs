@@ -1,5 +1,4 @@
-//! A cluster of replicas to test with. Nothing sleeps for a result: each wait is for a state, and
-//! bounded.
+//! Test harness: an in-process cluster of replicas. Tests wait for a condition with a timeout instead of sleeping.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -215,7 +214,7 @@ impl Cluster {
         assert!(replica.is_some(), "the node runs");
     }
 
-    /// Stops a node in good order.
+    /// Stops a node gracefully.
     pub(super) async fn stop(&mut self, id: u64) {
         let replica = self.nodes.get_mut(&id).and_then(|node| node.replica.take());
         replica.expect("the node runs").stop().await;

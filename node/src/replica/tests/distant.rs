@@ -1,4 +1,4 @@
-//! Nodes far from each other.
+//! Tests that a claim costs only one round trip when there is network latency between nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::cluster::Cluster;
 use crate::peers::{BoxStream, Listener, Net, NetFuture, TokioNet};
 
-/// TCP on which each byte is under way for so long.
+/// TCP on which each byte is in progress for so long.
 #[derive(Debug)]
 struct Distant(Duration);
 

@@ -1,4 +1,4 @@
-//! Changes of the membership that are tried out: the answer is the change's own, and nothing changes.
+//! Tests that a dry run of a membership change returns the real change's result and changes nothing.
 
 use super::cluster::{Cluster, DEADLINE};
 use crate::replica::{ClusterStatus, MemberChange, MemberRole};

@@ -1,3 +1,5 @@
+//! Tests of cluster bootstrap: when empty nodes form a new cluster, and when they must not.
+
 use super::cluster::{Cluster, tenant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

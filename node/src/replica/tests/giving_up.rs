@@ -1,4 +1,4 @@
-//! Whoever waits for a change of the membership gives up in the middle of it.
+//! Tests of a membership change or leadership transfer whose caller is cancelled midway.
 
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Tests of graceful shutdown: a stopping leader transfers leadership without failing any command.
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

@@ -1,3 +1,5 @@
+//! Tests of adding, promoting, replacing and removing cluster members.
+
 use std::time::Duration;
 
 use super::cluster::{Cluster, DEADLINE};

@@ -1,4 +1,4 @@
-//! What is said of a membership that is in the leader's log and not committed.
+//! Tests of what the leader reports about a membership change that is in its log but not yet committed.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Replicas in one process on loopback, with real logs in temporary directories.
+//! Tests of several replicas in one process, on loopback and with real logs in temporary directories.
 
 mod cluster;
 mod distant;

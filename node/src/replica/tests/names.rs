@@ -1,4 +1,4 @@
-//! Members that know each other by names whose addresses change, as pods do.
+//! Tests of members that are addressed by host names whose IP addresses change, as those of pods do.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

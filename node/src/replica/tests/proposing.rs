@@ -1,3 +1,5 @@
+//! Tests of proposing commands on the leader and on followers: results, retries, size limits and dry runs.
+
 use std::time::Duration;
 
 use allocator::answer::Outcome;

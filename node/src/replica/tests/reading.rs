@@ -1,3 +1,5 @@
+//! Tests of read consistency: linearizable reads, minimum revisions and staleness.
+
 use std::time::Duration;
 
 use super::cluster::{Cluster, DEADLINE, claim, name};

@@ -1,3 +1,5 @@
+//! Tests that acknowledged writes survive crashes, and that a lagging follower catches up from a snapshot.
+
 use std::time::Duration;
 
 use allocator::view::EventId;

@@ -1,4 +1,4 @@
-//! Entries go to the followers while the leader's own disk syncs them, and count only when it has them.
+//! Tests with slow disks: the leader replicates entries while its own disk syncs them, and commits only after that sync.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Wall clocks that are wrong by years, on one node or on all of them, end nothing before its time.
+//! Tests that wall clocks that are wrong by years, on one node or on all, never expire a lease or grace period early.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is looked for, and whether an object has it.
+//! Matches the words of a search query against an object's texts and addresses, and ranks the match.
 
 use std::fmt::Write;
 
@@ -37,8 +37,7 @@ impl Matcher {
         self.all.len() == 1
     }
 
-    /// The rank of an object that is called so, or has that address or block. Whoever has an address stands before the pools
-    /// around it.
+    /// The rank of an exact match of a name, address or block. The holder of an address ranks before the pools that contain it.
     pub(super) fn exact_rank(&self, seen: &Seen<'_>) -> Option<u8> {
         match self.all.as_slice() {
             [one] => one.is_exactly(seen).map(|length| LENGTH_MAX - length),

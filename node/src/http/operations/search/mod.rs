@@ -1,5 +1,5 @@
-//! Search: a copy of the state that shares its pages is looked through on a thread of its own, one search at a time and with
-//! rests, while claims go on.
+//! HTTP handlers for the text search. It scans a copy-on-write snapshot of the state on a separate thread, one search at a time and
+//! with pauses, so that claims are not blocked.
 
 mod matcher;
 
@@ -60,7 +60,7 @@ async fn search(server: &Server, call: &Call, tenant: Option<&Name>, asked: Sear
     hits.truncate(limit);
     let mut items = Vec::with_capacity(hits.len());
     for hits in hits.chunks(STEP_HOLDS) {
-        // What has gone meanwhile, or is another one, is not shown.
+        // Skip objects that were deleted or replaced meanwhile.
         items.extend(server.replica().applied().read(|state| {
             let found =
                 |hit: &SearchKey| state.found(tenant, hit.place, |seen| words.match_it(seen));
@@ -76,7 +76,7 @@ async fn search(server: &Server, call: &Call, tenant: Option<&Name>, asked: Sear
     ))
 }
 
-/// The first `count` hits from one on, in their order. `None` once nobody waits for them.
+/// The first `count` results from a position on, in order; `None` if the caller has gone.
 fn look_through(
     searched: &Searched,
     mut words: Matcher,
@@ -84,7 +84,7 @@ fn look_through(
     count: usize,
     is_awaited: impl Fn() -> bool,
 ) -> Option<Vec<SearchKey>> {
-    // An exact hit may stand anywhere. The others come in their order, so that the look ends with a full page.
+    // An exact match may be anywhere. Other results are found in order, so the scan can stop at a full page.
     let in_order = from.rank == SearchKey::INEXACT || !words.may_be_exact();
     let mut next = Some(if in_order {
         from.place

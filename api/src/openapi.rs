@@ -316,7 +316,7 @@ fn add<T: ToSchema>(schemas: &mut BTreeMap<String, Value>, name: &str) {
 mod tests {
     use super::*;
 
-    /// `UPDATE_OPENAPI=1 cargo test -p ipam-api` writes the file anew.
+    /// `UPDATE_OPENAPI=1 cargo test -p ipam-api` regenerates the file.
     #[test]
     fn the_checked_in_document_is_what_the_code_makes() {
         let generated = generate();

@@ -191,10 +191,10 @@ fn child_pools() {
                   prefixLength is missing; allowed: beside parent: prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidr":"10.0.1.0/24"}
                 422 invalid_field
-                  cidr is set together with prefixLength; allowed: either prefixLength or cidr
+                  cidr is stated beside prefixLength; allowed: either prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidrs":["10.0.0.0/8"]}
                 422 invalid_field
-                  parent is set together with cidrs; allowed: either cidrs or parent
+                  parent is stated beside cidrs; allowed: either cidrs or parent
             {"name":"c","parent":"p","prefixLength":24,"space":"blue"}
                 422 invalid_field
                   space is stated for a child pool; allowed: only for a root pool; a child has its parent's
@@ -386,7 +386,7 @@ fn batches() {
                   operations[0] is empty; allowed: exactly one of createClaim, releaseClaim
             {"atomic":false,"operations":[{"createClaim":{"pool":"p"},"releaseClaim":{"name":"b"}}]}
                 422 invalid_field
-                  operations[0] states two operations; allowed: exactly one of createClaim, releaseClaim
+                  operations[0] has two operations; allowed: exactly one of createClaim, releaseClaim
             {"atomic":false,"operations":[{"deleteClaim":{"name":"b"}}]}
                 422 invalid_field
                   operations[0].deleteClaim is not a field; allowed: createClaim, releaseClaim

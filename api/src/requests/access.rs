@@ -207,7 +207,7 @@ mod tests {
             (r#"{"role": "root"}"#, "roles[0].role is \"root\""),
             (
                 r#"{"role": "admin", "tenant": "a"}"#,
-                "roles[0].tenant is stated",
+                "roles[0].tenant is set",
             ),
             (
                 r#"{"role": "node", "node": "n"}"#,

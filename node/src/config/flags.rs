@@ -36,13 +36,13 @@ pub struct ServeFlags {
     /// Initial members and their peer addresses: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, env = "IPAMD_CLUSTER", value_name = "MEMBERS")]
     pub cluster: Option<Members>,
-    /// Instead of --cluster: the StatefulSet's headless service and the peer port
+    /// Instead of --cluster: the headless service of the stateful set, and the peer port
     #[arg(long, env = "IPAMD_CLUSTER_DNS", value_name = "NAME:PORT")]
     pub cluster_dns: Option<HeadlessService>,
     /// With --cluster-dns: number of pods that form the initial cluster; pods with higher ordinals wait to be added
     #[arg(long, env = "IPAMD_REPLICAS", value_name = "N")]
     pub replicas: Option<u64>,
-    /// With --cluster-dns: the StatefulSet's `spec.ordinals.start` [default: 0]
+    /// With --cluster-dns: the stateful set's `spec.ordinals.start` [default: 0]
     #[arg(long, env = "IPAMD_ORDINALS_START", value_name = "N")]
     pub ordinals_start: Option<u64>,
     /// URL at which clients reach this node [default: http:// and the address of --listen]

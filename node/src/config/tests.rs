@@ -152,7 +152,7 @@ fn certificates_are_named_as_files_or_by_their_folder() {
         (tls.certificate, tls.key),
         (beside("tls.crt"), beside("tls.key"))
     );
-    // Whoever has a certificate of the same authority is not yet a client: that is said for itself.
+    // The peer CA does not also authenticate clients; that needs its own flag.
     assert_eq!(
         (tls.authority, peers.authority),
         (None, Some(beside("ca.crt")))
@@ -226,7 +226,7 @@ fn a_wrong_setting_is_refused_by_name() {
         (
             &["--request-timeout-ms", "1"],
             "",
-            "request-timeout-ms is 1; allowed is 10 to 600000",
+            "request-timeout-ms is 1; expected 10 to 600000",
         ),
         (
             &["--requests-in-flight-max", "0"],
@@ -239,7 +239,7 @@ fn a_wrong_setting_is_refused_by_name() {
         (
             &["--connections-max", "18446744073709551615"],
             "",
-            "connections-max is 18446744073709551615; allowed is 1 to 1000000",
+            "connections-max is 18446744073709551615; expected 1 to 1000000",
         ),
         (
             &["--requests-in-flight-max", "1000001"],
@@ -344,7 +344,7 @@ fn a_pod_finds_its_place_by_its_name() {
         (2, "ipamd-1.peers.ipam.svc:7401"),
         (3, "ipamd-2.peers.ipam.svc:7401"),
     ];
-    // Host name, switches, id, URL. The last two are beyond the replicas: not named, never forming.
+    // Host name, flags, id, URL. The last two are beyond the replicas: not named, never forming.
     let cases: [(&str, &[&str], u64, &str); 5] = [
         ("ipamd-0", &[], 1, "http://ipamd-0.peers.ipam.svc:7400"),
         (
@@ -393,7 +393,7 @@ fn a_pod_that_cannot_know_its_place_is_refused() {
         (
             "ipamd-0",
             &["--replicas", "0"],
-            "replicas is 0; allowed is 1 to 9",
+            "replicas is 0; expected 1 to 9",
         ),
         ("ipamd-0", &["--replicas", "10"], "replicas is 10"),
     ];

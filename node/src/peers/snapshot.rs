@@ -145,7 +145,7 @@ impl Receiving {
         }
     }
 
-    /// Handles the next request of the stream. After a failure the sender begins anew.
+    /// Handles the next request of the stream. After a failure the sender starts over.
     pub(super) async fn take(&mut self, request: Request) -> Reply {
         let taken = match request {
             Request::SnapshotBegin { vote, meta, bytes } => {

@@ -87,7 +87,7 @@ pub struct MemberStatus {
     pub matched_index: Option<u64>,
     /// Milliseconds since it was last heard of; 0 for this node itself.
     pub last_contact_ms: Option<u64>,
-    /// The newest state version that its program knows, if this node was connected to it.
+    /// The newest state version that its binary supports, if this node was connected to it.
     pub knows_version: Option<u32>,
     /// The version of its binary, while this node is connected to it.
     pub version: Option<String>,

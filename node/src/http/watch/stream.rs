@@ -34,7 +34,7 @@ pub(super) struct Watcher {
     page_events: usize,
     /// When the next bookmark is due.
     bookmark_at: Instant,
-    /// Ends then or before: it is not set anew for each event.
+    /// Fires at or before that time; it is not reset for each event.
     timer: Pin<Box<Sleep>>,
     bookmark_every: Duration,
     standing: WatchAuth,

@@ -1,6 +1,7 @@
 //! Sends the claims of an ADD, all or none. Usually this is one request.
 
 use allocator::name::Name;
+use allocator::prefix::Address;
 use allocator::view::Phase;
 use api::Problem;
 use api::fields::PoolRef;
@@ -14,8 +15,9 @@ use crate::config::range;
 use crate::config::subnet::Layout;
 use crate::failure::{Code, Failure, POOL_CLOSED, POOL_FULL};
 use crate::host::{Host, held};
-use crate::plan::{Plan, Target};
+use crate::plan::{MIGRATE, Plan, Slot, Target};
 use crate::range_pools::RangePools;
+use crate::shared_space::SharedSpace;
 use crate::state::Held;
 
 /// One address of the attachment.
@@ -51,8 +53,13 @@ pub(crate) async fn allocate(
     loop {
         let (index, problem) = match apply(host, &plan.batch(holder)).await? {
             Ok(claims) => {
-                if !is_repeat && narrow(host, addresses, &mut plan, &claims).await? {
-                    continue;
+                match narrow(host, addresses, &mut plan, &claims, is_repeat).await {
+                    Ok(true) => continue,
+                    Ok(false) => {}
+                    Err(failure) => {
+                        undo(host, &claims).await;
+                        return Err(failure);
+                    }
                 }
                 let claims = claims.into_iter().enumerate();
                 let claims = claims.map(|(index, one)| with_origin(addresses, &plan, index, one));
@@ -171,24 +178,36 @@ async fn sticky_pools(host: &Host, holder: &[ClaimCreate]) -> Result<Vec<PoolRef
     Ok(kept.into_iter().map(|one| one.pool).collect())
 }
 
-/// Handles addresses that the configuration excludes. A claim from a host's blocks or from a named pool is sent without
-/// bounds, so it can get one. Releases the claims then, adds bounds to the plan, and returns true.
+/// Handles addresses that the pod must not get: excluded ones, since a claim from a host's blocks or from a named pool is sent
+/// without bounds, and gateways of other networks. Releases the claims then, adds bounds to the plan, and returns true.
 async fn narrow(
     host: &Host,
     addresses: &Addresses,
     plan: &mut Plan<'_>,
     claims: &[Allocated],
+    is_repeat: bool,
 ) -> Result<bool, Failure> {
     let mut wrong = Vec::new();
     for (index, (slot, one)) in plan.slots.iter_mut().zip(claims).enumerate() {
         let status = &one.claim.status;
+        if status.address.is_none() || (is_repeat && !one.is_new) {
+            continue;
+        }
         let address = status.allocated_cidr.0.first();
+        if is_foreign_gateway(host, slot, address).await? {
+            slot.foreign_gateways.push(address);
+        }
         let set = addresses.sets().get(index).cloned();
-        let set = set.unwrap_or_else(|| vec![addresses.limits.allowed(address)]);
-        let is_allowed = set.iter().any(|range| range.allows(address));
-        if slot.exact.is_none() && status.address.is_some() && !is_allowed {
+        let mut set = set.unwrap_or_else(|| vec![addresses.limits.allowed(address)]);
+        for range in &mut set {
+            let gateways = slot.foreign_gateways.iter();
+            range.exclude.extend(gateways.map(|one| (*one, *one)));
+        }
+        if slot.exact.is_none() && !set.iter().any(|range| range.allows(address)) {
             slot.within = range::within(&set)?;
-            slot.targets = [Target::Pool(status.pool.clone())].into();
+            if !matches!(slot.targets.front(), Some(Target::Pool(_))) {
+                slot.targets = [Target::Pool(status.pool.clone())].into();
+            }
             wrong.push(index);
         }
     }
@@ -200,6 +219,29 @@ async fn narrow(
     let claims: Vec<Held> = claims.map(|(_, one)| held(&one.claim)).collect();
     let refusals = host.release(&claims.iter().collect::<Vec<_>>()).await?;
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
+}
+
+/// Whether a network in the slot's shared space uses the address as its gateway; an error if the pod requested it. Also warns
+/// of networks that can allocate the address a second time.
+async fn is_foreign_gateway(host: &Host, slot: &Slot, address: Address) -> Result<bool, Failure> {
+    let Some(name) = &slot.shared_space else {
+        return Ok(false);
+    };
+    let pools = &RangePools::of(host);
+    let Some(notices) = (SharedSpace { pools, name }).notices(address).await? else {
+        return Ok(false);
+    };
+    for other in notices.unmigrated().filter(|other| *other != host.network) {
+        crate::note(&format!(
+            "warning: network {other} has not been migrated to the shared space {name}, so its pods can get {address} too. {MIGRATE}"
+        ));
+    }
+    match notices.gateway_of() {
+        Some(other) if slot.exact.is_some() => Err(Failure::config(format!(
+            "requested ip {address} is the gateway of network {other}"
+        ))),
+        other => Ok(other.is_some()),
+    }
 }
 
 /// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when

@@ -17,6 +17,8 @@ pub(crate) const MACHINE: &str = "machine";
 pub(crate) const CONTAINER: &str = "container";
 pub(crate) const INTERFACE: &str = "interface";
 pub(crate) const NETWORK: &str = "network";
+/// The start of every claim name.
+pub(crate) const CLAIM_PREFIX: &str = "cni.";
 /// The first part of the owner of pods that keep their addresses.
 pub(crate) const POD_OWNER: &str = "pod";
 
@@ -38,7 +40,7 @@ impl Holder<'_> {
         } = self.attachment;
         let index = index.to_string();
         let identity = [self.network, self.node, container, interface, &index].join("\0");
-        format!("cni.{}", digest(&identity))
+        format!("{CLAIM_PREFIX}{}", digest(&identity))
     }
 
     /// The key of the owner. A pod that keeps its address is the same one in any container, on any node.

@@ -24,6 +24,7 @@ mod plan;
 mod protocol;
 mod range_pools;
 mod result;
+mod shared_space;
 mod state;
 mod token;
 mod version;

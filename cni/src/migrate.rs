@@ -25,6 +25,7 @@ use crate::config::subnet::Subnet;
 use crate::failure::{Code, Failure};
 use crate::host::{all_pages, connect};
 use crate::range_pools::{self, MOVED_LABEL, RangePools, SLICES_LABEL, marker_exclusion};
+use crate::shared_space::{self, SharedSpace};
 use crate::{identity, note, runtime, token};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -83,13 +84,28 @@ async fn migrate(pools: &RangePools<'_>, addresses: &Addresses) -> Result<(), Fa
     for pool in pools_of(pools, shared.unwrap_or(&own)).await? {
         slices_enable(pools, addresses, &pool).await?;
     }
+    if let Some(name) = shared {
+        gateways_protect(&SharedSpace { pools, name }, addresses).await?;
+    }
     if conflicts == 0 {
+        shared_space::withdraw_unmigrated(pools).await?;
         note(&format!("network {} is migrated", pools.network));
         return Ok(());
     }
     let message = format!("{conflicts} addresses were not moved");
     Err(Failure::new(Code::Refused, message)
         .with("New pods use the shared space now. Delete the pods listed above, then run this command again"))
+}
+
+/// Does what the first ADD would do, since the hosts' tokens may not be allowed to.
+async fn gateways_protect(space: &SharedSpace<'_>, addresses: &Addresses) -> Result<(), Failure> {
+    let mut roots = pools_of(space.pools, space.name).await?;
+    roots.retain(|pool| pool.parent.is_none());
+    let ranges = addresses.sets().iter().flatten();
+    for gateway in ranges.filter_map(|range| range.gateway) {
+        space.protect_gateway(gateway, &roots, "migrate").await?;
+    }
+    Ok(())
 }
 
 /// Moves the network to the shared space. Returns the number of addresses that could not be moved.
@@ -249,13 +265,19 @@ async fn targets_of(
     Ok(targets)
 }
 
-/// Releases a claim and creates it in the shared space, atomically. Returns the refusal, if there is one.
+/// Releases a claim and creates it in the shared space, atomically. Returns the reason if it cannot move.
 async fn claim_move(
     pools: &RangePools<'_>,
     targets: &[Pool],
     claim: &Claim,
-) -> Result<Option<Problem>, Failure> {
+) -> Result<Option<String>, Failure> {
     let block = claim.status.allocated_cidr.0;
+    if let Some(shared) = pools.shared(targets)
+        && let Some(notices) = shared.notices(block.first()).await?
+        && let Some(other) = notices.gateway_of()
+    {
+        return Ok(Some(format!("it is the gateway of network {other}")));
+    }
     let release = BatchOperation {
         release_claim: Some(ClaimRelease {
             name: claim.name.to_string(),
@@ -273,7 +295,8 @@ async fn claim_move(
         description: claim.description.clone(),
         ..ClaimCreate::default()
     };
-    claim_in(pools, targets, block, Some(release), create).await
+    let refusal = claim_in(pools, targets, block, Some(release), create).await?;
+    Ok(refusal.map(|problem| problem.to_string()))
 }
 
 /// Reserves in the shared space what an operator has excluded from an old pool.

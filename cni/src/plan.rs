@@ -14,6 +14,10 @@ use crate::config::subnet::Subnet;
 use crate::failure::Failure;
 use crate::host::Host;
 use crate::range_pools::{self, NETWORK_LABEL, RangePools, SUBNET_LABEL, own_space, pool_name};
+use crate::shared_space::SharedSpace;
+
+/// The remedy for a network whose pools predate its configuration.
+pub(crate) const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
 
 /// Where a claim takes its address from.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,6 +58,10 @@ pub(crate) struct Slot {
     pub(crate) within: Vec<String>,
     /// The address that was requested.
     pub(crate) exact: Option<Address>,
+    /// The space of the pools, if other networks use it too.
+    pub(crate) shared_space: Option<String>,
+    /// Addresses that turned out to be gateways of other networks.
+    pub(crate) foreign_gateways: Vec<Address>,
 }
 
 /// The claims of an attachment.
@@ -113,7 +121,26 @@ impl<'a> Plan<'a> {
         for (slot, set) in self.slots.iter_mut().zip(self.addresses.sets()) {
             slot.targets.clear();
             for subnet in self.addresses.layout.subnets(set) {
-                for pool in pools.resolve(&subnet).await? {
+                let roots = pools.resolve(&subnet).await?;
+                let shared = pools.shared(&roots);
+                if let Some(shared) = &shared {
+                    slot.shared_space = Some(shared.name.to_owned());
+                    for gateway in range::gateways(set, subnet.cidr.0) {
+                        let node = &self.host.node;
+                        shared.protect_gateway(gateway, &roots, node).await?;
+                    }
+                }
+                if let Some(name) = subnet.shared_space.as_deref()
+                    && shared.is_none_or(|shared| shared.name != name)
+                {
+                    let wanted = SharedSpace {
+                        pools: &pools,
+                        name,
+                    };
+                    // It only causes a warning, so it must not fail the pod.
+                    drop(wanted.publish_unmigrated(subnet.cidr.0).await);
+                }
+                for pool in roots {
                     warn_if_outdated(self.host, &subnet, &pool);
                     let name = PoolRef::from(pool.name.as_str());
                     self.roots.push(name.clone());
@@ -228,23 +255,11 @@ fn usual_target(network: &str, subnets: &[Subnet]) -> Target {
 
 /// Warns of keys that have no effect on an existing pool until an operator acts.
 fn warn_if_outdated(host: &Host, subnet: &Subnet, pool: &Pool) {
-    const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
     let (network, name, space) = (&host.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
         crate::note(&format!(
             "warning: network {network} keeps the space {space} instead of the shared space {shared} (network_name, \
              enable_overlapping_ranges), so other networks can get the same addresses. {MIGRATE}"
-        ));
-    }
-    let mut gateways = pool.status.cidrs.iter().map(|one| one.gateway);
-    if let Some(gateway) = subnet.gateway
-        && subnet.shared_space.is_some()
-        && !range_pools::has_slices(pool)
-        && !gateways.any(|other| other == Some(gateway))
-        && range_pools::has_address(pool, gateway)
-    {
-        crate::note(&format!(
-            "warning: the pool {name} has no gateway {gateway}. Every network in the space {space} must exclude that address"
         ));
     }
     if subnet.slice.is_some() && !range_pools::has_slices(pool) {

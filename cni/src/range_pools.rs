@@ -21,6 +21,7 @@ use client::{Client, Consistency};
 use crate::config::subnet::Subnet;
 use crate::failure::Failure;
 use crate::host::{Host, is_tenant_missing};
+use crate::shared_space::SharedSpace;
 
 /// Label: the network for which the pool was created.
 pub(crate) const NETWORK_LABEL: &str = "cni.network";
@@ -127,6 +128,9 @@ impl<'a> RangePools<'a> {
         let cidr = subnet.cidr.0;
         let mut marker = PoolCreate {
             exclude: vec![marker_exclusion(cidr, shared)],
+            // The exhaustion alert ignores pools that consist of a single block.
+            default_prefix_length: Some(cidr.length()),
+            usable_only: false,
             description: "created by ipam-cni: the network uses a shared space".to_owned(),
             ..self.definition(&own_space(self.network), subnet, &[cidr])
         };
@@ -180,6 +184,17 @@ impl<'a> RangePools<'a> {
             Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Creates a pool unless it exists. Returns false if the token may not create it.
+    pub(crate) async fn ensure(&self, pool: &PoolCreate) -> Result<bool, Failure> {
+        Ok(matches!(self.create(pool).await?, Attempt::Exists(_)))
+    }
+
+    /// The space of the pools, if the network shares it with others.
+    pub(crate) fn shared<'p>(&'p self, pools: &'p [Pool]) -> Option<SharedSpace<'p>> {
+        let name = pools.first()?.status.space.as_str();
+        (name != own_space(self.network)).then_some(SharedSpace { pools: self, name })
     }
 
     async fn with_parts(&self, pool: Pool) -> Result<Vec<Pool>, Failure> {

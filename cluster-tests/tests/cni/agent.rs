@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::process::Process;
+use cluster_tests::released::Released;
 use cluster_tests::requirements::{Requirement, skipped};
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
-use crate::harness::{Container, Host, call, held, holders};
+use crate::harness::{Container, Host, call, held, holders, ipam, migrate, one_node};
 
 /// A machine whose runtime keeps its namespaces in a folder.
 struct Machine {
@@ -174,6 +175,45 @@ async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Resu
             }
         },
     )
+    .await
+    .with_context(|| agent.printed())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks() -> Result<()> {
+    let Some(released) =
+        Released::find("gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks")
+    else {
+        return Ok(());
+    };
+    let cluster = one_node().await?;
+    let mut connection = cluster.connection(1);
+    let mut machine = Machine::new(&cluster, "worker-1")?;
+    machine.config["ipam"]["network_name"] = json!("storage");
+    let old = |command: &str, id: &str| {
+        let container = machine.container(id);
+        call(&released.ipam_cni(), command, &container, &machine.config)?.good()
+    };
+    symlink("/proc/self/ns/net", machine.container("lives").namespace)?;
+    for id in ["by-agent", "by-gc", "lives"] {
+        old("ADD", id)?;
+    }
+    let (ok, printed) = migrate(&machine.host, &machine.config)?;
+    ensure!(ok, "{printed}");
+    // 0.2.0 releases the generation from before the migration, which has no effect.
+    old("DEL", "by-agent")?;
+    old("DEL", "by-gc")?;
+    ensure!(holders(&mut connection).await? == ["by-agent", "by-gc", "lives"]);
+
+    let mut gc = machine.config.clone();
+    let valid = ["by-agent", "lives"].map(|id| json!({ "containerID": id, "ifname": "eth0" }));
+    gc["cni.dev/valid-attachments"] = json!(valid);
+    ipam("GC", "", &gc)?.good()?;
+    ensure!(holders(&mut connection).await? == ["by-agent", "lives"]);
+    let agent = machine.agent("0s")?;
+    wait::until("the agent frees it", Duration::from_secs(30), || async {
+        (holders(&mut cluster.connection(1)).await.ok()? == ["lives"]).then_some(())
+    })
     .await
     .with_context(|| agent.printed())
 }

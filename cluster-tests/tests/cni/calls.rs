@@ -5,24 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed};
-use cluster_tests::http::Connection;
 use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::harness::{Container, Host, addresses, call, held, holders, ipam};
-
-async fn tenant_with_pools(connection: &mut Connection, pools: &[Value]) -> Result<()> {
-    let tenant = json!({ "name": "default" });
-    connection.post("/v1/tenants", &tenant).await?.expect(201)?;
-    for pool in pools {
-        connection
-            .post("/v1/tenants/default/pools", pool)
-            .await?
-            .expect(201)?;
-    }
-    Ok(())
-}
+use crate::harness::{Container, Host, addresses, call, held, holders, ipam, tenant_with_pools};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn addresses_come_all_or_none_and_a_repeat_gets_the_same() -> Result<()> {

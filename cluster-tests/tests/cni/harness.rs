@@ -172,3 +172,44 @@ pub(crate) async fn holders(connection: &mut Connection) -> Result<Vec<String>> 
     let held = held(connection, "default").await?;
     Ok(held.into_iter().map(|(container, _)| container).collect())
 }
+
+/// Creates the tenant `default` with these pools.
+pub(crate) async fn tenant_with_pools(connection: &mut Connection, pools: &[Value]) -> Result<()> {
+    let tenant = json!({ "name": "default" });
+    connection.post("/v1/tenants", &tenant).await?.expect(201)?;
+    for pool in pools {
+        connection
+            .post("/v1/tenants/default/pools", pool)
+            .await?
+            .expect(201)?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn one_node() -> Result<TestCluster> {
+    TestCluster::prepared(1, &[], None)?.started().await
+}
+
+/// The first address of an ADD, with its prefix length.
+pub(crate) fn add(container: &str, config: &Value) -> Result<String> {
+    Ok(first(&ipam("ADD", container, config)?.good()?))
+}
+
+pub(crate) fn first(answer: &Value) -> String {
+    answer["ips"][0]["address"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
+}
+
+/// Runs `ipam-cni migrate`: whether it succeeded, and its messages.
+pub(crate) fn migrate(host: &Host, config: &Value) -> Result<(bool, String)> {
+    let file = host.folder.path().join("net.conflist");
+    let list = json!({ "cniVersion": "1.0.0", "name": config["name"], "plugins": [config] });
+    std::fs::write(&file, list.to_string())?;
+    let output = Command::new(binary::ipam_cni()?)
+        .arg("migrate")
+        .arg(file)
+        .output()?;
+    Ok((output.status.success(), String::from_utf8(output.stderr)?))
+}

@@ -3,31 +3,17 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed, token};
+use cluster_tests::binary;
 use cluster_tests::released::Released;
-use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 
-use crate::harness::{Called, Container, Host, addresses, call, holders, ipam};
-
-async fn one_node() -> Result<TestCluster> {
-    TestCluster::prepared(1, &[], None)?.started().await
-}
-
-/// The first address of an ADD, with its prefix length.
-fn add(container: &str, config: &Value) -> Result<String> {
-    Ok(first(&ipam("ADD", container, config)?.good()?))
-}
-
-fn first(answer: &Value) -> String {
-    answer["ips"][0]["address"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
-}
+use crate::harness::{
+    Called, Container, Host, add, addresses, call, first, holders, ipam, migrate, one_node,
+    tenant_with_pools,
+};
 
 fn sticky(command: &str, container: &str, config: &Value) -> Result<Called> {
     let container = Container {
@@ -35,18 +21,6 @@ fn sticky(command: &str, container: &str, config: &Value) -> Result<Called> {
         ..Container::new(container)
     };
     call(&binary::ipam_cni()?, command, &container, config)
-}
-
-/// Runs `ipam-cni migrate`: whether it succeeded, and its messages.
-fn migrate(host: &Host, config: &Value) -> Result<(bool, String)> {
-    let file = host.folder.path().join("net.conflist");
-    let list = json!({ "cniVersion": "1.0.0", "name": config["name"], "plugins": [config] });
-    fs::write(&file, list.to_string())?;
-    let output = Command::new(binary::ipam_cni()?)
-        .arg("migrate")
-        .arg(file)
-        .output()?;
-    Ok((output.status.success(), String::from_utf8(output.stderr)?))
 }
 
 fn add_by(program: &Path, container: &str, config: &Value) -> Result<Called> {
@@ -188,10 +162,7 @@ async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated()
 async fn a_range_grows_and_shrinks_while_pods_hold_addresses() -> Result<()> {
     let (cluster, _folder) = closed(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
-    admin
-        .post("/v1/tenants", &json!({ "name": "default" }))
-        .await?
-        .expect(201)?;
+    tenant_with_pools(&mut admin, &[]).await?;
     let host = Host::new(&cluster, "worker-1")?;
     let role =
         json!([{ "role": "node", "tenant": "default", "node": "worker-1", "makePools": true }]);
@@ -268,14 +239,31 @@ async fn addresses_can_be_requested_from_a_shared_pool() -> Result<()> {
     }
     let host = Host::new(&cluster, "worker-1")?;
     let file = host.folder.path().join("token");
-    let role = json!([{ "role": "user", "tenant": "default" }]);
-    fs::write(&file, token(&mut admin, "user", role).await?)?;
     let pools = json!([{ "tenant": "infra", "name": "pods" }, "pods"]);
     let mut config = host.config("podnet", &json!({ "pools": pools, "tokenFile": file }));
-    config["runtimeConfig"] = json!({ "ips": ["10.1.0.5/24", "fd00:1::5/64"] });
-    for _ in 0..2 {
-        let answer = ipam("ADD", "a", &config)?.good()?;
-        ensure!(addresses(&answer) == ["fd00:1::5", "10.1.0.5"], "{answer}");
+    let user = json!({ "role": "user", "tenant": "default" });
+    let node = json!({ "role": "node", "tenant": "default", "node": "worker-1" });
+    for (name, role, requested, expected) in [
+        (
+            "a",
+            &user,
+            &["10.1.0.5/24", "fd00:1::5/64"][..],
+            ["fd00:1::5", "10.1.0.5"],
+        ),
+        (
+            "b",
+            &node,
+            &["fd00:1::6", "10.1.0.6"],
+            ["fd00:1::6", "10.1.0.6"],
+        ),
+        ("c", &node, &["10.1.0.7"], ["fd00:1::", "10.1.0.7"]),
+    ] {
+        fs::write(&file, token(&mut admin, name, json!([role])).await?)?;
+        config["runtimeConfig"] = json!({ "ips": requested });
+        for _ in 0..2 {
+            let answer = ipam("ADD", name, &config)?.good()?;
+            ensure!(addresses(&answer) == expected, "{answer}");
+        }
     }
     Ok(())
 }
@@ -307,15 +295,8 @@ async fn each_host_has_its_slice_of_a_range() -> Result<()> {
 async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() -> Result<()> {
     let cluster = one_node().await?;
     let mut connection = cluster.connection(1);
-    connection
-        .post("/v1/tenants", &json!({ "name": "default" }))
-        .await?
-        .expect(201)?;
     let pool = json!({ "name": "pods", "cidrs": ["10.0.0.0/24"] });
-    connection
-        .post("/v1/tenants/default/pools", &pool)
-        .await?
-        .expect(201)?;
+    tenant_with_pools(&mut connection, &[pool]).await?;
     let host = Host::new(&cluster, "worker-1")?;
     let net = "10.0.0.0/24";
     let cases = [
@@ -398,14 +379,6 @@ async fn a_changed_network_name_applies_after_a_migration() -> Result<()> {
     }
     ensure!(add("c", &changed)? == "10.31.0.2/26");
     ensure!(add("d", &config("third", "bb"))? == "10.31.0.4/26");
-
-    let mut gateway = config("fourth", "bb");
-    gateway["ipam"]["gateway"] = json!("10.31.0.60");
-    let warned = ipam("ADD", "e", &gateway)?;
-    ensure!(
-        warned.ok && warned.stderr.contains("must exclude"),
-        "{warned:?}"
-    );
     Ok(())
 }
 
@@ -413,15 +386,8 @@ async fn a_changed_network_name_applies_after_a_migration() -> Result<()> {
 async fn a_host_gets_another_block_if_only_excluded_addresses_are_free() -> Result<()> {
     let cluster = one_node().await?;
     let mut connection = cluster.connection(1);
-    connection
-        .post("/v1/tenants", &json!({ "name": "default" }))
-        .await?
-        .expect(201)?;
     let pool = json!({ "name": "pods", "cidrs": ["10.46.0.0/24"] });
-    connection
-        .post("/v1/tenants/default/pools", &pool)
-        .await?
-        .expect(201)?;
+    tenant_with_pools(&mut connection, &[pool]).await?;
     let host = Host::new(&cluster, "worker-1")?;
     let exclude = ["10.46.0.1/32", "10.46.0.5/32"];
     let config = host.config(

@@ -9,3 +9,4 @@ mod keys;
 mod load;
 mod machine;
 mod recovery;
+mod shared_space;

@@ -18,6 +18,7 @@ use crate::host::{Host, all_pages, attachment_of, held};
 use crate::note;
 use crate::plan::Target;
 use crate::range_pools::{RangePools, has_address, own_space, pool_name};
+use crate::shared_space::NOTICE_LABEL;
 use crate::state::Held;
 
 /// Annotation of a pool that was created from a guess.
@@ -68,8 +69,14 @@ pub(super) async fn claim_for(
             if is_guess {
                 pools.template.annotations = Labels::from([(GUESSED, "true")]);
             }
-            let pools = pools.resolve(&subnet).await?;
-            let pool = pools.iter().find(|pool| has_address(pool, address));
+            let roots = pools.resolve(&subnet).await?;
+            if let Some((shared, gateway)) = pools.shared(&roots).zip(subnet.gateway)
+                && let Err(failure) = shared.protect_gateway(gateway, &roots, &host.node).await
+            {
+                // The pod's own address must be recovered in any case.
+                note(&format!("warning: {failure}"));
+            }
+            let pool = roots.iter().find(|pool| has_address(pool, address));
             let pool = pool.ok_or_else(|| Failure::config("no pool of its range has it"))?;
             let name = PoolRef::from(pool.name.as_str());
             match subnet
@@ -209,6 +216,7 @@ async fn guess(host: &Host, address: Address, subnet: Prefix) -> Result<Origin, 
     let range = Origin::Range(Subnet::plain(subnet, None));
     let mut pools = containing(host, address).await?;
     pools.retain(|pool| !pool.annotations.0.contains_key(GUESSED));
+    pools.retain(|pool| !pool.labels.0.contains_key(NOTICE_LABEL));
     if pools.iter().any(|pool| pool.status.space.as_str() == own) {
         return Ok(range);
     }

@@ -3,6 +3,8 @@
 //! One address comes from each set. A range becomes a pool of its whole subnet, made on first use; its first and last
 //! address and its exclusions go with each claim, so that a changed configuration changes no pool.
 
+use std::collections::BTreeSet;
+
 use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
 
 use crate::failure::Failure;
@@ -104,6 +106,12 @@ pub(crate) fn within(set: &[Range]) -> Result<Vec<String>, Failure> {
         ))
         .with("Make a pool with these exclusions and name it in ipam.pools")),
     }
+}
+
+/// The distinct gateways of a set's ranges in one subnet.
+pub(crate) fn gateways(set: &[Range], subnet: Prefix) -> BTreeSet<Address> {
+    let ranges = set.iter().filter(|range| range.subnet == subnet);
+    ranges.filter_map(|range| range.gateway).collect()
 }
 
 /// The ranges of a set, for messages.

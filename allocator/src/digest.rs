@@ -1,11 +1,10 @@
-//! The digest of the state: a sum of hashes, one for each record.
+//! The state digest: a hash of the whole replicated state, computed as the sum of one hash per record.
 //!
-//! A record's part is XXH3-128 without a seed over (table, index, record) in the canonical
-//! form that [`Canonical`] writes: little-endian numbers of their full width, lengths as 64 bits,
-//! variants as 32 bits. It depends on neither the platform nor the layout in memory, nor on the codec
-//! of the log or the disk. A field that came after the first version (see [`crate::versioned`]) counts only
-//! where it is stated: behind the record, with its place in it. The parts are added modulo 2^128, so that the
-//! digest moves with each change of a record at the cost of that record, and the order of changes does not matter.
+//! A record's hash is unseeded XXH3-128 over (table, index, record) in the encoding that [`Canonical`] writes:
+//! full-width little-endian numbers, 64-bit lengths and 32-bit variant tags. It is independent of the platform, the
+//! memory layout and the storage codec. A field added after the first version (see [`crate::versioned`]) is hashed only
+//! if it is set: after the record, together with its position. The hashes are added modulo 2^128, so a write updates
+//! the digest at the cost of one record, and the order of writes does not matter.
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -1,8 +1,7 @@
-//! The allocator: one deterministic state machine that owns the numbering.
+//! The IP address allocator: the deterministic state machine that Raft replicates.
 //!
-//! `State::apply` takes a log entry and answers each of its commands. The state after an entry
-//! depends on the state before it and on the entry, and on nothing else: this crate has no clock,
-//! no randomness, no threads, no IO and, being `no_std`, cannot get at any of them.
+//! `State::apply` takes a log entry and returns a result for each of its commands. The new state depends only on the
+//! previous state and the entry. The crate is `no_std`, so it cannot use a clock, randomness, threads or I/O.
 #![no_std]
 #![cfg_attr(
     not(test),

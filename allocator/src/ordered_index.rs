@@ -1,11 +1,10 @@
-//! An index of keys in order, that does not store them.
+//! An ordered index that stores record ids and reads each key from its record.
 //!
-//! A crit-bit tree: a branch says at which bit two groups of keys part, a leaf is the id of a record
-//! whose key is asked for when it is needed. Twelve bytes a key, one text compared for each search,
-//! and no key is stored twice. Search, insertion and removal cost O(bits of the key).
+//! It is a crit-bit tree. A branch stores the first bit in which its two subtrees differ; a leaf is the id of a record,
+//! whose key is fetched on demand. The index takes twelve bytes per key and one string comparison per search. Search,
+//! insertion and removal cost O(bits of the key).
 //!
-//! Invariants: the positions of branches grow from the top down; keys are unique; the order of the
-//! leaves is the order of the keys.
+//! Invariants: bit positions increase from the root down; keys are unique; leaves are in key order.
 
 use alloc::vec::Vec;
 

@@ -1,7 +1,7 @@
-//! Bugs that are there on purpose, so that the checks that ought to find them can be seen to do so.
+//! Deliberate bugs that tests can enable, to prove that the simulation and the checkers detect them.
 //!
-//! They exist only in builds with the feature `planted-bugs` and with debug assertions, so in no release build; even there,
-//! none is in effect until it is chosen. In every other build [`planted_bugs`] is the constant `false`.
+//! They are compiled only with the `planted-bugs` feature and debug assertions, so never into a release build, and each
+//! is off until it is selected. In every other build [`planted`] is the constant `false`.
 
 macro_rules! bugs {
     ($($(#[doc = $doc:literal])+ $bug:ident => $name:literal,)+) => {

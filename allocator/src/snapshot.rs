@@ -1,12 +1,11 @@
-//! What leaves memory: a consistent cut of the state, as pages.
+//! Consistent snapshots of the state, divided into pages for checkpoints, backups and transfer to other nodes.
 //!
-//! A [`Snapshot`] is taken between two entries in microseconds, whatever the size of the state, and shares
-//! its structure with it. A [`Page`] is some records of one table; the pages of one cut are all that
-//! a state consists of, and `State::from_pages` makes the same state of them: the same answers, the
-//! same digest, and from there the same course.
+//! A [`Snapshot`] is taken between two log entries. It shares memory with the live state, so taking one costs
+//! microseconds at any size. A [`Page`] is a group of records from one table. `State::from_pages` rebuilds an identical
+//! state from the pages of one snapshot: it has the same digest and gives the same results for all later commands.
 //!
-//! Epochs belong to one state in memory: what it was loaded with is of epoch [`LOADED`], what changes
-//! until the first cut of the next one, and each cut closes an epoch and opens another.
+//! Epochs identify the pages that changed, and are local to one in-memory state. Loaded pages have epoch [`LOADED`],
+//! changes before the first snapshot have the next one, and each snapshot starts a new epoch.
 
 use alloc::boxed::Box;
 use alloc::string::String;

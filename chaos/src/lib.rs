@@ -1,9 +1,9 @@
-//! Faults, and what must hold all the same.
+//! Fault injection tests: deterministic simulation, faults on real processes, history checkers and fuzz targets.
 //!
-//! [`sim`] runs three to five nodes in one thread, on simulated disks and a simulated network, where a seed decides everything.
-//! [`power_loss`] takes the disks of real daemons away at one instant, and [`real`] does all that can be done to them while
-//! clients write a [`history`]. What must hold is in [`invariants`], a file each; [`checkers`] judge a history, and a [`report`]
-//! says what was done and what held. [`fuzz`] gives any bytes at all to whatever reads some from outside.
+//! [`sim`] runs three to five nodes in one thread, on simulated disks and a simulated network, and checks the
+//! [`invariants`]; a seed determines the whole run. [`power_loss`] cuts the power to the disks of real daemons.
+//! [`real`] injects many kinds of faults into real daemons while clients record a [`history`]. The [`checkers`] verify
+//! a history, and [`report`] presents the result. [`fuzz`] feeds arbitrary bytes to the parsers of untrusted input.
 
 pub mod checkers;
 pub mod fuzz;

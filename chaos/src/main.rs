@@ -1,4 +1,5 @@
-//! `ipam-chaos`: faults at length. What the tests of this crate do once, this does as often as is wanted.
+//! The `ipam-chaos` binary: runs the simulation, the fault tests and the history checkers, for longer than `cargo test`
+//! does.
 
 mod simulate;
 

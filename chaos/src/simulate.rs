@@ -1,4 +1,4 @@
-//! `ipam-chaos sim`: one world, or many, or the same one twice.
+//! The `ipam-chaos sim` command: runs the deterministic simulation for one seed or a range of seeds.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,7 +1,8 @@
-//! Histories that are wrong are rejected, by the checker whose business it is, and those that are right are accepted.
+//! Tests of the history checkers: correct histories are accepted, and each faulty one is rejected by the expected
+//! checker.
 //!
-//! `histories/` has one of each kind by hand, with its mended twin. The rest is random: histories that are right by
-//! construction, and the same with one thing done to them that makes them wrong for certain.
+//! `histories/` has a fixed example of each violation, with a corrected twin. The other cases are random: histories
+//! that are correct by construction, and copies of them with one corruption.
 
 #[path = "bad_histories/corruptions.rs"]
 mod corruptions;

@@ -1,4 +1,4 @@
-//! Every input of the corpus (`chaos/fuzz/corpus`, docs/internals/fuzzing.md) is read without anything that must not be.
+//! Replays every input in `chaos/fuzz/corpus` through its fuzz target (see `docs/internals/fuzzing.md`).
 
 use std::fs;
 use std::panic::catch_unwind;

@@ -1,6 +1,7 @@
-//! Each planted bug is found in the world in which it was found first; without it, the same world keeps every promise.
+//! Tests that the simulation detects each deliberately planted bug with a known seed, and that the seed succeeds
+//! without the bug.
 //!
-//! Needs debug assertions; says so where there are none.
+//! Planted bugs exist only in builds with debug assertions.
 
 use std::collections::BTreeSet;
 use std::process::Command;

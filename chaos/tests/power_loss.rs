@@ -1,4 +1,4 @@
-//! Two rounds here; `ipam-chaos power-loss --rounds N` runs as many as are wanted.
+//! Runs two rounds of the power loss test on real daemons. `ipam-chaos power-loss --rounds N` runs more.
 
 use std::process::Command;
 use std::time::Duration;

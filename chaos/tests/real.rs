@@ -1,4 +1,4 @@
-//! A short run here; `ipam-chaos run --duration D` is as long as is wanted.
+//! Runs a short fault test on real daemons, and checks its cleanup. `ipam-chaos run --duration D` runs a longer one.
 
 use std::collections::BTreeSet;
 use std::fs::File;

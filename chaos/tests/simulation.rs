@@ -1,4 +1,4 @@
-//! Some worlds of the simulation; `ipam-chaos sim --seed N --worlds M` runs others.
+//! Runs the deterministic simulation with a few fixed seeds. `ipam-chaos sim --seed N --worlds M` runs others.
 
 use std::time::Duration;
 

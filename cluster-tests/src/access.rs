@@ -1,4 +1,4 @@
-//! Clusters that know who asks: certificates, and the first token.
+//! Test helpers for clusters with access control: the bootstrap token, further tokens, CAs and certificates.
 
 use std::fs;
 use std::path::PathBuf;

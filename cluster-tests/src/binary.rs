@@ -1,7 +1,7 @@
-//! Where the programs under test are.
+//! Locates the binaries under test, and builds them if necessary.
 //!
-//! `cargo test --workspace` builds them beside the test programs. Where only some crates were built, a program may be
-//! missing or older than its sources; then cargo builds it once, so that no test runs against yesterday's daemon.
+//! `cargo test --workspace` builds them along with the tests. If only some crates were built, a binary may be missing
+//! or older than its sources. It is then rebuilt once with cargo, so that no test runs against a stale daemon.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! A cluster of real daemons on loopback.
+//! A test cluster of real `ipamd` processes on loopback, which tests can start, stop, kill and wipe.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,7 @@
-//! A way for bytes that takes its time: what goes in comes out later, in order, and as much of it in a second as went in.
+//! Adds latency to a byte stream without reordering it or limiting its throughput.
 //!
-//! Each piece is stamped when it is read and let out at its stamp plus the delay, so that any number of pieces are on their
-//! way at a time. The runtime's timers tell milliseconds at best, where half of one is wanted here: each line has a timer of
-//! the kernel's.
+//! Each chunk is timestamped when it is read and delivered after the delay, so many chunks can be in flight. Tokio's
+//! timers have only millisecond resolution, so each stream uses its own kernel timer.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A watch as its reader sees it: events one by one.
+//! A test client for the watch API, which reads server-sent events one at a time.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Claims and releases from more connections than a cluster takes, for a time.
+//! Overloads a test cluster for a fixed time with claims and releases from many connections, and counts the responses.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! One HTTP/1.1 connection to one node, as plain as can be: it adds nothing, follows nothing and retries nothing.
+//! A minimal HTTP/1.1 test client with one connection to one node. It does not retry or follow redirects.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What clients were told, and whether the cluster stands by it.
+//! Records the claims that were acknowledged to test clients, and checks them against the cluster's list of claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,14 +1,13 @@
-//! Real nodes on real sockets.
+//! The harness for end-to-end tests against real `ipamd` processes.
 //!
-//! [`TestCluster`] starts `ipamd serve` processes on loopback, kills them, wipes them, starts them again and ends
-//! whatever it started. Requests go over a plain HTTP/1.1 connection of our own ([`http`]), so that what the tests
-//! believe does not pass through any code of the server; what clients were told is kept in a [`ledger`] and judged
-//! by lists that are read over HTTP.
+//! [`TestCluster`] starts, kills, wipes and restarts `ipamd serve` processes on loopback, and cleans them up. Requests
+//! use a minimal HTTP/1.1 client ([`http`]) that shares no code with the server. Acknowledged claims are recorded in a
+//! [`ledger`] and checked against the lists that the cluster returns.
 //!
 //! Invariants:
-//! 1. Nothing sleeps in the hope that something has happened: every wait is for a state, and has a deadline.
-//! 2. Every process is ended by its own id, when its owner is dropped at the latest.
-//! 3. No two clusters share a port, in one program or in two.
+//! 1. Tests do not rely on sleeps: every wait is for a condition, and has a deadline.
+//! 2. Every process is killed by its process id, at the latest when its owner is dropped.
+//! 3. No two clusters share a port, even across test binaries.
 
 pub mod access;
 pub mod binary;

@@ -1,4 +1,4 @@
-//! Many clients at once, each on a connection of its own, that repeat what was not answered.
+//! Runs claims and releases from many concurrent test clients, which retry until they get a definite response.
 
 use std::net::SocketAddr;
 use std::time::Duration;

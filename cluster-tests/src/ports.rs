@@ -1,8 +1,8 @@
-//! Ports for a cluster that keeps them while its nodes die and come back.
+//! Reserves TCP ports for a test cluster, which stay the same when its nodes restart.
 //!
-//! Port 0 will not do: members are named with their addresses before they start, and a node that was killed must find
-//! its port free. So a block of ports is taken below the range from which the kernel draws ports for outgoing
-//! connections, and one port of it is held open for as long as the block is in use, which keeps other test programs out.
+//! Port 0 does not work, because members' addresses must be known before they start and a killed node needs its port
+//! again. Instead, a cluster takes a block of ports below the kernel's ephemeral range, and keeps one of them bound as
+//! a lock against other test processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 

@@ -1,4 +1,4 @@
-//! One process, owned: ended by its id when its owner goes.
+//! A handle to a child process that logs its output to a file and is killed when the handle is dropped.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

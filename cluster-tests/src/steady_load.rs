@@ -1,4 +1,5 @@
-//! Claims at an even pace, by clients that know every node, while something is done to the cluster.
+//! A constant-rate background load of claims from clients that know all nodes, to run while a test disrupts the
+//! cluster.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

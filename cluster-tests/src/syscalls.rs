@@ -1,7 +1,7 @@
-//! Reads what `strace -ff -ttt -T -yy` wrote, one file a thread.
+//! Parses the system call traces that `strace -ff -ttt -T -yy` writes, one file per thread.
 //!
-//! A line is `SECONDS.MICROS name(arguments) = result <SECONDS.MICROS>`: when the call was entered, and how long it took
-//! until it had returned. All processes of a machine share the clock, so that calls of two nodes can be compared.
+//! A line is `SECONDS.MICROS name(arguments) = result <SECONDS.MICROS>`, with the call's start time and duration. All
+//! processes on a host share one clock, so the calls of different nodes can be ordered.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What a tenant's client asks for, as plain requests.
+//! Test helpers that send one tenant's HTTP requests: create pools, and create, release and list claims.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Waiting for a state, with a deadline.
+//! A test helper that polls a condition until it is true or a deadline expires.
 
 use std::future::Future;
 use std::time::Duration;

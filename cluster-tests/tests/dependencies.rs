@@ -1,10 +1,11 @@
-//! Who may depend on what, told by the resolved graph of `cargo metadata`.
+//! Checks the rules for the workspace's dependency graph, using `cargo metadata`.
 //!
-//! 1. A crate of ours depends only on crates that [`MAY_DEPEND_ON`] gives it; there is no cycle.
-//! 2. One crate knows what is durable (sled, bincode); openraft stays behind the node's seam; axum is the server's.
-//! 3. What talks to a server (client, command line) has nothing of a server below it.
-//! 4. The allocator's own dependencies are a list that one can read.
-//! 5. What has a format or a known bug per version is pinned to one.
+//! 1. A workspace crate depends only on the crates listed for it in [`MAY_DEPEND_ON`], and there are no cycles.
+//! 2. Only the storage crate uses sled and bincode; openraft is confined to storage and the server, and axum to the
+//!    server.
+//! 3. The client library and the CLI do not depend on server code.
+//! 4. The allocator's dependencies are a short, explicit list.
+//! 5. Crates whose data format or known bugs vary by version are pinned to an exact version.
 //! 6. Every licence in the graph is allowed by `deny.toml`.
 
 use std::collections::{BTreeMap, BTreeSet};

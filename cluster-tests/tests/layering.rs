@@ -1,7 +1,7 @@
-//! Which layer of a crate may name which, read from the paths in its source.
+//! Checks the dependencies between the modules of a crate, by scanning the paths in its source.
 //!
-//! A layer is a module with all that is below it. It names only layers that stand above it in [`LAYERS`], so that there is no
-//! circle. What stands there not may name all and be named by all; so may tests, and a layer and those inside it each other.
+//! A layer is a module with its submodules. It may use only the layers listed before it in [`LAYERS`], which rules out
+//! cycles. Tests and unlisted modules are exempt, and so are references between a layer and the layers nested in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,6 @@
-//! More load than the cluster can take. A program of its own, in which one flood waits for the other to end.
+//! Tests that an overloaded cluster answers 429, keeps its leader, and still serves other tenants.
+//!
+//! They are a separate test binary and run one at a time, because each saturates the host.
 
 use std::time::Duration;
 

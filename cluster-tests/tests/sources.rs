@@ -1,4 +1,4 @@
-//! What must hold of the source text itself.
+//! Checks that no Rust source file is longer than 600 lines.
 
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
-//! The global memory allocator: mimalloc, or the C library's if address space is scarce.
+//! The global memory allocator: mimalloc, or the C library's allocator if a resource limit restricts the address space.
 //!
-//! mimalloc is the faster one when one thread frees what another allocated, but it maps far more than it touches: arenas of up
-//! to 1 GiB, and 4 MiB for each thread and size class of large objects. A cgroup does not count that. `RLIMIT_DATA` and
-//! `RLIMIT_AS` do, and a limit of 256 MiB would be reached with a third of it in use.
+//! mimalloc is faster when one thread frees what another allocated, but it maps far more memory than it touches: arenas
+//! of up to 1 GiB, and 4 MiB for each thread and size class of large objects. A cgroup does not count these mappings.
+//! `RLIMIT_DATA` and `RLIMIT_AS` do, so a limit of 256 MiB would be reached with only a third of it in use.
 //!
 //! This is the only crate with unsafe code.
 

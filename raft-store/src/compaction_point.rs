@@ -1,4 +1,5 @@
-//! What of the log is durable elsewhere, too: in the checkpoint, or in the newest snapshot.
+//! Tracks the last log entry that a checkpoint or snapshot has made durable, which limits how far the log may be
+//! purged.
 
 use tokio::sync::watch;
 

@@ -1,7 +1,7 @@
-//! The one thing that all parts of the store agree on: after a failure of storage, nothing goes on.
+//! Fatal storage errors: after the first one, every part of the store stops.
 //!
-//! A failure is published once, to whoever runs the process, who stops it. It is never retried:
-//! after a failed `fdatasync` the kernel may have dropped the very pages that were to be written.
+//! The failure is published once to the store's owner, which stops the process. The operation is never retried, because
+//! after a failed `fdatasync` the kernel may have dropped the unwritten pages.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

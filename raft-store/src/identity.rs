@@ -1,15 +1,15 @@
-//! Whose directory this is.
+//! The identity file and the lock of a data directory, which tie it to one node of one cluster.
 //!
-//! A data directory belongs to one node of one cluster, and draws a random *instance* id when it is
-//! made: a wiped directory is another instance, and the cluster tells the two apart. The file is text,
-//! so that an operator can read it; it ends with a checksum, so that it is not edited by accident.
+//! A new directory gets a random *instance* id, so the cluster can distinguish a wiped directory from the original. The
+//! file is text, so that an operator can read it, and ends with a checksum that detects accidental edits.
 //!
 //! Invariants:
-//! 1. The identity is written last when a directory is made: where it is, everything else is.
-//! 2. The instance id is drawn once and never changes; the cluster id is set once. Only under an id
-//!    that was drawn here may this node form a cluster.
-//! 3. One process at a time: the lock is held from before the identity is read until the end.
-//! 4. The format grows with the state's version, so that a program which does not know that version refuses the directory.
+//! 1. The identity file is written last when a directory is created. If it exists, the directory is complete.
+//! 2. The instance id never changes, and the cluster id is set once. A node may bootstrap a cluster only with a cluster
+//!    id that it generated itself.
+//! 3. Only one process uses the directory: the lock is taken before the identity is read, and held until shutdown.
+//! 4. The format number increases with the state version, so a binary that does not know that version rejects the
+//!    directory.
 
 use std::fmt::Write as _;
 use std::io;

@@ -1,13 +1,12 @@
-//! What is durable: the codec, the write-ahead log, the applied state with its checkpoints and
-//! snapshots, and the data directory's identity.
+//! Durable storage for Raft: the codec, the write-ahead log, checkpoints, snapshots and the data directory's identity.
 //!
-//! [`open`] makes a [`Store`] of a data directory. Its `log` and `machine` are openraft's
-//! `RaftLogStorage` and `RaftStateMachine`; its `applied` serves reads from memory.
+//! [`open`] opens a data directory as a [`Store`]. Its `log` and `machine` implement openraft's `RaftLogStorage` and
+//! `RaftStateMachine`; its `applied` serves reads from memory.
 //!
-//! Invariants, by absence:
-//! 1. No other crate names sled or bincode.
-//! 2. Nothing here knows the network, HTTP, or what a command means.
-//! 3. No clock, thread, file or random number is used except through [`mod@env`], and through sled.
+//! Invariants:
+//! 1. No other crate uses sled or bincode.
+//! 2. This crate knows nothing about the network, HTTP, or the meaning of commands.
+//! 3. Clocks, threads, files and randomness are used only through [`mod@env`] and sled.
 
 mod applied;
 mod background;

@@ -1,4 +1,4 @@
-//! Who is told how long things took: the node's metrics.
+//! The callback trait through which the store reports sync, checkpoint and lock timings to the node's metrics.
 
 use std::fmt;
 use std::time::Duration;

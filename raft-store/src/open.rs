@@ -1,11 +1,10 @@
-//! Opening a data directory: from what is on disk to a running store, or to a reason why not.
+//! Opens a data directory at startup: recovers the log, loads the state and starts the store's threads.
 //!
 //! Invariants:
-//! 1. A node starts from the newest state that checks: the checkpoint or a snapshot, and the log
-//!    after it. A state that the log's purged part has outrun is of no use.
-//! 2. A state ahead of the log means that the log has lost its end. It is refused, unless a received
-//!    snapshot reaches as far: that one replaces the log up to its last entry, and with it whatever
-//!    the state has of it.
+//! 1. A node starts from the newest valid checkpoint or snapshot, plus the log entries after it. A state is unusable if
+//!    the entries that follow it have been purged.
+//! 2. A state that is ahead of the log means that the log has lost its tail, and opening fails. The exception is a
+//!    snapshot received from another node that reaches at least as far: it replaces the log up to its last entry.
 
 use std::io;
 use std::path::{Path, PathBuf};

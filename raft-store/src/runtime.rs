@@ -1,7 +1,6 @@
-//! The asynchronous runtime that openraft is given: tokio, with randomness that can be seeded.
+//! The async runtime for openraft: tokio, with a random number generator that can be seeded.
 //!
-//! openraft draws its election time-outs from the runtime's generator. The simulation seeds it, so
-//! that elections follow from the seed like everything else.
+//! openraft takes its election timeouts from this generator. The simulation seeds it to make elections deterministic.
 
 use std::cell::RefCell;
 use std::future::Future;

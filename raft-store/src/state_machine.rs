@@ -1,4 +1,4 @@
-//! The state machine as openraft sees it: it hands over, and waits.
+//! Implements openraft's `RaftStateMachine` by passing each call to the store's worker threads and awaiting the result.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! An open store, and what a node decides with it.
+//! The handle to an open store, and the controls with which a node schedules snapshots, checkpoints and log purges.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The types with which openraft is instantiated.
+//! openraft's type configuration for this project, with the types for log payloads and cluster members.
 
 use std::fmt;
 

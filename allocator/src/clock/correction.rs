@@ -1,8 +1,9 @@
-//! A correction: wall time was ahead and is set back, and the events that carry the wrong date get the right one.
+//! Corrects event timestamps after wall time ran ahead and was set back.
 //!
-//! The log's clock says how long ago an event happened, except that it does not count time without a leader. So an event of
-//! the present leadership is dated exactly by counting back from now. An earlier one is dated by counting forward from the
-//! last moment whose date was right, which is exact up to the first outage after that moment.
+//! The log clock (the replicated monotonic clock) gives the age of an event, except that it does not count time without
+//! a leader. An event from the current leadership is therefore dated exactly by counting back from now. An earlier
+//! event is dated by counting forward from the last correct timestamp, which is exact up to the first outage after that
+//! timestamp.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,15 +1,16 @@
-//! The log's clock: time that leaders measured, and wall time for people.
+//! The log clock: a replicated monotonic clock for leases and grace periods, plus wall time for display.
 //!
-//! Each entry carries the leadership for which it was stamped and that leader's monotonic time since
-//! it took office. `now_ms` grows by the difference to the last stamp of the same leadership; a new
-//! leadership starts at 0. What two leaders could both have measured is never added twice, and a
-//! proposal that came to nothing loses nothing: the next stamp makes up for it.
+//! Each log entry is stamped with a leadership (term and node) and that leader's monotonic time since its election.
+//! `now_ms` advances by the difference from the previous stamp of the same leadership; a new leadership starts at 0. An
+//! interval that two leaders both measured is never counted twice. A failed proposal loses no time, because the next
+//! stamp includes it.
 //!
 //! Invariants:
-//! 1. `now_ms` never goes back. Wall time goes back only by a [`Correction`], which also redates the records.
-//! 2. An entry that was stamped for another leadership than the one that appended it adds nothing.
-//! 3. No wall clock moves `now_ms`.
-//! 4. What a test moved it by is part of the state for ever.
+//! 1. `now_ms` never decreases. Wall time decreases only through a [`Correction`], which also fixes the records'
+//!    timestamps.
+//! 2. An entry that was stamped by one leadership and appended by another does not advance the clock.
+//! 3. Wall clocks never affect `now_ms`.
+//! 4. The amount by which tests have advanced the clock stays recorded in the state.
 
 mod correction;
 

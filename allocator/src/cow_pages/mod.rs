@@ -1,14 +1,13 @@
-//! Records in pages that a cut shares with the state.
+//! Copy-on-write pages of records, which make snapshots of the state cheap.
 //!
-//! [`CowPages`] is a persistent array: leaves of `N` records under branches of 64 leaves under a short
-//! root, all counted references. A cut is a clone of the root. The first change of a leaf after a cut
-//! copies that leaf (and the branch above it); when the cut is dropped the copying ends. Each leaf
-//! carries the epoch of its last change, so that a later cut can tell what has changed since an
-//! earlier one.
+//! [`CowPages`] is a persistent array: a short root, branches of 64 leaves, and leaves of `N` records, all
+//! reference-counted. A snapshot clones the root. While a snapshot exists, the first write to a leaf copies that leaf
+//! and its branch. Each leaf records the epoch of its last write, so a later snapshot can find the pages that changed
+//! since an earlier one.
 //!
-//! [`Slab`] gives the lowest vacant place to a new record; [`Ring`] appends at the end and removes at
-//! the front. Which places are vacant follows from which are taken, so that a state that was loaded
-//! goes on exactly as the one that was written.
+//! [`Slab`] stores a new record in the lowest vacant slot; [`Ring`] appends at the back and removes from the front.
+//! Vacant slots are derived from the occupied ones, so a state loaded from disk behaves exactly like the one that was
+//! saved.
 
 mod ring;
 mod slab;

@@ -1,4 +1,4 @@
-//! Records by sequence number: appended at the end, removed at the front.
+//! A FIFO queue of records in copy-on-write pages, addressed by sequence number.
 
 use super::{CowPages, Leaf};
 use alloc::sync::Arc;

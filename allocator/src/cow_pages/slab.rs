@@ -1,4 +1,4 @@
-//! Records by id; a new one gets the lowest vacant id.
+//! A slab of records in copy-on-write pages, addressed by id. A new record gets the lowest vacant id.
 
 use super::vacancy::Vacancy;
 use super::{CowPages, Leaf};

@@ -1,4 +1,4 @@
-//! Which places are taken, so that the lowest vacant one is found in a few steps.
+//! A hierarchical bitmap of a slab's occupied slots, which finds the lowest vacant slot in a few steps.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! Room for many small nodes: numbered, reused, and grown without ever moving what is there.
+//! An arena allocator for trie nodes. Nodes are addressed by index, freed slots are reused, and growth never moves a
+//! node.
 
 use alloc::boxed::Box;
 use alloc::vec;

@@ -1,4 +1,4 @@
-//! Both families behind one face: tries over [`Prefix`].
+//! Wraps the IPv4 and IPv6 free-space tries in one interface that works on [`Prefix`].
 
 use core::net::{Ipv4Addr, Ipv6Addr};
 use core::ops::ControlFlow;

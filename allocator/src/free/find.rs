@@ -1,4 +1,4 @@
-//! Finding: where there is room, and who holds or covers a block.
+//! Searches in the free-space trie: finds a free block, or the allocation that covers or overlaps a block.
 
 use super::node::{Node, edge, higher, longest_of, lower};
 use super::nodes::Nodes;

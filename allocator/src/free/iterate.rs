@@ -1,4 +1,4 @@
-//! Going through held and free blocks in order of address, as far as the caller wants.
+//! Visits the allocated or free blocks of a trie in address order, until the caller stops.
 
 use core::ops::ControlFlow;
 

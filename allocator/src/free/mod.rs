@@ -1,29 +1,28 @@
-//! Free space: which blocks of a CIDR are held, and where there is room.
+//! The free-space index: a trie that tracks which blocks of a CIDR are allocated and which are free.
 //!
-//! A [`Trie`] is the sparse trie of one CIDR. Each node stands for an aligned block, its *slot*, in up to 64
-//! *places* of one length: a place is free, belongs to a held block, or leads to a node of its own. Nothing
-//! stands for what is free, and no node has a single place that leads on: a way skips such steps. Places are as
-//! long as what is claimed there first, since most of what a pool hands out is of one length and side by side;
-//! so a million held addresses are four nodes deep. The nodes of all tries of a family live in one [`Nodes`];
-//! a trie is the number of its top node and a few counters.
+//! A [`Trie`] is the sparse, path-compressed trie of one CIDR. Each node covers an aligned block (its *slot*), divided
+//! into up to 64 equal sub-blocks (its *places*). A place is free, is part of an allocated block, or points to a child
+//! node. Free space needs no nodes, and a node whose only content is one child is skipped. Places take the prefix
+//! length of the first block allocated in the node, because a pool mostly allocates adjacent blocks of one length; a
+//! million allocated addresses are thus four nodes deep. All tries of an address family share one [`Nodes`] arena; a
+//! trie itself is the index of its root node and a few counters.
 //!
-//! What is promised: taking, giving, finding the lowest (or the best fitting) free block, telling
-//! who holds or covers a block, and counting free blocks of every length cost O(address bits),
-//! however many blocks are held and however large the CIDR is. Nothing is built or scanned for it.
-//! What is never done: a block is never taken twice, and nothing here knows of pools or claims.
+//! These operations cost O(address bits), regardless of the number of allocations and the size of the CIDR: allocating,
+//! releasing, finding the lowest or best-fitting free block, finding the allocation that covers a block, and counting
+//! the free blocks of each length. A block is never allocated twice. This module knows nothing about pools or claims.
 //!
-//! A *maximal* free block is an aligned block that is free while the block of one bit less that
-//! contains it is not.
+//! A free block is *maximal* if the enclosing block, whose prefix is one bit shorter, is not entirely free.
 //!
 //! Invariants, checked by [`Trie::verify`]:
-//! 1. The slot of a node lies in the place that leads to it, and a node has a held block or two nodes below it.
-//! 2. A node knows, for each place that leads on, the set of the lengths of the maximal free blocks there.
-//! 3. `counts` of a trie has the number of its maximal free blocks of each length.
+//! 1. A node's slot lies within the place that points to it, and a node has an allocated block or at least two
+//!    children.
+//! 2. For each child, a node stores the set of prefix lengths of the maximal free blocks in that place.
+//! 3. A trie's `counts` has the number of its maximal free blocks of each length.
 //!
-//! A set of lengths is a mask of the address's own width in which the bit of length *n* is the
-//! *n*-th from the top: the bit of the address that a block of that length decides. So the free
-//! siblings along the way to a slot are a mask too: those to the left of the way are where the
-//! address has a one. Length 0 needs no bit: it is free only when nothing at all is held.
+//! A set of lengths is a bit mask as wide as an address. Length *n* is the *n*-th bit from the top, which is the last
+//! prefix bit of a block of that length. The free siblings on the path to a slot therefore form a mask too: a sibling
+//! lies to the left of the path if the address has a one in that bit. Length 0 needs no bit, since it is free only if
+//! nothing is allocated.
 
 mod arena;
 mod cells;

@@ -1,4 +1,4 @@
-//! A node of a trie: an aligned block in up to 64 places.
+//! One node of the free-space trie: an aligned address block, divided into up to 64 equal sub-blocks ("places").
 
 use core::iter;
 

@@ -1,4 +1,4 @@
-//! The nodes of all tries of a family, and what links them.
+//! Storage for the nodes of all free-space tries of one address family, and the operations that link and unlink them.
 
 use alloc::vec::Vec;
 

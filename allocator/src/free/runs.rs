@@ -1,4 +1,4 @@
-//! What nodes keep for some of their places: runs of values, as long as need be.
+//! Pooled variable-length arrays ("runs"), in which a trie node stores one value for each sub-block that it uses.
 
 use alloc::boxed::Box;
 use alloc::vec;

@@ -1,4 +1,4 @@
-//! Sets of the 64 places of a node, as bits.
+//! A 64-bit set with one bit for each sub-block of a trie node, and bit operations that find aligned free ranges in it.
 
 use core::iter;
 

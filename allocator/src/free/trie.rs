@@ -1,4 +1,4 @@
-//! The trie itself: take and give.
+//! The free-space trie of one CIDR: allocates and releases blocks, and counts the free blocks of each prefix length.
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The two widths of an address, and blocks of them as plain numbers.
+//! IPv4 and IPv6 addresses as `u32` and `u128` behind one trait, and aligned address blocks over these integers.
 
 use core::fmt::Debug;
 use core::ops::{BitAnd, BitOr, BitXor, Not};

@@ -1,4 +1,4 @@
-//! A held block.
+//! The stored record of an allocation: an address block that belongs to a claim, a child pool or a reservation.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! A pass: a token or a binding.
+//! The stored record of a credential: an API token, or a binding of an external identity to roles.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! A holding that has ended: written once, kept as long as the event that tells its end.
+//! The history record of an allocation that has ended. It is written once and retained as long as the event of its end.
 
 use alloc::sync::Arc;
 

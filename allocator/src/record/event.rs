@@ -1,4 +1,4 @@
-//! An event: what happened, in a fixed size.
+//! The stored record of an event: a fixed-size entry in the history of changes.
 
 use serde::{Deserialize, Serialize};
 

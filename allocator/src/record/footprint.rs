@@ -1,8 +1,9 @@
-//! How much memory a record takes, with its place in a page, its index entries and the allocator's rounding.
+//! Estimates the memory of each record, including its page slot, its index entries and heap rounding.
 //!
-//! The figures are for 64-bit platforms and were checked against running nodes. They decide what a full cluster refuses and
-//! when events are dropped, so they are part of state version 4: changing one needs a new [`Rule`](crate::rules::Rule). For the
-//! same reason they depend on the record alone, never on `size_of` or on a collection's capacity.
+//! The figures are for 64-bit platforms and were checked against running nodes. They determine which commands a full
+//! cluster rejects and when events are dropped, so they are part of state version 4: changing one needs a new
+//! [`Rule`](crate::rules::Rule). For the same reason they depend only on the record, never on `size_of` or on a
+//! collection's capacity.
 
 use alloc::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Labels in two allocations, whatever their number.
+//! A compact representation of labels, which needs two heap allocations for any number of them.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -1,6 +1,7 @@
-//! What not every hold of a claim has of a life: a lease, a confirmation, a past, a grace.
+//! Optional lifecycle fields of an allocation: lease, confirmation, earlier release and grace period.
 //!
-//! Times that end in `_at_ms` are wall time, for people; the others are the log's clock.
+//! Fields that end in `_at_ms` are wall time, for display. Other times use the log clock (the replicated monotonic
+//! clock).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The counters of the state: one record.
+//! The single metadata record of the state: version, clock, counters and cluster-wide settings.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

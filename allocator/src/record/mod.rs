@@ -1,8 +1,8 @@
-//! The records of the state, as they stand in its tables, in its pages and in its digest.
+//! The record types that the state stores in its tables, writes to snapshots and hashes into its digest.
 //!
-//! A record refers to others by id. Ids of tenants, pools, holds and texts are given again when they
-//! are vacant; what outlives its object (an event, an ended holding) therefore refers to texts and to
-//! numbers that are never given again.
+//! Records refer to each other by id. The ids of deleted tenants, pools, allocations and interned strings are reused.
+//! History records (events and ended allocations) outlive their objects, so they refer to interned names and to serial
+//! numbers, which are never reused.
 
 mod allocation;
 mod credential;

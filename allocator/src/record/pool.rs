@@ -1,4 +1,5 @@
-//! A pool: its own fields, and apart from them the revision of what it holds.
+//! The stored records of a pool: its configuration, and a small separate record for the fields that change with each
+//! claim.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! What declared live sets leave behind: the scopes, and who was not there.
+//! The stored records of reconciliation: its scopes, and the suspects (holders that a client's live set did not list).
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! A tenant.
+//! The stored record of a tenant: its specification, serial number, timestamps and its hosts' recovery reports.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! Who is let in: passes, and whether one covers a command.
+//! Access control in the state machine: manages credentials, and checks that a command's credential authorizes it.
 
 mod node_role;
 

@@ -1,4 +1,4 @@
-//! Where things are: tenants, pools and claims by name, holds by block. What is not there is told as a refusal.
+//! Looks up tenants, pools and claims by name, and allocations by block. A missing object yields a not-found rejection.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! What a pool's blocks come to: subnets, gateways, and what is withheld. Pure arithmetic.
+//! Pure address arithmetic that derives a pool's subnets, gateways and reserved addresses from its configuration.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -1,11 +1,12 @@
-//! The memory alarm: a full cluster refuses growth.
+//! The memory alarm: when the state reaches its memory budget, commands that would grow it are rejected.
 //!
-//! Each voter writes its budget into the log, and the smallest one applies. The state counts its own memory, so every node
-//! raises and ends the alarm at the same command, whatever its allocator keeps and whoever leads.
+//! Each voter writes its budget to the log, and the smallest budget applies. The state estimates its own memory use, so
+//! all nodes raise and clear the alarm at the same command, regardless of their actual heap usage and of which node is
+//! leader.
 //!
-//! 1. The alarm is decided before each command and holds for all of it: the state exceeds its budget by one command at most.
-//! 2. During the alarm a command that may grow the objects is tried, and undone if it did.
-//! 3. History never causes the alarm: it is trimmed to what the objects leave.
+//! 1. The alarm is evaluated once before each command, so the state exceeds its budget by at most one command.
+//! 2. During the alarm, a command that might add to the objects' memory is executed, and rolled back if it did.
+//! 3. History never triggers the alarm: it is trimmed to fit the memory that the objects leave.
 
 use alloc::vec::Vec;
 

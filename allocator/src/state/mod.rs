@@ -1,34 +1,32 @@
-//! The state, and what moves it.
+//! The replicated state (tenants, pools, allocations, history) and the code that applies log entries to it.
 //!
-//! An entry of the log is applied as [`State::entry_begin`], [`State::command_apply`] for each of its
-//! commands, [`State::entry_end`]; readers may look in between, and see the state between two
-//! commands. For each kind of command a *plan* looks at the state and either refuses or says what is
-//! to be done; a *commit* does it and cannot fail. Writes go through `store` and nowhere else.
+//! An entry is applied by calling [`State::entry_begin`], [`State::command_apply`] for each command, and
+//! [`State::entry_end`]. Readers may run between these calls, so they never see a partly applied command. Each command
+//! has a read-only *plan* step, which rejects it or decides what to do, and a *commit* step, which cannot fail. All
+//! writes go through `store`.
 //!
-//! Invariants, recomputed the slow way by [`State::verify`]:
-//! 1. No two holds of a pool overlap, and each lies in one of the pool's blocks.
+//! Invariants, which [`State::verify`] checks by recomputing them:
+//! 1. No two allocations of a pool overlap, and each lies in one of the pool's CIDRs.
 //! 2. Root pools of one (tenant, space) do not overlap.
-//! 3. A child pool is exactly one hold of its parent, of the same family and space, one deeper.
-//! 4. `total = allocated + released + reserved + available` for each pool, and each is the sum over
-//!    the holds; so are the counts of claims and children and what is held below.
-//! 5. Each trie is what its holds make it (see [`crate::free`]).
+//! 3. A child pool is exactly one allocation of its parent, in the same family and space, one level deeper.
+//! 4. `total = allocated + released + reserved + available` for each pool. These figures, the counts of claims and
+//!    children, and the usage of each subtree equal the sums over the allocations.
+//! 5. Each free-space trie matches its allocations (see [`crate::free`]).
 //! 6. A tenant's usage is the sum over its pools and claims.
-//! 7. Every index leads to exactly the records that have its keys.
-//! 8. Generations of holds are unique and not above the counter; no revision is above the counter.
-//! 9. Events are in order; each with which a holding is gone has its record, and no other record is
-//!    kept.
-//! 10. A text is interned once, and kept exactly as long as something refers to it.
-//! 11. The digest is the sum over all records.
-//! 12. The pages of a cut make the same state.
-//! 13. What is released is kept: by a grace that has an end, or by `Retain`. Only blocks of claims
-//!     are, and a claim that is gone is not found by its name.
-//! 14. Only a pool with `NextFit` has a cursor; only one with `LeastUtilized` has its CIDRs in order of
-//!     the share that its holds take of each.
-//! 15. All that a pool's policy withholds is reserved or, where it was held before, held; nothing else is
-//!     reserved. The holders that its policy would not have allowed are counted.
-//! 16. A suspect has its scope, a scope its tenant; neither was seen after now.
-//! 17. What a pool hands to its holders is within the bounds of [`crate::network_config`].
-//! 18. The memory counts are the sums over all records.
+//! 7. Every index maps each key to exactly the records that have it.
+//! 8. Generations of allocations are unique. No generation or revision exceeds its counter.
+//! 9. Events are in order. A record of an ended allocation exists exactly for each event that removed an allocation.
+//! 10. A string is interned once, and stays exactly as long as a record refers to it.
+//! 11. The digest is the sum of the hashes of all records.
+//! 12. Loading the pages of a snapshot yields the same state.
+//! 13. A released allocation is in a grace period with a deadline, or has the `Retain` policy. Only claims' allocations
+//!     can be in that phase, and a released claim is not found by name.
+//! 14. Only a `NextFit` pool has a cursor. Only a `LeastUtilized` pool keeps its CIDRs ordered by utilization.
+//! 15. Every address that a pool's policy excludes is reserved, unless it was allocated earlier; the pool reserves
+//!     nothing else. Allocations that violate the current policy are counted.
+//! 16. A suspect's scope and a scope's tenant exist, and neither record has a timestamp in the future.
+//! 17. A pool's network configuration is within the limits in [`crate::network_config`].
+//! 18. The memory counters are the sums over all records.
 
 mod access;
 mod bulk;

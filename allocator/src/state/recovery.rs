@@ -1,4 +1,4 @@
-//! The recovery after a restore: its state, the hosts' reports, and revisions that only a lost cluster had.
+//! Tracks the recovery after a restore from a backup: its status, the hosts' reports, and the revisions that were lost.
 //!
 //! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
 

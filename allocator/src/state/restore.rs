@@ -1,7 +1,8 @@
-//! Turns the state in a backup into the first state of a new cluster.
+//! Converts the state in a backup into the initial state of a new cluster.
 //!
-//! The lost cluster may have run on after its backup, and the same backup may have been restored before. So the counters skip
-//! a random distance, and every pool is closed (see [`super::recovery`]).
+//! The old cluster may have kept running after the backup, and the same backup may have been restored before. To avoid
+//! duplicates, the revision and generation counters jump ahead by a random amount, and every pool is closed to new
+//! claims (see [`super::recovery`]).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

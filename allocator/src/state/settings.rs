@@ -1,4 +1,4 @@
-//! The settings: shown and edited.
+//! Reads, validates and edits the cluster-wide settings, which limit how many events are retained.
 
 use alloc::format;
 

@@ -1,4 +1,4 @@
-//! Tenants.
+//! Creates and deletes tenants, and enforces their quotas.
 
 use alloc::boxed::Box;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! How fields that are wrong are told.
+//! Helpers that validate the fields of a command and collect all problems into one rejection.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Records as readers see them.
+//! Converts stored records into the view types that queries and commands return.
 
 use alloc::boxed::Box;
 use alloc::string::String;

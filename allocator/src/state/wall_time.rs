@@ -1,11 +1,12 @@
-//! Sets wall time back after the clocks of a majority were ahead.
+//! Sets the cluster's wall time back after the system clocks of a majority of nodes ran ahead.
 //!
-//! Clocks that step back may have been corrected, or may be wrong now, and redating the history by wrong clocks would
-//! destroy it. So the state corrects itself only if the step undoes an earlier forward step. Otherwise an operator decides.
+//! Clocks that step back may have been fixed, or may have just gone wrong, and rewriting timestamps from wrong clocks
+//! would corrupt the history. The correction is therefore automatic only if the step undoes an earlier forward step.
+//! Otherwise an operator must request it.
 //!
 //! Invariants:
-//! 1. Events are in the order of their wall times, before and after a correction.
-//! 2. A correction changes no time of the log's clock: no lease or grace period ends earlier or later.
+//! 1. Events are ordered by wall time, both before and after a correction.
+//! 2. A correction does not affect the log clock, so no lease or grace period ends earlier or later.
 
 use crate::clock::{Correction, Instant};
 use crate::record::Event;

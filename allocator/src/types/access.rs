@@ -1,6 +1,6 @@
-//! Who may do what: roles, and the passes that give them.
+//! Types for access control: roles, permissions, and the credentials that grant roles.
 //!
-//! [`Permission`] is the one table of which role something takes. Commands and the routes of the API refer to it.
+//! [`Permission`] is the only table of the role that each action requires. Both commands and API routes refer to it.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

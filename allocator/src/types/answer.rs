@@ -1,4 +1,4 @@
-//! What `apply` answers: an outcome or a rejection, each at a revision.
+//! The result of applying a command: an outcome or a rejection, with the revision of the state.
 
 use alloc::boxed::Box;
 use alloc::string::String;

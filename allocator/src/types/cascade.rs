@@ -1,4 +1,4 @@
-//! The removal of a pool together with what is under it.
+//! Request and result types for deleting a pool together with its claims and child pools.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! What a claim is asked for with, and what its holder can ask of it.
+//! Request types for claims: create, release, confirm, renew and reclaim.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,7 +1,7 @@
-//! What the log carries: entries, and the commands in them.
+//! The entries of the Raft log and the commands that they contain.
 //!
-//! Syntax is already checked when a command is built (its fields are parsed types); everything that
-//! depends on the state is decided by `apply`.
+//! A command's fields are parsed types, so its syntax is valid by construction. `apply` performs all checks that depend
+//! on the state.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

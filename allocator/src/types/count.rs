@@ -1,7 +1,7 @@
-//! Sizes of address space: 0 to 2^128 inclusive, one more than `u128` holds (`::/0` has 2^128
-//! addresses).
+//! An exact count of addresses, from 0 to 2^128 inclusive. `u128` is too small by one, because `::/0` has 2^128
+//! addresses.
 //!
-//! Every operation is exact; one whose result would leave the range answers `None`.
+//! Arithmetic is checked: a result out of range is `None`.
 
 use core::cmp::Ordering;
 use core::fmt;

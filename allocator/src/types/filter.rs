@@ -1,6 +1,6 @@
-//! What a list may be narrowed to, and the keys by which it goes on.
+//! Filters and pagination keys for lists of tenants, pools, claims and allocations.
 //!
-//! A filter whose field is `None` (or whose selector is empty) lets everything pass.
+//! A filter field that is `None`, or an empty selector, matches everything.
 
 use serde::{Deserialize, Serialize};
 

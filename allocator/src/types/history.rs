@@ -1,7 +1,7 @@
-//! The past: who held which block, from when to when, and why it ended.
+//! Types for history queries: who held which block, during which period, and why the allocation ended.
 //!
-//! It reaches as far back as the events do. Of what ended before that nothing is known; what is held,
-//! or was held since, is known however long ago it began.
+//! History is retained as long as events are. Allocations that ended before the oldest event are forgotten. All others
+//! are known, however long ago they began.
 
 use alloc::boxed::Box;
 use core::fmt;

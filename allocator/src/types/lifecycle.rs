@@ -1,6 +1,6 @@
-//! How long a block is held, and for how long it is kept for the holder that left.
+//! Lifecycle settings of pools and claims: lease length, grace period after release, and reclaim policy.
 //!
-//! Durations are whole seconds of the log's clock, below 2^32 (136 years).
+//! Durations are whole seconds of the replicated log clock, below 2^32 (136 years).
 
 use serde::{Deserialize, Serialize};
 

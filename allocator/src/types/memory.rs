@@ -1,4 +1,4 @@
-//! How much memory the state takes, and how much it may take.
+//! Types for the state's memory usage and for the memory budget that limits it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,6 @@
-//! What the machine is asked and what it answers, as plain types. Nothing here names anything but words.
+//! The plain data types of the state machine's interface: commands, results, filters and views.
+//!
+//! They do not depend on the records or on the state.
 
 pub mod access;
 pub mod answer;

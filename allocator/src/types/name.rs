@@ -1,8 +1,7 @@
-//! Names, owners and labels: the strings that a user chooses.
+//! Validated string types for user input: names, owners and labels.
 //!
-//! Parsed once at the edge; a value of these types is within its bounds everywhere else. Names and
-//! owners are shared: a clone is a reference, so that a record, its index, its events and the views
-//! made of it have one copy of the text between them.
+//! They are parsed once at the API boundary, so other code can rely on their limits. Names and owners are
+//! reference-counted, so a record, its index entries, its events and its views share one copy of the string.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -1,11 +1,12 @@
-//! What a pool hands to its holders beside the block: routes, the resolver, the MTU, and parameters that
-//! mean something to holders only. Fields and meaning are those of a result of the CNI specification 1.1.0.
+//! The network configuration that a pool returns with each claim: routes, DNS, MTU and opaque parameters.
 //!
-//! 1. Each of the four stands for itself. Absent, it is that of the parent; present it is the pool's own,
-//!    also where it is empty: so a child that wants no routes says that it has none.
-//! 2. What is in force is found through the parents when it is read: an edit reaches every holder below at
-//!    once, and nothing is kept with a claim or a child.
-//! 3. It is held once, with the pool: the views of its claims refer to it.
+//! The fields and their meaning follow the result type of the CNI specification 1.1.0.
+//!
+//! 1. Each of the four is inherited separately. If absent, it comes from the parent pool. If present, even empty, it
+//!    overrides the parent's, so a child pool can have no routes.
+//! 2. Inheritance is resolved on each read. An edit applies at once to all claims below the pool, and nothing is copied
+//!    into claims or child pools.
+//! 3. The configuration is stored once, in the pool; the views of its claims share it.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

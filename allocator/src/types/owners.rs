@@ -1,4 +1,4 @@
-//! What is asked of all that an owner holds, rather than of one claim.
+//! Request and result types for releasing many claims at once, by owner or from a list.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

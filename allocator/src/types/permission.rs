@@ -1,4 +1,4 @@
-//! What it is to send a command: which deed, and in which tenant.
+//! Maps each command to the permission that it requires and to the tenant that it acts on.
 
 use super::access::Permission;
 use super::command::{Command, Conditional};

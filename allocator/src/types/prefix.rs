@@ -1,8 +1,8 @@
-//! Addresses and blocks of both families.
+//! IPv4 and IPv6 addresses and CIDR prefixes.
 //!
-//! [`Prefix`] is canonical by construction: no host bit is ever set. Parsing, containment and
-//! splitting come from `ipnet`; what is added here is the canonical guarantee, the order by address
-//! and the arithmetic on address numbers that the free space needs.
+//! [`Prefix`] is canonical by construction: no host bit is ever set. Parsing, containment and splitting come from
+//! `ipnet`. This module adds the canonical form, ordering by address, and the integer arithmetic that the free-space
+//! index needs.
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -1,4 +1,5 @@
-//! Declared live sets: who is still there, so that what the others hold can be given back.
+//! Request and result types for reconciliation: a client lists the holders that still exist (the live set), so that the
+//! claims of all others can be released.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Types of the recovery after a restore: the list of restores, and the reports of hosts.
+//! Types for the recovery after a restore from a backup: the list of restores, and the reports that hosts send.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

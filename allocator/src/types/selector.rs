@@ -1,4 +1,4 @@
-//! Choosing by label: lists, watches, and the pools of a claim.
+//! Kubernetes-style label selectors, which filter lists and watches and choose the pool for a claim.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Settings of the cluster, which are part of the state and edited through the log.
+//! Cluster-wide settings for event retention. They are part of the replicated state and are edited through the log.
 
 use core::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! What a tenant is asked for with.
+//! The specification of a tenant, including its quotas.
 
 use alloc::boxed::Box;
 

@@ -1,6 +1,6 @@
-//! What a reader sees: objects as values, cut loose from the state.
+//! The view types that queries return: self-contained values that do not borrow from the state.
 //!
-//! All times are wall time for people, in milliseconds since the Unix epoch.
+//! All timestamps are wall time, in milliseconds since the Unix epoch.
 
 use alloc::boxed::Box;
 use alloc::string::String;

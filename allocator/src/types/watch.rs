@@ -1,4 +1,4 @@
-//! What a watch tells: events with what they concern, from a place on, in order.
+//! Types for the watch API: event filters, and ordered pages of events with the objects that they refer to.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,21 +1,21 @@
-//! Fields that came after the first version of a form.
+//! Backward-compatible serialization of fields that were added after the first schema version.
 //!
-//! Commands, records and answers are encoded field after field, without names, so that a new field would change the
-//! bytes of all that is there. One that came with version 2 is marked for it:
+//! Commands, records and results are encoded field by field without names, so a new field would change the bytes of
+//! existing data. A field added in version 2 is therefore marked:
 //!
 //! ```text
 //! #[serde(with = "crate::versioned::v2")]
 //! pub ordinary: bool,
 //! ```
 //!
-//! A form is then written by [`Writing`] and read by [`Reading`], each for one version.
+//! [`Writing`] and [`Reading`] then serialize and deserialize a value in a given version.
 //!
 //! Invariants:
-//! 1. While a new field has its default, the bytes and the digest are those from before there was such a field.
-//! 2. [`Writing`] never leaves out what was stated: it fails, and says which version has a place for it.
-//! 3. [`Reading`] gives a field its default where the version has none.
+//! 1. While a new field has its default value, the bytes and the digest are the same as before the field existed.
+//! 2. [`Writing`] never drops a field that is set: it fails and reports the version that the field needs.
+//! 3. [`Reading`] uses the default value for a field that the version lacks.
 //!
-//! A serializer that knows nothing of this writes each such field as an `Option`, which is how the newest version has it.
+//! An ordinary serializer writes each such field as an `Option`, which is also its encoding in the newest version.
 
 mod read;
 mod write;

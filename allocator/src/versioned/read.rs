@@ -1,4 +1,5 @@
-//! Reading a form as a version has it.
+//! A serde deserializer adapter that reads a given schema version, and uses defaults for the fields that were added
+//! later.
 
 use core::fmt;
 use core::marker::PhantomData;

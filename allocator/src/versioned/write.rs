@@ -1,4 +1,4 @@
-//! Writing a form as a version has it.
+//! A serde serializer adapter that writes a given schema version, and omits the unset fields that were added later.
 
 use core::cell::Cell;
 use core::fmt::Display;

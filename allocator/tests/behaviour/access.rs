@@ -1,4 +1,4 @@
-//! Passes: who is let in, and what a revocation ends.
+//! Tests of access control: what each role may do, and the effects of revoked and expired tokens.
 
 use allocator::access::{
     Bearer, CredentialKind, CredentialSpec, CredentialView, Grant, Identity, NodeGrant, Permission,

@@ -1,4 +1,4 @@
-//! Lists over all tenants: order, filters, bounds, and pages of them while everything changes.
+//! Tests of lists across all tenants: order, filters, limits, and pagination during concurrent changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Pools that are removed with what is under them.
+//! Tests of cascading deletion, which removes a pool together with its claims and child pools.
 
 use crate::owners::held;
 use crate::prelude::*;

@@ -1,6 +1,7 @@
-//! All that can be asked, together: random commands of two tenants over shared pools. There is no model
-//! here; the harness audits the state after each, and that dry runs, refusals and reloads are what they
-//! promise.
+//! A property test that applies random commands of all kinds, from two tenants with shared pools.
+//!
+//! It has no reference model. After each command the harness verifies the state, and checks that dry runs are exact,
+//! that rejections change nothing, and that a reloaded state is identical.
 
 #![expect(
     clippy::many_single_char_names,

@@ -1,4 +1,4 @@
-//! Changes of tenants and claims that depend on a revision.
+//! Tests of optimistic concurrency: changes to tenants and claims that apply only at an expected revision.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Edits of pools, tenants and claims: what changes, and that nobody is renumbered.
+//! Tests of editing pools, tenants and claims, including that no edit changes an existing claim's addresses.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The free-space structure against a list of held blocks and linear scans.
+//! Property tests that compare the free-space trie with a simple list of allocated blocks.
 
 use core::ops::ControlFlow;
 

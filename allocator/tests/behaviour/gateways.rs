@@ -1,4 +1,4 @@
-//! Gateways of a pool that is edited.
+//! Tests that editing a pool neither moves its gateway nor frees a former gateway address for allocation.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Kept blocks: for whom, until when, and that nobody else gets them.
+//! Tests of grace periods: until the period ends, a released block can be allocated only to its previous holder.
 
 use crate::prelude::*;
 

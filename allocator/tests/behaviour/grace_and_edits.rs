@@ -1,4 +1,4 @@
-//! Kept blocks whose pool is edited meanwhile, and edits of how long blocks are held and kept.
+//! Tests of editing pools and claims that have leases, or blocks in their grace period.
 
 use crate::prelude::*;
 

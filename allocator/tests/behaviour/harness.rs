@@ -1,4 +1,5 @@
-//! A state that is audited after each command, and the questions that tests put to it.
+//! The harness of the allocator's tests: applies commands to a state, verifies it after each one, and provides query
+//! helpers.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The past: who held what, from when to when; who had an address at any revision and time.
+//! Tests of allocation history and of point-in-time lookups by revision or time.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What a holder is handed with its block.
+//! Tests of the prefix length, subnet and gateway that a claim receives with its block.
 
 use crate::prelude::*;
 

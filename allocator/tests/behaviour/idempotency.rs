@@ -1,4 +1,4 @@
-//! A claim that is asked for again, by the rules of each version.
+//! Tests of retried claims: which repeated requests return the existing claim, under the rules of each state version.
 
 use crate::prelude::*;
 

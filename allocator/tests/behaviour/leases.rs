@@ -1,4 +1,4 @@
-//! Leases: confirm, renew, expiry.
+//! Tests of confirming claims, and of the renewal and expiry of leases.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The life of tenants, pools and claims.
+//! Tests of the basic operations on tenants, pools and claims: creation, retries, batches, release and deletion.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Lists: filters, order, pages.
+//! Tests of the filters, order and pagination of lists of claims, pools and allocations.
 
 use crate::prelude::*;
 

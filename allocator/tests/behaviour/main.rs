@@ -1,4 +1,4 @@
-//! What the allocator does, from outside.
+//! The allocator's integration tests, which use only its public API.
 
 #[cfg(test)]
 mod access;

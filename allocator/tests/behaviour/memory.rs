@@ -1,4 +1,4 @@
-//! The memory alarm.
+//! Tests of the memory alarm: which commands are rejected when the state reaches its memory budget.
 
 use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 use allocator::state::RestoreOptions;

@@ -1,4 +1,4 @@
-//! What a pool hands to its holders: whose word counts, and when.
+//! Tests of the network configuration (routes, DNS, MTU, parameters) that pools inherit and return with claims.
 
 use crate::prelude::*;
 

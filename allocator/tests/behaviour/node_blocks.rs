@@ -1,4 +1,4 @@
-//! Blocks that machines have of a pool for themselves.
+//! Tests of `nodeBlock` claims, which allocate from per-host child pools that are created and deleted on demand.
 
 use allocator::command::NodeBlock;
 

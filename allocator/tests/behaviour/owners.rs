@@ -1,4 +1,4 @@
-//! All that an owner holds, given back at once.
+//! Tests of releasing all of an owner's claims with one command, and of listing claims by owner.
 
 use crate::prelude::*;
 

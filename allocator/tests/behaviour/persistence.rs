@@ -1,4 +1,4 @@
-//! Cuts, pages and replay.
+//! Tests of snapshots and replay: a state loaded from pages equals the original, and damaged pages are rejected.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What a pool withholds for its policy, and where claims want to lie.
+//! Tests of the allocation constraints `usableOnly` (skip network and broadcast addresses) and `within` (address
+//! ranges).
 
 use crate::prelude::*;
 

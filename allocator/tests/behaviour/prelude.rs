@@ -1,4 +1,4 @@
-//! What every test uses: the words of the allocator, commands, and a state that is audited after each of them.
+//! Imports and helpers shared by the allocator's tests, mainly builders for names, blocks and commands.
 
 pub(crate) use allocator::{
     State, answer::*, cascade::*, command::*, count::*, edit::*, filter::*, history::*,

@@ -1,4 +1,4 @@
-//! Lookups, room and trees.
+//! Tests of address lookups, lists of free blocks, and pool trees.
 
 use crate::lists::stocked;
 use crate::prelude::*;

@@ -1,4 +1,4 @@
-//! Declared live sets.
+//! Tests of reconciliation, which releases the claims of holders that a client no longer lists as live.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A restore, closed pools, and recovery claims.
+//! Tests of restoring a backup: pools close to new claims, and clients re-register the blocks that they still use.
 
 use allocator::access::{Bearer, TokenHash};
 use allocator::recovery::RecoveryReport;

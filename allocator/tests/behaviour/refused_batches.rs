@@ -1,4 +1,5 @@
-//! What the refusal of an atomic batch tells: the state before it, and nothing that was taken back.
+//! Tests that the error of a rejected atomic batch describes the state before it, and no operation that was rolled
+//! back.
 
 use crate::prelude::*;
 

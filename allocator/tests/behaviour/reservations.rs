@@ -1,4 +1,5 @@
-//! Claims that withhold a block: outside of the pool's bounds, counted as reserved, kept for nobody.
+//! Tests of reservations: claims that set a block aside, ignore the pool's prefix length limits, and have no grace
+//! period.
 
 use crate::prelude::*;
 

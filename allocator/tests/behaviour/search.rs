@@ -1,4 +1,4 @@
-//! Looking through the records, some at a time.
+//! Tests of the incremental search over tenants, pools and claims.
 
 use allocator::search::{Found, SearchCursor, Seen};
 

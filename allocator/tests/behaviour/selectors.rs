@@ -1,4 +1,5 @@
-//! Claims that name no pool: which pools they match, in which order, and what happens when those are full.
+//! Tests of claims that choose a pool by label selector: which pools match, their order, and the fallback when one is
+//! full.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Settings: how far back the past reaches.
+//! Tests of the cluster settings that limit event retention.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Pools that other tenants may use: who may, whose the blocks are, and who sees what of them.
+//! Tests of pools shared between tenants: access, ownership, quotas and visibility.
 
 use std::collections::BTreeSet;
 

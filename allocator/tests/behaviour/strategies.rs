@@ -1,4 +1,4 @@
-//! Which free block is handed out.
+//! Tests of which free block each allocation strategy chooses.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What is handed out, as tables: a case is data.
+//! Table-driven tests of basic allocation: which block is chosen, exclusions, exhaustion and capacity figures.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The log's clock brings nothing early, whatever the wall clocks say and whoever leads.
+//! Tests that leases and grace periods never end early, despite wrong wall clocks and leader changes.
 
 use proptest::prelude::*;
 use proptest::strategy::Strategy;

@@ -1,4 +1,4 @@
-//! Clocks that are wrong and are corrected: wall time returns, and the history gets the right dates.
+//! Tests of correcting wall time, and the timestamps in the history, after the system clocks were wrong.
 
 use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 use allocator::command::{Entry, Position, Stamp};

@@ -1,4 +1,5 @@
-//! What a watch tells: every event once, in order, from any place on; what it concerns as it was.
+//! Tests of watches: each event is delivered once and in order from any position, with its object as it was at that
+//! event.
 
 use crate::prelude::*;
 

@@ -1,5 +1,5 @@
-//! What was acknowledged stays: a holding that anybody was told of lasts until its release is asked for, or its lease
-//! may be over.
+//! History checker for durability: an allocation that any client saw must last until its release is requested or its
+//! lease may have expired.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! One revision, one state: all that was told of a revision, by whichever node and however it was read, fits together.
+//! History checker: all responses about one revision agree, whichever node gave them and at whatever read consistency.
 //!
-//! A generation is given once and ends once, so that it is held at every revision between two at which it was seen.
-//! Whatever says otherwise of a revision in between contradicts that; so does a sighting after an acknowledged release,
-//! and one before the revision at which it was given. Local reads are judged here as well as others.
+//! An allocation (identified by its generation) starts once and ends once, so it exists at every revision between two
+//! at which it was seen. A response that denies this is a violation. So is seeing the allocation after its acknowledged
+//! release, or before the revision that created it. Local reads are checked too.
 
 use super::Case;
 use super::holding::Holding;

@@ -1,4 +1,5 @@
-//! What a name holds is what it asked for: exactly the block that it named, or one of the pool's length inside the pool.
+//! History checker: a claim gets what it requested, either its exact block or a block of the right length inside its
+//! pool.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! All nodes have the same state at the same revision: their digests are equal, and so is the entry of the log behind
-//! which each took its own.
+//! History checker: at the same revision, all nodes report the same state digest and the same log index.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,7 @@
-//! The lists at the end: equal where their revisions are, with every holding that nothing can have ended, and without
-//! any whose release was acknowledged.
+//! History checker for the lists of claims that the nodes return at the end of a run.
+//!
+//! Lists at the same revision must be equal. Each must contain every allocation that cannot have ended, and none whose
+//! release was acknowledged.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! A generation fences one holding: it is given once, to one name and block, and the next one is greater.
+//! History checker for generations, the fencing tokens of allocations: each is issued once, to one claim and block, and
+//! in increasing order.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! One holding: who had what, when that was seen, and the earliest moment at which it may have ended.
+//! The checkers' model of one allocation: its claim and block, when clients saw it, and the earliest time it may have
+//! ended.
 
 use allocator::prefix::Prefix;
 

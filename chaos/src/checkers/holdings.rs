@@ -1,8 +1,7 @@
-//! Every holding that anybody was told of, by its generation: who held what, when that was seen, and the earliest
-//! moment at which it may have ended.
+//! Collects every allocation that appears in a recorded history, indexed by generation.
 //!
-//! A holding *surely* lasts from the first line that shows it to [`Holding::may_end_us`]: nobody had asked for its end
-//! before then, and no lease can have been over. An end may come later than that, or never.
+//! An allocation *certainly* exists from the first line that shows it until [`Holding::may_end_us`]: before that time
+//! no release was requested and no lease can have expired. It may end later, or never.
 
 use std::collections::BTreeMap;
 

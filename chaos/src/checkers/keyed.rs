@@ -1,4 +1,4 @@
-//! The operations of one key, gathered for a search, and what the search says in words.
+//! Collects the operations on one key for the linearizability search, and turns the search's result into a finding.
 
 use std::rc::Rc;
 

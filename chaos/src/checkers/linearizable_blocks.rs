@@ -1,14 +1,13 @@
-//! Linearizability of each block, and of those that overlap it: what was given, seen and refused took effect in one
-//! order.
+//! History checker for the linearizability of claims, lookups and rejections on each group of overlapping blocks.
 //!
-//! The state of a group of overlapping blocks is what of it is held, and what is kept for who had it. A block that is
-//! kept may go only to the same name until its grace is over, which is no earlier than the invocation of the release
-//! (or the end of the lease) and the grace, by the history's clock: the clock of the log runs on what leaders measured
-//! and stands still between them, so that it can only be late. No allowance is made for clocks of different rates.
+//! The model's state is the set of allocated blocks in the group, plus those in their grace period. Until that period
+//! ends, a block may go only to the same claim name. Its earliest end is the invocation of the release (or the end of
+//! the lease) plus the grace period, by the history's clock. The cluster's log clock pauses between leaders, so it can
+//! only be late. Clock drift is not allowed for.
 //!
-//! A refusal of an exact claim (`address_taken`) must have had something in its way; a lookup that shows nothing, no
-//! holder. What is kept is held by nobody. Ends that nobody acknowledged need no place in the order, as in
-//! `linearizable_names`.
+//! A rejected exact claim (`address_taken`) requires a conflicting block, and an empty lookup requires that the block
+//! has no holder. A block in its grace period has none. As in `linearizable_names`, unacknowledged ends of allocations
+//! need not be ordered.
 
 use std::collections::BTreeMap;
 

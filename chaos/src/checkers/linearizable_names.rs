@@ -1,11 +1,10 @@
-//! Linearizability of each claim name: claims, releases, renewals and linearizable reads of one name took effect one
-//! after the other, each between its question and its answer.
+//! History checker for linearizability per claim name: claims, releases, renewals and linearizable reads must each take
+//! effect atomically, between request and response.
 //!
-//! The state of a name is nothing, or a block with a generation and the time before which it cannot end by itself.
-//! Three things end a holding: its release; the end of its lease, at any time from then on (late is allowed, early
-//! never); and a release of unknown outcome, at any time after it was asked for. The last two need no place in the
-//! order: the holding may simply be over for whoever sees it gone, if the time is right. So only what was answered is
-//! searched, and what was inferred from it (see `orphans`).
+//! The model's state for a name is either empty, or a block with its generation and earliest expiry. An allocation ends
+//! by an acknowledged release, by expiry (late is allowed, early is not), or by a release with unknown outcome, at any
+//! time after its invocation. The last two need not be ordered: any operation that is late enough may find the
+//! allocation gone. The search therefore covers only answered operations and those inferred from them (see `orphans`).
 
 use std::collections::BTreeMap;
 

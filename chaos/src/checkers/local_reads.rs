@@ -1,4 +1,4 @@
-//! A local read is never behind the revision that it asked for.
+//! History checker: a local (non-linearizable) read never returns a revision below the minimum that it requested.
 
 use super::Case;
 use super::verdict::Notes;

@@ -1,16 +1,16 @@
-//! Whether a history can have come about by keeping every promise: a checker a file.
+//! Jepsen-style checkers that verify a recorded history of client operations. Each checker checks one guarantee.
 //!
-//! Two of them look for an order in which everything can have happened (`linearizable_names`, `linearizable_blocks`);
-//! the others look at all that was told, for what no order could explain. Each says what it looked at, so that one that
-//! looked at nothing is seen, and each has tests that show it a promise broken and the same history mended.
+//! `linearizable_names` and `linearizable_blocks` search for a valid order of the operations. The others look for
+//! contradictions that no order could explain. Each checker reports how much it examined, so a vacuous result is
+//! visible, and each is tested with a faulty history and its corrected twin.
 //!
-//! What is judged, and what is not:
-//! 1. Everything that was answered happened between its question and its answer, in the order of the lines.
-//! 2. What has an unknown outcome may have happened at any time after its question, or never. Nothing is ever called
-//!    wrong because of something that an unknown operation may have done.
-//! 3. Leases and graces are measured by the history's clock from the invocation of what began them: late is allowed,
-//!    early never. No allowance is made for clocks that run at different rates.
-//! 4. What cannot be decided within the bound of work is said to be undecided, which is not ok.
+//! Assumptions:
+//! 1. An answered operation took effect between its request and its response, as ordered by the lines of the history.
+//! 2. An operation with unknown outcome may take effect at any time after its request, or never. Nothing that such an
+//!    operation could explain is reported as a violation.
+//! 3. Leases and grace periods are measured on the history's clock, from the invocation that started them. They may end
+//!    late, never early. Clock drift is not allowed for.
+//! 4. A search that exceeds its work limit is reported as undecided, which fails the check.
 
 mod acknowledged_stays;
 mod agreement;

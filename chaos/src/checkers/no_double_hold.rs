@@ -1,8 +1,8 @@
-//! No address is held twice: holdings of blocks that overlap, whatever their lengths, follow each other, by time and by
-//! revision.
+//! History checker: no address has two holders at once. Allocations of overlapping blocks must be disjoint in both time
+//! and revisions.
 //!
-//! By time a holding lasts surely from the first line that shows it to the earliest moment at which it may have ended;
-//! by revision from the first to the last at which it was seen.
+//! In time, an allocation certainly lasts from the first line that shows it to its earliest possible end. In revisions,
+//! it lasts from the first to the last at which it was seen.
 
 use super::Case;
 use super::holding::Holding;

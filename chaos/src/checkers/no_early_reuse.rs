@@ -1,8 +1,8 @@
-//! A released block is kept for who had it: to anybody else it goes when the grace of its pool is over, and no earlier.
+//! History checker: a released block is not allocated to another holder before its pool's grace period has ended.
 //!
-//! The grace begins no earlier than somebody asked for the holding's end, or its lease was over, and is measured by the
-//! history's clock. It may begin before the end takes effect: a leader counts it from when it takes the release in, and
-//! may need a while for a quorum.
+//! The period is measured on the history's clock, from the request for the release or the expiry of the lease. It may
+//! start before the release takes effect, because the leader counts from when it receives the request, and the commit
+//! can take a while.
 
 use super::Case;
 use super::holding::{Holding, NEVER_US};

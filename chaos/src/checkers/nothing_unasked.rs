@@ -1,5 +1,7 @@
-//! Nothing is held that nobody asked for: what no acknowledged claim was given, a claim of unknown outcome of the same
-//! name was given, and no claim is given two holdings.
+//! History checker: every allocation was requested by a client.
+//!
+//! An allocation without an acknowledged claim must match a claim of the same name with unknown outcome, and no request
+//! accounts for two allocations.
 
 use super::Case;
 use super::verdict::Notes;

@@ -1,4 +1,5 @@
-//! What was said of names and blocks, by whatever answer or event: the material of the checkers that do not search.
+//! Extracts what each response and watch event shows about a claim or block, as input for the checkers that do not
+//! search for an order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,18 +1,17 @@
-//! Holdings that were seen, but that no acknowledged claim was given: a claim of unknown outcome was given them.
+//! Matches orphans (allocations that were seen, but that no acknowledged claim created) to claims with unknown outcome.
 //!
-//! An operation of unknown outcome may take effect at any time after it was invoked, so that it stays open to the end
-//! of a history, and twenty of them make a search for an order hopeless. Most of it is decided without a search:
+//! An operation with unknown outcome may take effect at any time after its invocation, and twenty of them make a
+//! linearizability search intractable. Most can be resolved without a search:
 //!
-//! 1. Generations are unique. A claim of unknown outcome whose generation nobody ever saw changed nothing that anybody
-//!    was told of, with the exceptions of 4; it need not be put into an order at all.
-//! 2. One whose generation was seen took effect before that was shown, and generations grow: it also took effect after
-//!    every acknowledged claim with a smaller one was invoked, and before each with a greater one was answered. It has
-//!    an interval as any other operation.
-//! 3. Which claim of a name it was does not matter, since all claims of one name ask for the same. The first holding is
-//!    given to the claim invoked first, and so on: where any assignment is possible, this one is.
-//! 4. What nobody saw may still stand in somebody's way: a refusal can be due to it ([`Orphans::may_be_in_the_way`]).
-//!    Without a lease such a holding lasts to the end, since only who knows its generation can release it, and a list
-//!    of all claims, or a watch of everything, would have shown it.
+//! 1. Generations are unique. A claim whose generation was never seen had no visible effect, except as in 4, and need
+//!    not be ordered.
+//! 2. A claim whose generation was seen took effect before that sighting. Generations increase, so it also took effect
+//!    after every acknowledged claim with a smaller one was invoked, and before any with a greater one was answered.
+//!    This gives it an interval like that of any other operation.
+//! 3. All claims of one name are identical requests, so allocations are matched to them in order of invocation. If any
+//!    matching is possible, this one is.
+//! 4. An unseen allocation can still explain a rejection ([`Orphans::may_be_in_the_way`]). Without a lease it lasts
+//!    until the end, because a release needs its generation, so a full list or watch would have shown it.
 
 use std::collections::BTreeMap;
 

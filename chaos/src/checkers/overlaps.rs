@@ -1,7 +1,7 @@
-//! Blocks that can stand in each other's way: those that overlap, whatever their lengths.
+//! Partitions the address blocks of a history into groups of overlapping blocks, which can be checked independently.
 //!
-//! Two blocks overlap where one contains the other, so that the blocks of a history fall into groups, each with a
-//! widest block that contains all of it. What happens in one group says nothing about another.
+//! Two CIDR blocks overlap only if one contains the other, so each group has a widest block that contains all the
+//! others.
 
 use std::collections::BTreeMap;
 

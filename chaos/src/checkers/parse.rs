@@ -1,4 +1,4 @@
-//! From lines to a story; whatever is no history by its format is noted here.
+//! Parses the lines of a recorded history into a `ParsedHistory`, and reports the lines that violate the format.
 
 use std::collections::BTreeMap;
 

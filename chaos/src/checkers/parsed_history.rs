@@ -1,7 +1,8 @@
-//! A history as the checkers read it: questions joined to their answers, blocks parsed, batches taken apart.
+//! The parsed form of a history that the checkers use: requests paired with responses, blocks parsed, and batches split
+//! into their operations.
 //!
-//! Order in real time is the order of the lines: whoever records an answer and then a question has the answer before
-//! the question is sent. Lengths of time are told by `at_us`.
+//! The order of the lines is the real-time order: if a response precedes a request, it arrived before that request was
+//! sent. Durations come from `at_us`.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,7 @@
-//! Revisions agree with time, and no two changes have the same.
+//! History checker: revisions are consistent with real time, and no two changes share a revision.
 //!
-//! Who was shown a revision has seen something that was committed. Whoever asks after that, for a write or a
-//! linearizable read, is shown that revision or a later one; who changes something, a later one.
+//! A revision that a client saw is committed. A write or linearizable read that starts afterwards must return that
+//! revision or a later one, and a write that changes something must return a later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,12 @@
-//! Looking for an order: operations that overlap in time, one key's worth of them, against a model of that key.
+//! The linearizability search: looks for a sequential order of one key's concurrent operations that fits a model.
 //!
-//! The search itself (Wing and Gong, with memory, after Lowe, and Horn and Kroening) is `todc_utils`'s. What is done
-//! here: the operations of a key are cut where the state is known for certain, which keeps each search short; the work
-//! is bounded, and what exceeds the bound is undecided, not ok; and where there is no order, the first answer without
-//! one is looked for, so that a reader is shown a few operations and not a thousand.
+//! The algorithm (Wing and Gong, with the refinements of Lowe and of Horn and Kroening) comes from `todc_utils`. This
+//! module splits the operations wherever the state is certain, to keep each search short. It limits the work, and
+//! reports a search that exceeds the limit as undecided. If no order exists, it finds the first response that does not
+//! fit, so that the report shows only a few operations.
 //!
-//! Every task given here has an answer, and by that a definite effect. What to do about operations of unknown outcome
-//! is decided before (see `orphans`).
+//! Every operation here has a response, and thus a definite effect. Unknown outcomes are resolved earlier (see
+//! `orphans`).
 
 use std::cell::Cell;
 use std::fmt::Debug;

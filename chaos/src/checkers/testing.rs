@@ -1,4 +1,5 @@
-//! Histories for tests, written as tables: a line for each operation, its times in milliseconds.
+//! A compact text notation for the histories in the checkers' tests: one line per operation, with times in
+//! milliseconds.
 //!
 //! ```text
 //! 0-9 claim a p cidr=10.0.0.1/32 ttl=50 => holds 10.0.0.1/32 7 new @3

@@ -1,4 +1,4 @@
-//! What the checkers say of a history: what is wrong, what could not be decided, and what each of them looked at.
+//! The result of checking a history: the violations, the undecided searches, and how much each checker examined.
 
 use std::fmt;
 

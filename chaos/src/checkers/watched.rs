@@ -1,4 +1,4 @@
-//! What the watches told, put together: every change that any of them told of, and how far each has come.
+//! Merges the events from all watches in a history, and tracks the range of revisions that each watch covered.
 
 use std::collections::BTreeMap;
 

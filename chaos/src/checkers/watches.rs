@@ -1,5 +1,5 @@
-//! A watch tells every change once and in order: no gap, no repeat, no disorder; what it says agrees with what was
-//! acknowledged and with what other watches say.
+//! History checker: a watch delivers every change exactly once and in order, and agrees with acknowledged writes and
+//! with other watches.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! A batch is done as a whole or not at all.
+//! History checker for atomicity: a batch is applied entirely or not at all.
 //!
-//! That it was done is known of one that was acknowledged; of one of unknown outcome it is known where something was
-//! seen that only this batch can have done. Then all the rest of it must be done by that revision.
+//! A batch is known to be applied if it was acknowledged, or if a client saw an effect that only this batch can have
+//! had. All of its other operations must then be applied by that revision.
 
 use super::Case;
 use super::holding::{Holding, NEVER_US};

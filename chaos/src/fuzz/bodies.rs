@@ -1,4 +1,4 @@
-//! Bodies of requests over HTTP.
+//! Fuzz target for HTTP request bodies: parses them into commands and applies those to a state.
 
 use allocator::State;
 use allocator::answer::Answer;

@@ -1,4 +1,5 @@
-//! Commands for the allocator, drawn from the bytes of an input as the decisions of whoever asks.
+//! Fuzz target for the allocator: builds commands from the input bytes and applies them to two replicas, which must
+//! agree.
 
 use allocator::State;
 use allocator::cascade::PoolCascade;

@@ -1,4 +1,4 @@
-//! The bytes of a connection between nodes.
+//! Fuzz target for the decoder of the frames that nodes send each other.
 
 use bytes::BytesMut;
 use node::peers::decode::understood;

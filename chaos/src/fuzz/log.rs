@@ -1,4 +1,4 @@
-//! A segment of the write-ahead log, as it may be found on a disk.
+//! Fuzz target for recovery of the write-ahead log: opens a store whose segment file consists of the input bytes.
 
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use openraft::{CommittedLeaderId, EntryPayload};

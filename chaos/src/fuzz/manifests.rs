@@ -1,4 +1,4 @@
-//! Manifests for the command line: YAML, JSON, those of other systems.
+//! Fuzz target for the manifest parser of `ipamctl`: YAML, JSON, and the manifests of other IPAM systems.
 
 use allocator::name::Name;
 use ctl::reading::documents;

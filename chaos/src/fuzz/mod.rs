@@ -1,8 +1,8 @@
-//! What reads bytes that come from outside, given any bytes at all: each target takes an input and panics where it
-//! finds something that must not be. `chaos/fuzz` gives them inputs for as long as one wants, a test those of the corpus.
+//! Fuzz targets for the parsers of untrusted input. `chaos/fuzz` runs them under a fuzzer, and a test replays the
+//! corpus.
 //!
-//! A refusal is the right answer to most inputs. What must not be: a panic, memory beyond the bounds, and something
-//! that is taken and then is not what it was.
+//! Rejecting an input is fine. A target fails if the parser panics, uses unbounded memory, or accepts a value that does
+//! not survive a round trip.
 
 mod bodies;
 mod commands;

@@ -1,4 +1,4 @@
-//! What stands in paths, queries and headers: names, blocks, ranges, times, selectors.
+//! Fuzz target for the values in URL paths, queries and headers: names, CIDRs, ranges, times and selectors.
 
 use std::fmt::{Debug, Display};
 use std::str::FromStr;

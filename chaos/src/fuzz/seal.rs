@@ -1,5 +1,7 @@
-//! Checksums in their places, as the formats say (`wal/format.rs`, `snapshot/format.rs` of the store): without them
-//! almost every input would be refused for a checksum, and nothing behind it would be read.
+//! Writes correct checksums into fuzzed log segments and snapshots, following the store's `wal/format.rs` and
+//! `snapshot/format.rs`.
+//!
+//! Otherwise nearly every input would fail its checksum and never reach the code behind it.
 
 const BLOCK: usize = 512;
 const GROUP_HEADER: usize = 64;

@@ -1,4 +1,4 @@
-//! A snapshot, as another node may send it.
+//! Fuzz target for installing a snapshot received from another node.
 
 use allocator::State;
 use openraft::storage::RaftStateMachine;

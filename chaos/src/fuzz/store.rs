@@ -1,4 +1,4 @@
-//! A store on a simulated machine, for one input.
+//! A fixture for the fuzz targets: a Raft store on a simulated disk, created for a single input.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
-//! What clients asked for and were told, what was broken meanwhile, and who led: a history that any checker can read.
+//! The history of a fault test: a record of client requests and responses, injected faults and leader changes.
 //!
-//! A history is a text of JSON lines, in order of time; `docs/internals/history.md` says what each line means. The simulation and
-//! the harness of real processes write the same lines, so that the same checkers judge both.
+//! A history is a file of JSON lines in time order, described in `docs/internals/history.md`. The simulation and the
+//! harness for real processes write the same format, so the same checkers verify both.
 
 mod record;
 mod recorder;

@@ -1,4 +1,5 @@
-//! One line of a history.
+//! The types of one JSON line in a fault test's history: a request, response, fault, leader change, watch event or
+//! final state.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Writing a history and reading it.
+//! Collects a fault test's history from concurrent clients, and writes and reads it as JSON lines.
 
 use std::io::{BufRead, Write};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! What a client was told has been done was done, and stays until somebody asks for its end or its lease is over.
+//! Simulation invariant: an acknowledged write was applied, and an allocation lasts until it is released or its lease
+//! expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a node has applied never shrinks while it runs.
+//! Simulation invariant: a node's applied log index never decreases while the node is running.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The log's clock never counts more time than has passed: what runs on it may come late, never early.
+//! Simulation invariant: the replicated log clock never runs ahead of elapsed time, so leases can expire late but never
+//! early.
 
 use anyhow::{Result, ensure};
 

@@ -1,4 +1,4 @@
-//! A command changes the state at one revision or at none: it is never done a second time.
+//! Simulation invariant: a command is applied at most once, so it changes the state at no more than one revision.
 
 use std::collections::BTreeMap;
 

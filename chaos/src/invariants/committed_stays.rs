@@ -1,4 +1,4 @@
-//! An entry that was applied anywhere is the one of its index, everywhere and for ever.
+//! Simulation invariant: once any node has applied a log entry, no node ever applies a different entry at that index.
 
 use std::collections::BTreeMap;
 

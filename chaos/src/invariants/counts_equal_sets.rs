@@ -1,4 +1,5 @@
-//! The counts that a pool keeps are those of the holdings that its events tell of.
+//! Simulation invariant: a pool's counters of allocated and released blocks match the allocations that its events
+//! describe.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,7 @@
-//! What must hold at every step, whatever fails: a file each.
+//! The safety invariants that the simulation checks after every step, one per file.
 //!
-//! After each step of the simulation every node is looked at, and what it shows is held against what was shown before,
-//! by it and by the others. What changed hands is read from the nodes' events: the first node that tells of one sets it
-//! down, and every other has to tell the same.
+//! Each node's state is compared with earlier observations of it and of the other nodes. Changes to allocations are
+//! read from the nodes' events: the first report of an event is recorded, and all later reports must match it.
 
 mod acknowledged_stays;
 mod applied_grows;

@@ -1,4 +1,4 @@
-//! No address is held by two claims at once.
+//! Simulation invariant: no address is allocated to two claims at once.
 
 use std::collections::BTreeMap;
 

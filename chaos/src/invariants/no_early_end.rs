@@ -1,4 +1,5 @@
-//! A lease does not end before its time, by the log's clock, and nothing else ends by itself.
+//! Simulation invariant: a lease does not expire early by the replicated log clock, and a claim without a lease never
+//! expires.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A released block goes to nobody but its last holder until its grace is over, by the log's clock.
+//! Simulation invariant: during its grace period, a released block can be allocated only to its previous holder.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Revisions and generations only grow, and a generation fences one holding.
+//! Simulation invariant: revisions and generations only increase, and each generation identifies one allocation.
 
 use std::collections::BTreeMap;
 

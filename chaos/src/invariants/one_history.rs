@@ -1,4 +1,4 @@
-//! There is one history: what one node tells of a change, every other tells of it too, now and later.
+//! Simulation invariant: all nodes report the same sequence of events, and a reported event never changes.
 
 use std::collections::BTreeMap;
 

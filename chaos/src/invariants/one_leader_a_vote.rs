@@ -1,5 +1,7 @@
-//! A leadership is a vote, a pair of term and node, and belongs to that node with the disk on which it was won.
-//! (Two nodes may lead in one term, the one after the other; the greater id then is the newer leadership.)
+//! Simulation invariant: a leadership, identified by (term, node), is used only by that node with the disk on which it
+//! won the election.
+//!
+//! openraft allows two successive leaders in one term; the one with the higher node id is the newer.
 
 use std::collections::BTreeMap;
 

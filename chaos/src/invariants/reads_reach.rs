@@ -1,4 +1,5 @@
-//! A linearizable read shows all that anybody was told of before it began; a local one at least the revision asked for.
+//! Simulation invariant: a linearizable read includes every revision acknowledged before it began, and a local read
+//! includes at least the revision that it requested.
 
 use anyhow::{Result, ensure};
 

@@ -1,4 +1,4 @@
-//! What a node tells of one change.
+//! One event as a node reports it, in the form that the simulation's invariants compare across nodes.
 
 use allocator::prefix::Prefix;
 use allocator::view::{EventKind, EventView};

@@ -1,4 +1,4 @@
-//! Nodes that have applied the log to the same index have the same state.
+//! Simulation invariant: nodes that have applied the log up to the same index have the same state.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! A vote that was promised to a candidate is kept, whatever happens to the machine afterwards.
+//! Simulation invariant: a Raft vote that a node has granted survives crashes and power losses.
 //!
-//! Answers to candidates may overtake each other on their way; what counts is what a start of a node finds of the
-//! promises that were made before it.
+//! Vote responses can be reordered in the network, so a node's vote is compared only with those that it granted before
+//! its last restart.
 
 use std::collections::BTreeMap;
 

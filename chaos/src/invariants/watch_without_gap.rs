@@ -1,4 +1,5 @@
-//! A watcher is told of every change after the one where it began, once and in order, wherever it goes on.
+//! Simulation invariant: a watch client receives every event exactly once and in order, even if it resumes on another
+//! node.
 
 use std::collections::BTreeMap;
 

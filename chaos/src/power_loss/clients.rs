@@ -1,4 +1,5 @@
-//! Clients that claim and release until their node stops answering, and remember exactly what they were told.
+//! The clients of the power loss test, which claim and release addresses until their node dies and record every
+//! response.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,9 +1,9 @@
-//! The power of all three disks is lost at one instant, under load.
+//! The power loss test: the disks of three real nodes lose power at the same instant, under load.
 //!
-//! Each node's directory lies on an ext4 of its own. In each round clients claim and release; then all nodes are stopped
-//! in their tracks, so that what was acknowledged is fixed, the file systems are shut down without a flush of their
-//! journals, the nodes are killed, and the disks are mounted and the nodes started again. Nobody helps them: every node
-//! must come back by itself, and every acknowledged claim must be there.
+//! Each node has its own ext4 file system. In each round, clients claim and release addresses. All nodes are then
+//! suspended, so that nothing more is acknowledged, and their file systems are shut down without flushing the journal.
+//! The nodes are killed, and restarted on the remounted disks. Every node must recover without help, and every
+//! acknowledged claim must still exist.
 
 mod clients;
 

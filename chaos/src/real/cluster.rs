@@ -1,4 +1,4 @@
-//! The nodes together: started, broken, waited for and healed.
+//! Controls the cluster of real daemons in a fault test: starts, kills and signals nodes, and waits until they recover.
 
 use std::path::Path;
 use std::time::Duration;

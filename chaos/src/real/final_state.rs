@@ -1,4 +1,5 @@
-//! The end of a run: everything is healed, everybody comes to rest, and each node says what it has.
+//! The last phase of a fault test: removes all faults, waits for the nodes to converge, and records their claims and
+//! digests.
 
 use std::time::Duration;
 

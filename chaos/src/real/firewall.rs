@@ -1,6 +1,7 @@
-//! What does not come through at a node, by nft in its own network namespace.
+//! Drops or redirects a node's packets with nftables rules in its network namespace.
 //!
-//! One table, replaced as a whole: there are never rules of two faults, and clearing it heals all.
+//! All rules are in one table that is replaced as a whole, so two faults never mix and clearing the table restores the
+//! network.
 
 use std::io::Write as _;
 use std::net::Ipv4Addr;

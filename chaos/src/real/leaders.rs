@@ -1,4 +1,4 @@
-//! Who leads, as the nodes say it of themselves.
+//! Polls the nodes during a fault test to find the current Raft leader, and records leader changes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

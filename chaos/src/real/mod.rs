@@ -1,15 +1,15 @@
-//! Real daemons, each in a network namespace of its own, under load, while everything that can break does.
+//! Jepsen-style fault tests of real daemons under load, with each node in its own network namespace.
 //!
-//! The command starts itself again in namespaces of its own (`sandbox`) and makes a network (`world`) and the nodes'
-//! file systems there. Clients and watchers (`load`) write down what they ask and are told, and `faults`
-//! follow each other as the seed draws them. In the `ending` all is healed and each node says what it has.
+//! The command re-executes itself in new namespaces (`sandbox`), where it creates the network (`world`) and the nodes'
+//! file systems. Clients and watchers (`load`) record their requests and responses, while `faults` are injected in an
+//! order chosen by the seed. `final_state` then removes all faults and records each node's state.
 //!
 //! Invariants:
-//! 1. Nothing outlives a run, however it ends: no process, interface, namespace, mount or loop device. The machine's own
-//!    network, clock and disks are never touched.
-//! 2. Between two faults all nodes are ready and somebody is served; what does not come back in time is found.
-//! 3. A node that ends by itself without a fault that must end it, or with another exit code, is found.
-//! 4. An operation is written down before it is sent. It is said to have failed only where it surely was not done.
+//! 1. A run leaves no process, interface, namespace, mount or loop device behind, however it ends. It never changes the
+//!    host's network, clock or disks.
+//! 2. Between two faults, all nodes must become ready and a write must succeed in time, or the run fails.
+//! 3. A node may exit only because of a fault that requires it, and only with the expected exit code.
+//! 4. An operation is recorded before it is sent, and is marked as failed only if it certainly had no effect.
 
 mod cluster;
 mod faults;

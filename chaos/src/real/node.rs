@@ -1,4 +1,4 @@
-//! One node: its daemon, its file system, and what the daemon is told by its machine.
+//! One node in a fault test: its `ipamd` process, its file system, and its injected clock and sync faults.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;

@@ -1,4 +1,4 @@
-//! What a run is told.
+//! The command-line options of `ipam-chaos run`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

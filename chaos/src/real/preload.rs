@@ -1,4 +1,5 @@
-//! The library that stands between a node and its machine (`preload.c`), and the file by which it is told what to do.
+//! Builds and controls an `LD_PRELOAD` library (`preload.c`) that shifts a node's wall clock and delays or fails its
+//! syncs.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;

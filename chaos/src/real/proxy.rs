@@ -1,8 +1,8 @@
-//! A proxy between peers that delays, stalls and closes connections.
+//! A TCP proxy between nodes that delays, stalls and closes connections.
 //!
-//! It stands beside the way, not in it: only while a fault lasts are the connections of nodes to their peers diverted to
-//! it (see [`super::firewall::divert`]), so that it costs nothing otherwise and partitions are what they seem. It has a
-//! port for each node, and knows by the source address who connects.
+//! Peer connections are redirected to it only during a fault (see [`super::firewall::divert`]), so at other times it
+//! adds no overhead and does not interfere with partitions. It listens on one port per destination node, and identifies
+//! the sender by its source address.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

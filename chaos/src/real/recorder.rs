@@ -1,4 +1,4 @@
-//! What everybody in a run writes into: the history, with times, and what was found.
+//! The shared recorder of a fault test: collects the timestamped history and the violations found during the run.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

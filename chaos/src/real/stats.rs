@@ -1,4 +1,5 @@
-//! Whether a run was enough to show anything.
+//! Checks that a fault test was meaningful: it needs faults, enough contention, and few operations with unknown
+//! outcome.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The network: a bridge, and behind it a namespace for each node, all of it inside namespaces of this process.
+//! The virtual network of a fault test: a bridge with one network namespace per node, all inside the sandbox.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Faults as intervals, each with whether it hit the leader of the time.
+//! Extracts the faults from a history as time intervals, and notes whether each one affected the leader.
 
 use crate::history::{Line, Stage, What};
 

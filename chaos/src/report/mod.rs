@@ -1,7 +1,7 @@
-//! What was done in a run and what held: a report as text, and as one page of HTML with a timeline.
+//! The report of a fault test, as text or as an HTML page with a timeline.
 //!
-//! The page needs nothing but itself: no script, no style and no image from elsewhere. What it draws is added up in
-//! intervals first, so that its size is bounded whatever the length of the run.
+//! The page is self-contained: it loads no scripts, styles or images. Its data is aggregated into intervals, so its
+//! size does not grow with the length of the run.
 
 mod faults;
 mod outages;

@@ -1,7 +1,7 @@
-//! Times without service: how long no write was acknowledged after a fault that hit the leader.
+//! Measures write unavailability after each fault that affected the leader.
 //!
-//! For each such fault it is the longest time between two acknowledged writes that follow each other, up to where the
-//! next fault begins, of whatever sort, but no longer than [`WINDOW_US`].
+//! The outage is the longest gap between two consecutive acknowledged writes, looking no further than the next fault or
+//! [`WINDOW_US`].
 
 use super::faults::Fault;
 use super::units::percentile;

@@ -1,4 +1,4 @@
-//! The report as one page of HTML: a timeline above the text, legible in a light and in a dark scheme.
+//! Renders a fault test's report as one HTML page with a timeline, in light and dark colour schemes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What was done in a run: operations, faults, leaders, times without service.
+//! Computes the statistics of a fault test from its history: operations, faults, leader changes and outages.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,6 @@
-//! The timeline as a drawing: operations a second by outcome, how long answers took, who led, when nothing was
-//! written, and what was broken meanwhile.
+//! Draws a fault test's timeline as SVG: operations per second by outcome, latency, leaders, outages and faults.
 //!
-//! Everything shares one axis of time. What lies closer together than can be seen is drawn as one.
+//! All charts share one time axis. Bars that are too close to distinguish are merged.
 
 use std::fmt::Write;
 

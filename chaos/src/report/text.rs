@@ -1,4 +1,4 @@
-//! The report as text.
+//! Renders a fault test's statistics and the checkers' findings as plain text.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -1,4 +1,4 @@
-//! A run added up in intervals, so many that they can be drawn and no more.
+//! Aggregates a fault test's operations into a bounded number of time buckets, for the timeline chart.
 
 use super::stats::{Outcome, Stats};
 use super::units::percentile;

@@ -1,4 +1,4 @@
-//! Numbers as people read them.
+//! Formats durations, percentages and counts for reports, and computes percentiles.
 
 /// A length of time in microseconds: `12.3 ms`, `4.56 s`.
 pub(super) fn time(us: u64) -> String {

@@ -1,4 +1,5 @@
-//! Where a node keeps its data: a disk that can lose its power, or a small file system in memory that can be full.
+//! A node's data volume in a fault test: ext4 on a loop device to simulate power loss, or a small tmpfs that can be
+//! filled.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

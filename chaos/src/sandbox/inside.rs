@@ -1,4 +1,5 @@
-//! The command inside the namespaces: its folder, and how it hears that it should end.
+//! The part of the sandbox that runs inside the namespaces: prepares the working directory and detects a shutdown
+//! request.
 
 use std::os::fd::AsFd;
 use std::process::Command;

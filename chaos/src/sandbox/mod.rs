@@ -1,9 +1,9 @@
-//! Namespaces and disks for real daemons, apart from the rest of the machine.
+//! A sandbox of Linux namespaces and private disks that isolates the daemons under test from the host.
 //!
 //! Invariants:
-//! 1. Nothing that is made inside outlives the command, however it ends.
-//! 2. No other process sees the disks. A mount namespace copies the mounts that its maker sees, as each container's does.
-//!    Such a copy would keep a file system that lost its power alive, and the next mount would get it back, still dead.
+//! 1. Nothing created in the sandbox outlives the command, however it ends.
+//! 2. No other process sees the disks. A new mount namespace, such as a container's, copies the mounts that its creator
+//!    sees. Such a copy would keep a shut-down file system alive, and the next mount would return it still shut down.
 
 pub(crate) mod data_volume;
 pub(crate) mod inside;

@@ -1,8 +1,8 @@
-//! The command outside: it starts itself again in namespaces of its own, and waits.
+//! The part of the sandbox that runs on the host: re-executes the command in new namespaces and waits for it.
 //!
-//! Whatever is made inside (processes, interfaces, network namespaces, mounts, and with them the loop devices) ends with
-//! the first process of the PID namespace, and that one ends with this: in order when the pipe to it is closed, which a
-//! signal to this command does, and at once when this command is killed (`setpriv --pdeathsig`, `unshare --kill-child`).
+//! All processes, interfaces, network namespaces, mounts and loop devices in the sandbox go away with the first process
+//! of its PID namespace. That process shuts down cleanly when a signal makes this command close the pipe to it, and
+//! dies at once if this command is killed (`setpriv --pdeathsig`, `unshare --kill-child`).
 
 use std::ffi::OsString;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! The system's programs.
+//! A helper that runs an external system command and returns its output.
 
 use std::process::Command;
 

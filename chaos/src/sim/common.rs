@@ -1,4 +1,4 @@
-//! What all parts of the simulation know: names of machines, the world's time, seeds.
+//! Helpers shared across the simulation: host names, the simulated time, and derived seeds.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a node says in the end: all claims, and the digest of its state.
+//! Reads a node's claims and state digest at the end of a simulation, for the final checks.
 
 use allocator::filter::ClaimFilter;
 use anyhow::{Result, anyhow, bail, ensure};

@@ -1,6 +1,6 @@
-//! What hosts know without asking the cluster: which pod uses which address, and which tokens were revoked.
+//! An independent record of which simulated pod uses which address, and of which tokens were revoked.
 //!
-//! The ledger outlives the cluster, so it also judges a cluster that was restored from a backup.
+//! It is kept outside the cluster, so it can also check a cluster that was restored from a backup.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Which node reaches which. Several faults may cut the same link; it is whole again when the last of them ends.
+//! Network partitions in the simulation. Several faults can block the same link, which is restored when the last one
+//! ends.
 
 use std::collections::BTreeMap;
 

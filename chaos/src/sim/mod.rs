@@ -1,9 +1,9 @@
-//! A cluster in one thread: the real replica, allocator, batcher and log over a simulated network and simulated disks.
+//! Deterministic simulation of a cluster: the real replica, allocator, batcher and log run in one thread, on a
+//! simulated network and simulated disks.
 //!
-//! A seed decides everything: how many nodes there are, how fast they are, what the clients ask for, what fails and
-//! when. The invariants are checked after every step. In the end all is healed: within a minute the nodes agree and
-//! serve, and the history that the clients wrote down is judged as a whole. What happened is a trace, and the same seed
-//! gives the same trace.
+//! A seed determines the number of nodes, their speed, the workload and the faults, so the same seed gives the same
+//! trace. The invariants are checked after every step. At the end all faults are removed, the nodes must converge and
+//! serve requests within a minute, and the recorded client history is checked.
 
 mod clients;
 mod common;

@@ -1,5 +1,5 @@
-//! The nodes' network, as the simulation has it: turmoil's links, and on each connection somebody who reads the frames
-//! that go out, loses some, sends others twice or late, and remembers what was promised in them.
+//! The simulated network between nodes, built on turmoil. It drops, duplicates, delays and reorders frames, and records
+//! the Raft votes that they carry.
 
 use std::collections::BTreeMap;
 use std::io;

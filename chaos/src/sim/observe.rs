@@ -1,4 +1,4 @@
-//! A look at every node after each step: what it shows goes to the invariants, which compare.
+//! Observes every simulated node after each step, and feeds its state and events to the invariant checks.
 
 use std::collections::BTreeMap;
 

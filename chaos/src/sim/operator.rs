@@ -1,4 +1,4 @@
-//! The operator: replaces a member whose directory is gone, as the documentation says, from whichever node works.
+//! A simulated operator who replaces a member that lost its data directory, by the documented procedure.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! What the world knows about itself: invariants, history, what clients know of each other's claims.
+//! The simulation's shared state outside the cluster: the invariant checkers, the history, and the claims that clients
+//! know.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

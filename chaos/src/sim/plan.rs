@@ -1,4 +1,4 @@
-//! What a seed decides before anything happens: the size of the world, how fast its parts are, what will fail in it.
+//! The parameters that a seed selects for one simulation run: cluster size, speeds, and the kinds of faults.
 
 use std::time::Duration;
 

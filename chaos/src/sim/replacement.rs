@@ -1,4 +1,4 @@
-//! What the operator is to do about a member whose directory is gone.
+//! Tracks the progress of replacing a simulated member that lost its data directory.
 
 use std::time::Duration;
 

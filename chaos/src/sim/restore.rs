@@ -1,5 +1,7 @@
-//! Backup and restore: a node writes a backup during the faults. After the world's end all disks are lost, and a new cluster
-//! starts from that backup while the pods keep their addresses.
+//! Simulates backup and restore.
+//!
+//! A node takes a backup while faults occur. At the end of the run all disks are lost, and a new cluster starts from
+//! that backup while the pods keep using their addresses.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How much happened in a world, so that one in which nothing happens is not taken for proof.
+//! Counts the faults, elections and operations in a simulation run, to detect a run that exercised too little.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What happened, as text in order of time.
+//! The trace of a simulation run: a text log of its events in time order, which the same seed must reproduce.
 
 use std::collections::BTreeMap;
 use std::fmt;

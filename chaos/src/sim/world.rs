@@ -1,4 +1,4 @@
-//! The simulated machines and what runs on them.
+//! The simulated hosts, each with a disk, a wall clock and a node that can be started and killed.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
-//! What can be done to a right history so that it is certainly wrong, each kind with the checker that must say so.
+//! Mutations that make a correct history invalid, each paired with the checker that must detect it.
 //!
-//! A kind that finds nothing in a history to do its harm to leaves it alone.
+//! A mutation is skipped if the history has nothing that it applies to.
 
 use std::collections::{BTreeMap, BTreeSet};
 

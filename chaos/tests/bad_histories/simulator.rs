@@ -1,5 +1,5 @@
-//! Random histories of clients whose requests overlap, get lost and take effect late, against the world that keeps
-//! every promise: each is right, by construction.
+//! Generates random histories that are correct by construction, with concurrent, lost and delayed requests to a model
+//! allocator.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

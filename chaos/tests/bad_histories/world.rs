@@ -1,4 +1,4 @@
-//! A small allocator that keeps every promise, in the order in which things take effect.
+//! A small, sequential model of the allocator, used to generate correct histories for the checkers' tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 

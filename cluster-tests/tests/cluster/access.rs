@@ -1,4 +1,4 @@
-//! Access control: who may do what on every route, what a revocation ends, and how it begins.
+//! End-to-end tests of access control: the permission for each route, tenant isolation, token revocation and bootstrap.
 
 mod fail_closed;
 

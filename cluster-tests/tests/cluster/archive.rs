@@ -1,4 +1,4 @@
-//! `ipamctl archive` against real nodes, and answers about the past with and without it.
+//! End-to-end tests of `ipamctl archive`, and of history queries with and without an archive.
 
 use std::fs;
 use std::path::Path;

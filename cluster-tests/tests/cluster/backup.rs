@@ -1,4 +1,4 @@
-//! Backups of a running cluster, and what begins with them.
+//! End-to-end tests of backing up a running cluster and restoring the backup into a new one.
 
 mod recovery;
 

@@ -1,4 +1,4 @@
-//! Backups when something is wrong: no node, a hung node, an unusable disk, a compressed or damaged file.
+//! Tests of backups under faults: a dead or hung node, an unusable disk, and a compressed or corrupt file.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};

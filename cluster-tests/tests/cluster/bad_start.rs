@@ -1,4 +1,4 @@
-//! A daemon that cannot start says why and ends with 1.
+//! Tests that a daemon that cannot start prints the cause and exits with status 1.
 
 use std::net::TcpListener;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Certificates: who is let in at the two ports, and what their exchange costs those who are served.
+//! End-to-end tests of TLS on the client and peer ports: authentication by certificate, and certificate rotation under
+//! load.
 
 mod files;
 

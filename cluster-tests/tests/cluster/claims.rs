@@ -1,4 +1,5 @@
-//! A name, its block and its generation: what a client may rely on whichever node it asks.
+//! Tests that a claim retried on any node returns the same block, and that a release with a stale generation frees
+//! nothing.
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;

@@ -1,5 +1,5 @@
-//! One byte of one record, changed while a node is down, is found when it starts: it refuses, or it says what it found
-//! and rebuilds what was damaged.
+//! Tests that a node detects one corrupted byte on disk at startup, and either refuses to start or reports and repairs
+//! it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
-//! A state that was changed by hand, past all that writes it: in the memory of a node, and on its disk with every checksum
-//! made right. The node finds out by itself, serves nobody, and is rebuilt by one request.
+//! Tests of silent state corruption, in a node's memory or on disk with valid checksums.
+//!
+//! The node must detect it and stop serving, and one request must rebuild its state.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom, Write};

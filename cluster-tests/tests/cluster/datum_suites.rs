@@ -1,5 +1,6 @@
-//! The end-to-end suites of Datum's IPAM on three nodes, with its data: each request goes to the next
-//! node, and what one node answered the next one knows.
+//! Runs the scenarios and data of the end-to-end suites of Datum's IPAM against a three-node cluster.
+//!
+//! Requests rotate through the nodes, so each node must see the previous node's writes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `ipamd dev --secure`: what it prints can be pasted, and shows who may do what.
+//! Tests that the example commands printed by `ipamd dev --secure` work when pasted, and demonstrate the roles.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Output, Stdio};

@@ -1,4 +1,4 @@
-//! The state is the same on every node, at every revision, under load.
+//! Tests that all nodes have the same state digest at each revision, under load.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! A pool is shared out until it is full, and no client is told of a block that another has.
+//! Tests that no block is allocated twice while clients exhaust and refill a pool and leaders are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A tenant, a token or a stranger that asks too much, and the others beside it.
+//! Tests that a tenant, token or unauthenticated client that floods the cluster does not starve other clients.
 
 use std::time::Duration;
 

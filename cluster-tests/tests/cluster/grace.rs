@@ -1,5 +1,7 @@
-//! Clusters join, leave and return: the subnet of one that left is kept for it, and is nobody else's
-//! before its grace is over. Time is the log's, moved by the test.
+//! End-to-end tests of grace periods: a released subnet can go only to its previous holder until the period ends.
+//!
+//! The holders are Kubernetes clusters that leave and rejoin. The tests advance the replicated clock instead of
+//! waiting.
 
 use std::time::Duration;
 

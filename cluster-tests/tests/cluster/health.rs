@@ -1,4 +1,4 @@
-//! `ipamd health`, by which a container without any other program is watched.
+//! Tests of `ipamd health`, the health check command for containers that have no other tools.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Tokens of another's making: those of service accounts, as Kubernetes signs them, with keys that change.
+//! Tests of authentication with JWTs from an external issuer, such as Kubernetes service account tokens, including key
+//! rotation.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

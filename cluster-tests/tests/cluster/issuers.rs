@@ -1,4 +1,5 @@
-//! Where a JWT issuer's keys come from, and what a node answers while it cannot get them.
+//! Tests of how a node discovers and caches a JWT issuer's signing keys, and how it responds while they are
+//! unavailable.
 
 use std::collections::BTreeMap;
 use std::fs;

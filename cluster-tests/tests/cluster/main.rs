@@ -1,6 +1,6 @@
-//! What a cluster of real nodes does for those who use and run it.
+//! End-to-end tests against clusters of real `ipamd` processes.
 //!
-//! One program, since its tests wait for most of their time: they do it together.
+//! They form one test binary, because they spend most of their time waiting and can do so in parallel.
 
 mod access;
 mod archive;

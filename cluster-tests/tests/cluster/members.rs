@@ -1,4 +1,4 @@
-//! Members that lost their disks.
+//! Tests of membership changes: growing a cluster, and replacing members that lost their disks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

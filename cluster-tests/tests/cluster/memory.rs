@@ -1,4 +1,4 @@
-//! A cluster whose memory is full refuses growth, and no node dies.
+//! Tests that a cluster at its memory limit rejects new allocations, and that no node runs out of memory.
 //!
 //! The ignored tests fill nodes of a realistic size; `.ci/long` runs them with optimised binaries.
 

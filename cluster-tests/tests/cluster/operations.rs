@@ -1,4 +1,5 @@
-//! What an operator is shown on a bad day, and the way out: moved nodes, lost disks, TLS mismatches.
+//! Tests of the diagnostics and recovery steps for operators: changed node addresses, lost disks, lost quorum and TLS
+//! mismatches.
 
 use std::path::Path;
 use std::process::{Command, Output};

@@ -1,4 +1,4 @@
-//! Blocks carved from blocks, and given back.
+//! Tests that child pools take their blocks from the parent pool, and return them when they are deleted.
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;

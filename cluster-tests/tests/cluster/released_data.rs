@@ -1,4 +1,4 @@
-//! Data directories and backups of released versions open with all their contents.
+//! Compatibility tests: this version reads the data directories and backups of released versions without loss.
 
 use std::collections::BTreeMap;
 use std::path::Path;

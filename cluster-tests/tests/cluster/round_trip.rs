@@ -1,4 +1,4 @@
-//! What ipamd writes, it reads: a tenant with one of everything comes out the same in an empty tenant, by each of the ways.
+//! Tests that exporting a tenant and importing it into an empty one preserves everything, in each supported format.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

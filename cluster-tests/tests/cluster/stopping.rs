@@ -1,4 +1,4 @@
-//! Nodes that are told to stop, each without a look at the others.
+//! Tests that graceful shutdown preserves the quorum when several nodes are asked to stop at once.
 
 use std::time::Duration;
 

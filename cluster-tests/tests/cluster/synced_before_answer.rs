@@ -1,4 +1,4 @@
-//! What a client is told stands on a quorum's disks before it is told.
+//! Uses `strace` to verify that a write is synced to disk on a quorum of nodes before the client gets its response.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

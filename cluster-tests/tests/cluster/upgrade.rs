@@ -1,4 +1,5 @@
-//! The previous release and this one in one cluster: upgraded node by node, rolled back, and upgraded for good.
+//! Tests of a rolling upgrade from the previous release: mixed versions, rollback, and activation of the new state
+//! version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

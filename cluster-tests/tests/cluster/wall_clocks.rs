@@ -1,4 +1,4 @@
-//! The clocks of all hosts are a year ahead, and are corrected.
+//! Tests that the cluster's time and history are corrected after the clocks of all hosts were a year ahead.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;

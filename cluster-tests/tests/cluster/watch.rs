@@ -1,4 +1,4 @@
-//! A watch on three nodes: every event once, in order, wherever it was cut off and on whichever node it goes on.
+//! Tests that a watch delivers each event once and in order, when it is interrupted and resumed on any of three nodes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,5 +1,6 @@
-//! The core that applies: on a thread of its own, so that neither Raft's runtime nor HTTP's waits
-//! for a large entry.
+//! The worker that applies committed log entries to the state.
+//!
+//! It has its own thread, so that a large entry blocks neither the Raft runtime nor the HTTP runtime.
 
 use std::sync::Arc;
 use std::vec;

@@ -1,4 +1,4 @@
-//! The digests of the last entries, so that nodes can be compared at one revision.
+//! A ring buffer of the state digests after recent log entries, used to compare nodes at the same revision.
 
 use std::collections::VecDeque;
 

@@ -1,11 +1,11 @@
-//! The applied state: what the log has made of itself so far, served from memory.
+//! The in-memory state that results from the applied log entries, behind a read-write lock. All reads are served from
+//! it.
 //!
 //! Invariants:
-//! 1. A reader sees the state between two commands, never inside one.
-//! 2. The write lock is held for at most [`SLICE_COMMANDS`] commands at a time, and given to
-//!    waiting readers in between.
-//! 3. A cut is taken at the end of an entry, never inside one.
-//! 4. The published (index, revision) is never ahead of what [`AppliedState::read`] shows.
+//! 1. A reader never sees a partly applied command.
+//! 2. The write lock is held for at most [`SLICE_COMMANDS`] commands at a time, then yielded to waiting readers.
+//! 3. Snapshots are taken only at the end of an entry.
+//! 4. The published (index, revision) is never ahead of the state that [`AppliedState::read`] returns.
 
 mod core;
 mod digests;

@@ -1,4 +1,4 @@
-//! A state beside the one that serves: it is made of a snapshot and brought up to the same entry.
+//! Builds a second state next to the live one, by loading a snapshot and replaying the log up to the same entry.
 
 use super::Loaded;
 use super::core::{ApplyError, Step, decode, position};

@@ -1,5 +1,6 @@
-//! The one background thread: checkpoints, snapshots, installations, one at a time, at a limited
-//! rate, and none of them on the way of an acknowledgement.
+//! The background thread that writes checkpoints and builds and installs snapshots.
+//!
+//! It runs one job at a time and limits its write rate. Acknowledging a client's write never waits for it.
 
 mod rebuild;
 mod snapshots;

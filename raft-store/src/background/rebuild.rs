@@ -1,5 +1,6 @@
-//! Another state in the place of one that cannot be trusted: a snapshot of another node, and the entries of this node's own
-//! log after it. The node goes on as the same member: its log and its vote are as good as they were.
+//! Replaces a corrupt in-memory state with one rebuilt from another node's snapshot and the local log.
+//!
+//! The node remains the same cluster member, because its log and its vote are intact.
 
 use std::time::Duration;
 

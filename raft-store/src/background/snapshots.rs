@@ -1,9 +1,7 @@
-//! The background's work on snapshots: building them, taking them in, putting one in the place of
-//! the state.
+//! The background jobs that build, receive and install Raft snapshots.
 //!
-//! A snapshot that another node sent is checked whole and made durable before openraft hears of it:
-//! openraft purges the log up to a snapshot's end while the snapshot is still being installed, and
-//! takes a damaged one for a failure of this node's storage.
+//! A received snapshot is fully verified and synced before it is passed to openraft. openraft purges the log while the
+//! installation is still running, and treats a corrupt snapshot as a failure of the local storage.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the directory of a stopped node has: its state with all of its log.
+//! Reads the data directory of a stopped node, and computes its state with the entire log applied.
 
 use std::io;
 use std::path::Path;

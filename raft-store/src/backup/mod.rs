@@ -1,11 +1,12 @@
-//! A state outside of a running node: what a backup has, or the directory of a node that is stopped.
+//! Backup and restore: reads a state from a backup file or from a stopped node's data directory.
 //!
-//! A backup is a snapshot's file as it is. Restored, it waits in an empty data directory until the new cluster forms.
+//! A backup has the format of a snapshot file. A restore places it in an empty data directory, where it stays until the
+//! new cluster forms.
 //!
 //! Invariants:
-//! 1. Looking at a directory changes nothing that a start would not change.
-//! 2. A restored state gets the members of the cluster that forms with it, and an end of the log that any leader of that
-//!    cluster follows: nothing leads back to the cluster that it came from.
+//! 1. Inspecting a directory changes nothing that starting the node would not change.
+//! 2. A restored state gets the new cluster's membership, and a last log id that precedes the entries of any new
+//!    leader. It keeps no reference to the old cluster's members or log.
 
 mod directory;
 mod pending_restore;

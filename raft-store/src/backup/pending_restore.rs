@@ -1,4 +1,4 @@
-//! A restored state that waits in a data directory for the cluster that forms with it.
+//! A restored backup that is staged in a data directory until a new cluster is bootstrapped from it.
 
 use std::collections::BTreeMap;
 use std::io;

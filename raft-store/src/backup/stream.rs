@@ -1,4 +1,4 @@
-//! A backup of a running node, encoded from memory while it is read. It needs no disk space on the node.
+//! Streams a backup of a running node, encoding it from memory on demand. It needs no disk space on the node.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,11 +1,11 @@
-//! The rows of a checkpoint.
+//! The key and value layout of checkpoints in the key-value store. `cut` is the sequence number of a checkpoint.
 //!
 //! ```text
-//! c                                   checksum 4 | CurrentRecord
-//! m | cut 8 | part 4                  a part of the manifest of that cut
-//! p | table 1 | index 8 | cut 8 | part 4   a part of a page as it was written in that cut
+//! c                                       checksum 4 | CurrentRecord
+//! m | cut 8 | part 4                      one part of that checkpoint's manifest
+//! p | table 1 | index 8 | cut 8 | part 4  one part of a page, as written by that checkpoint
 //! ```
-//! Integers in keys are big-endian, so that rows stand in order of their numbers.
+//! Sizes are in bytes. Integers in keys are big-endian, so that rows sort numerically.
 
 use allocator::snapshot::PageKey;
 use serde::{Deserialize, Serialize};

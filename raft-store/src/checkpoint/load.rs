@@ -1,4 +1,4 @@
-//! Reading a checkpoint back.
+//! Loads the state from the current checkpoint in the key-value store, and verifies its checksums and digest.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A store in memory that forgets what was not synced: the simulation's.
+//! An in-memory checkpoint store for the simulation. A simulated crash can lose its unsynced writes.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,16 +1,14 @@
-//! The node's durable copy of the applied state: pages in a key-value store, switched from one
-//! consistent cut to the next.
+//! Checkpoints: incremental on-disk copies of the applied state, stored as pages in a key-value store.
 //!
-//! It acknowledges nothing. It makes a restart quick and lets the log be purged; whenever it cannot
-//! be opened or does not check, it is moved aside and the node starts from a snapshot and the log.
+//! Checkpoints make restarts fast and allow the log to be purged; no acknowledged write depends on one. If the store
+//! cannot be opened or fails verification, it is moved aside and the node starts from a snapshot and the log.
 //!
 //! Invariants:
-//! 1. The row `c` names one cut, and every page of that cut is there, under (page, cut in which it
-//!    was last written), until a later cut has been switched to and synced.
-//! 2. What a switch needs is synced before the switch, and the switch is one row.
-//! 3. No value is larger than `PART_SIZE`; larger pages are divided.
-//! 4. Every page is checked against the size and checksum in the manifest when it is loaded, and
-//!    the state against its digest.
+//! 1. The row `c` names the current checkpoint. All of its pages, keyed by (page, checkpoint that last wrote it), stay
+//!    until a later checkpoint has become current and is synced.
+//! 2. A checkpoint's rows are synced before it becomes current, which is a write of that single row.
+//! 3. No value is larger than `PART_SIZE`; larger pages are split.
+//! 4. Loading verifies each page against the size and checksum in the manifest, and the state against its digest.
 
 mod layout;
 mod load;

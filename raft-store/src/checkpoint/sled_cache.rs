@@ -1,4 +1,4 @@
-//! Keeps sled 0.34.7 near its cache capacity.
+//! A workaround that keeps the memory use of sled 0.34.7 near its configured cache capacity.
 //!
 //! sled's cache has 256 shards. A shard evicts only after 64 accesses, and never the node that was used last. Our nodes have
 //! up to 512 KiB and are accessed a few times each, so sled would keep the whole checkpoint in memory. A sweep reads many tiny

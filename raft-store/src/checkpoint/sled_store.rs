@@ -1,14 +1,13 @@
-//! Checkpoints on sled 0.34.7, used as far as it can be trusted.
+//! The checkpoint store on sled 0.34.7, with workarounds for sled's durability problems.
 //!
-//! What it needs, and why:
-//! - `flush` writes but never calls fsync, so that `sync` here adds an `fdatasync` of its file.
-//! - A leftover `snap.*.generating` makes it refuse to open: such files are removed first.
-//! - Opening can destroy or panic on what a crash left behind: a marker stands in the directory from
-//!   before the opening until all rows have been read and checked.
-//! - What it writes at once of a tree's node, with all the values in it, goes to a file of its own in `blobs` where it is large. It
-//!   never syncs these: `sync` here does, before it syncs what refers to them.
-//! - Its periodic flusher ignores errors: it is off.
-//! - It does not keep to its cache capacity: see [`super::sled_cache`].
+//! - sled's `flush` never calls fsync, so `sync` adds an `fdatasync` of the database file.
+//! - sled refuses to open if a `snap.*.generating` file is left over, so such files are removed first.
+//! - Opening after a crash can destroy data or panic. A marker file therefore exists from before the open until all
+//!   rows have been read and verified.
+//! - sled writes large tree nodes to separate files in `blobs` and never syncs them. `sync` syncs these files before
+//!   the data that refers to them.
+//! - sled's periodic flusher ignores errors, so it is disabled.
+//! - sled exceeds its cache capacity: see [`super::sled_cache`].
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

@@ -1,4 +1,4 @@
-//! Writing a checkpoint, a batch at a time.
+//! Writes a checkpoint of the state to the key-value store in batches, skipping the pages that have not changed.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Commands that are encoded once, where they come in, and stay bytes on their way into the log.
+//! Pre-encoded commands: the node that receives a command serializes it once, and those bytes are forwarded and logged.
 
 use std::borrow::Cow;
 use std::cell::Cell;

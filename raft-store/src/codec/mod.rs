@@ -1,16 +1,15 @@
-//! Bytes that last or travel: `format byte | schema version | payload`.
+//! The binary encoding of records on disk and between nodes: `format byte | schema version | payload`.
 //!
-//! This module is the only one that names bincode. What it writes are structs of this project,
-//! never openraft's, so that a library's next version does not change our disks.
+//! Only this module uses bincode. It encodes this project's own structs, never openraft's, so that a library upgrade
+//! cannot change the on-disk format.
 //!
 //! Invariants:
-//! 1. A record that was written is never edited. What changes is a new schema version: fields that came with it are
-//!    marked ([`allocator::versioned`]), and new variants of an enum stand behind the old ones.
-//! 2. A record is written in the first version that has a place for all of it. So whatever uses nothing new can be read by
-//!    the programs before.
-//! 3. Decoding is bounded by [`Record::SIZE_MAX`] before anything is allocated, and what is left
-//!    over after a record is an error.
-//! 4. Bytes that do not decode are an error of the disk or the peer, never a panic.
+//! 1. The encoding of an existing schema version never changes. A change needs a new version: its new fields are marked
+//!    ([`allocator::versioned`]), and new enum variants go after the old ones.
+//! 2. A record is written in the oldest version that can represent it, so older binaries can read any record that uses
+//!    no new feature.
+//! 3. The input is checked against [`Record::SIZE_MAX`] before anything is allocated, and trailing bytes are an error.
+//! 4. Undecodable bytes from a disk or a peer cause an error, never a panic.
 
 mod commands;
 #[cfg(test)]

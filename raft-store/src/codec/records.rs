@@ -1,4 +1,5 @@
-//! Our own forms of openraft's types, for disk and wire.
+//! Serializable equivalents of openraft's types (log ids, votes, entries, memberships), with a stable disk and wire
+//! format.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! Cores and how they are woken: a core is a synchronous state machine, a driver steps it.
+//! Background workers ("cores"): synchronous state machines that a driver runs one step at a time.
 //!
-//! The same core runs on a thread of its own in production and in a task of the simulation. What
-//! others want from it they post to its [`Inbox`], which rings its [`Bell`].
+//! The same core runs on its own thread in production and as a task in the simulation. Other code sends requests to its
+//! [`Inbox`], which wakes the core through its [`Bell`].
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -1,7 +1,7 @@
-//! Writes that go past the system's cache, straight to the disk.
+//! Direct I/O (`O_DIRECT`) for log writes, bypassing the page cache.
 //!
-//! What is synced at once and hardly ever read gains nothing from the cache: there its pages are copied, marked, looked
-//! for and written by the sync, which takes the processor about as long as the disk.
+//! Data that is synced at once and rarely read gains nothing from the cache. Copying, marking and writing back its
+//! pages costs about as much CPU time as the disk write itself takes.
 
 use std::fs::File;
 use std::io;

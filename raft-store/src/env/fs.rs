@@ -1,4 +1,4 @@
-//! Files as the durable parts of the store use them.
+//! The file system traits through which the store does its I/O, so that the simulation can substitute its own disk.
 
 use std::fmt;
 use std::io;

@@ -1,15 +1,14 @@
-//! The world as this project sees it: time, randomness, the file system, and something that runs
-//! cores.
+//! The abstraction of the operating system: clocks, randomness, the file system and worker threads.
 //!
-//! Everything that a node does with the outside goes through [`Env`], so that the simulation can
-//! supply another world: one thread, simulated disks, a clock that the test moves.
+//! A node uses these only through [`Env`], so that the deterministic simulation can substitute a single thread,
+//! simulated disks and a controlled clock.
 //!
 //! Invariants:
-//! 1. `env::real` is the only module of the workspace that reads a clock or spawns a thread for a core.
-//! 2. What is durable goes through [`Fs`]. The one exception is sled, which calls the operating
-//!    system itself; the simulation replaces it through `AppliedStore`.
-//! 3. A core never blocks on another core: it is stepped by a driver and asks with [`Next`] for
-//!    its next step.
+//! 1. `env::real` is the only module in the workspace that reads a clock or spawns a thread for a worker ("core").
+//! 2. All durable data goes through [`Fs`]. The exception is sled, which calls the operating system itself; the
+//!    simulation replaces it through `AppliedStore`.
+//! 3. A core never blocks on another core. A driver runs it step by step, and it returns [`Next`] to schedule its next
+//!    step.
 
 mod core;
 #[cfg(target_os = "linux")]

@@ -1,4 +1,4 @@
-//! The world in production: the machine's clocks, its entropy, its files, and threads.
+//! The production implementation of `Env`, with the operating system's clocks, entropy, files and threads.
 
 use std::io;
 use std::os::unix::fs::FileExt;

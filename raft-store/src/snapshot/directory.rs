@@ -1,4 +1,4 @@
-//! The directory of snapshots: at most one counts, the newest that checks.
+//! Manages the directory of snapshot files. The newest valid file is the current snapshot; older ones are removed.
 
 use std::fmt;
 use std::io;

@@ -1,4 +1,4 @@
-//! A handle to a snapshot's file, for those who send and receive it.
+//! A handle to a snapshot file, used to send it to another node or to receive one.
 
 use std::fmt;
 use std::io;

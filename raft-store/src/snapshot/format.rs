@@ -1,4 +1,4 @@
-//! The bytes of a snapshot file. Integers are little-endian.
+//! The binary format of a snapshot file, with its writer and reader. Sizes are in bytes; integers are little-endian.
 //!
 //! ```text
 //! magic 8 | header size 4 | header | pages | 0xFFFF_FFFF 4 | pages 8 | checksum of all before 4

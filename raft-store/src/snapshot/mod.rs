@@ -1,15 +1,14 @@
-//! Snapshots as files: the state at one entry, whole, checked, and durable before it counts.
+//! Raft snapshot files, each a complete, checksummed copy of the state at one log entry.
 //!
 //! Invariants:
-//! 1. A snapshot's file is complete and synced before it has its name, and its name is synced
-//!    before anybody is told of it.
-//! 2. A file that does not check is never installed; it is moved aside, not removed, as soon as
-//!    there is another.
-//! 3. The name tells a snapshot that was received from one that was built here: only a received one
-//!    explains a state that is ahead of the log.
-//! 4. One that covers less never takes the place of one that covers more, nor one that was built the
-//!    place of one that was received and covers as much: until the log is known to begin after it,
-//!    only the received one explains the state (3).
+//! 1. A file is complete and synced before it is renamed to its final name, and the rename is synced before the
+//!    snapshot is announced.
+//! 2. A file that fails verification is never installed. Once a replacement exists, it is moved aside rather than
+//!    deleted.
+//! 3. The file name shows whether a snapshot was received from another node or built locally. Only a received snapshot
+//!    justifies a state that is ahead of the log.
+//! 4. A snapshot never replaces one that covers more of the log. Nor does a local snapshot replace a received one that
+//!    covers as much, because invariant 3 needs the received one until the log is known to start after it.
 
 mod directory;
 mod file;

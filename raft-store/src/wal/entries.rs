@@ -1,10 +1,9 @@
-//! What is known in memory about the log's entries: their ids, their places on disk, and the most
-//! recent of them as values.
+//! The in-memory index of the write-ahead log: each entry's id and disk location, plus a cache of the newest entries.
 //!
 //! Invariants:
-//! 1. Slots stand in order of index; the cached entries are those of the last slots.
-//! 2. A slot that is not cached has a place on disk.
-//! 3. `end_bytes` grows from slot to slot, purged ones counted.
+//! 1. Slots are in order of log index, and the cached entries belong to the last slots.
+//! 2. An entry that is not cached has a location on disk.
+//! 3. `end_bytes` is cumulative: it increases from slot to slot, and includes purged entries.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

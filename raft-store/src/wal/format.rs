@@ -1,4 +1,4 @@
-//! The bytes of a segment. All integers are little-endian.
+//! The binary format of a write-ahead log segment. Sizes are in bytes; integers are little-endian.
 //!
 //! ```text
 //! segment  header (512 bytes), then groups

@@ -1,25 +1,24 @@
-//! The write-ahead log: the one place where an acknowledged write is durable.
+//! The write-ahead log (WAL), on which the durability of every acknowledged write depends.
 //!
-//! A log is a row of segment files of a fixed size, allocated ahead. A segment is a header and then
-//! *groups*: what one write put there, aligned to 512 bytes, with a header that names its own
-//! place and `synced_to`, the place up to which the log was known to be on disk when the group was
-//! written. A group holds *records*: entries, votes, the committed id, truncations and purges.
+//! The log is a sequence of preallocated, fixed-size segment files. A segment has a header followed by *groups*. A
+//! group is the data of one write, aligned to 512 bytes. Its header contains its own position and `synced_to`, the
+//! position up to which the log was known to be synced at that time. A group contains *records*: entries, votes, the
+//! committed id, truncations and purges.
 //!
 //! Invariants:
-//! 1. One writer. What it writes is synced before anybody is told that it is durable, and one sync
-//!    serves everything that was waiting for it.
-//! 2. A segment is begun only when the one before it is synced to its end, and begins with all that
-//!    is still needed from earlier ones, so that earlier ones can be deleted whole.
-//! 3. A checksum is seeded with the place of what it covers: bytes in another place are bad bytes.
-//! 4. On opening, bad bytes below the highest readable `synced_to` are damage: the log is refused.
-//!    Bad bytes at or above it were never acknowledged: the log is cut there, even if good groups
-//!    follow, since a power loss writes sectors in any order.
-//! 5. A log at rest ends with an empty group that proves all before it; so damage to the last
-//!    records of a log at rest is found, too.
-//! 6. Votes stand in the log and in a file of two slots; the greater counts.
-//! 7. After a failed or hanging sync nothing is acknowledged and nothing is tried again.
-//! 8. Entries that a leader appends ahead ([`LogStore::append_ahead`]) are acknowledged to nobody here. Whoever counts this
-//!    log among those that have them asks [`Synced`] first.
+//! 1. There is one writer. Data is synced before it is reported as durable, and one sync covers all waiting requests.
+//! 2. A segment is started only after the previous one is fully synced. It begins with the metadata that is still
+//!    needed from earlier segments, so those can be deleted whole.
+//! 3. Each checksum is seeded with the position of its data, so misplaced data fails verification.
+//! 4. During recovery, invalid bytes below the highest readable `synced_to` are corruption, and opening fails. Invalid
+//!    bytes at or above it were never acknowledged, so the log is truncated there. That applies even if valid groups
+//!    follow, because sectors reach the disk in any order during a power loss.
+//! 5. An idle log ends with an empty group that marks all earlier data as synced, so corruption of the last records is
+//!    detected too.
+//! 6. Votes are stored both in the log and in a two-slot file; the greater vote wins.
+//! 7. After a sync fails or hangs, nothing is acknowledged or retried.
+//! 8. Entries that a leader appends with [`LogStore::append_ahead`] are not acknowledged here. The caller must wait for
+//!    [`Synced`] before it counts this log towards a quorum.
 
 mod entries;
 mod format;

@@ -1,9 +1,8 @@
-//! Keeps segment files: makes the next one before it is needed, deletes those that are not needed
-//! any more. Both can take long, and neither may hold up the writer.
+//! The worker that preallocates the next log segment and deletes obsolete ones, so that the log writer need not wait.
 //!
-//! What fails is tried again. Segments are deleted in order, so that those that are left follow each
-//! other; and while the next segment cannot be made, others are told ([`Prepared::trouble`]), since
-//! the log ends for good when the current one is full.
+//! Failed operations are retried. Segments are deleted in order, so the remaining ones are contiguous. A failure to
+//! preallocate is reported through [`Prepared::trouble`], because the log stops permanently if the current segment
+//! fills up without a successor.
 
 use std::collections::VecDeque;
 use std::io;

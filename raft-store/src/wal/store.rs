@@ -1,4 +1,4 @@
-//! The log as openraft sees it.
+//! Implements openraft's `RaftLogStorage` on top of the write-ahead log.
 
 #![expect(
     clippy::result_large_err,

@@ -1,4 +1,4 @@
-//! How far a log is on its own disk: for a leader that sends entries to others meanwhile.
+//! Tracks how far the local log is synced, for a leader that replicates entries in parallel with its own disk write.
 
 use std::sync::Arc;
 use std::time::Duration;

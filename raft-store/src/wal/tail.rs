@@ -1,7 +1,7 @@
-//! Where the log ends on disk.
+//! The write position in the last log segment, and the zero-filling ahead of it.
 //!
-//! A file is written with zeros ahead of its groups. What is only allocated the file system has to note as written
-//! with each sync, in its own journal; so it does once for many, and the other syncs write the groups alone.
+//! The first write to preallocated space changes file system metadata, so its sync also commits the file system's
+//! journal. Writing zeros ahead pays that cost once for many syncs.
 
 use std::sync::Arc;
 

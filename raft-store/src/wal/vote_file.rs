@@ -1,7 +1,7 @@
-//! The second copy of the vote: a file of two slots that are written in turn.
+//! A second copy of the Raft vote, in a file with two slots that are written alternately.
 //!
-//! A crash in the middle of a write leaves the other slot; both unreadable is damage. A slot also
-//! tells up to where the log was synced when it was written: the log is synced first.
+//! A crash during a write leaves the other slot intact; two unreadable slots mean corruption. Each slot also records
+//! how far the log was synced, which is valid because the log is synced first.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Notices a sync that does not come back: the disk is gone, but the system does not say so.
+//! A watchdog that detects a hung sync of the log, as when a disk fails without the kernel returning an error.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! The one writer of the log.
+//! The single writer of the write-ahead log, which implements group commit.
 //!
-//! It takes all that waits, writes it as one group, syncs once, and tells those who waited. The
-//! three are separate steps, between which the simulation may crash.
+//! It writes all pending requests as one group, syncs once, and notifies the callers. These are three separate steps,
+//! so that the simulation can crash between them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;

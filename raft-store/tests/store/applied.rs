@@ -1,4 +1,4 @@
-//! The applied state: answers, slices, cuts and digests.
+//! Tests of applying log entries: their results, reads during a large entry, checkpoint boundaries and state digests.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Checkpoints: what a restart starts from, and what becomes of damage in them.
+//! Tests of checkpoints: restarting from one, a full disk, and recovery from a corrupt checkpoint.
 
 use std::path::Path;
 use std::sync::Arc;

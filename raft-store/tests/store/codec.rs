@@ -1,4 +1,4 @@
-//! The bytes of records: goldens, and what is refused.
+//! Tests of the binary encoding of records: exact bytes, round trips and size limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

@@ -1,4 +1,4 @@
-//! Power losses at any moment, against a model of what was acknowledged.
+//! Randomized power loss tests, which check the recovered store against a model of the acknowledged writes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

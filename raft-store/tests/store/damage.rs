@@ -1,4 +1,5 @@
-//! What becomes of a log that is damaged: for every byte there is one right outcome.
+//! Tests of a corrupt write-ahead log: each damaged byte must have the right outcome, such as truncation or an error at
+//! startup.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Disks that fail: nothing is acknowledged afterwards, and it is said once why.
+//! Tests of failing, full and hanging disks: the store reports the cause once and acknowledges nothing afterwards.
 
 use std::time::Duration;
 

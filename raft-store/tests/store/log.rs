@@ -1,4 +1,4 @@
-//! The log in use: what is appended, truncated, purged and read, and what it costs.
+//! Tests of the write-ahead log in normal operation: append, truncate, purge and read, and the number of syncs needed.
 
 use std::time::Duration;
 

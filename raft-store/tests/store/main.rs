@@ -1,4 +1,4 @@
-//! The store from outside: certification, damage, crashes, refusals.
+//! The store's integration tests: openraft's conformance suite, corruption, crashes and startup errors.
 
 mod applied;
 mod checkpoints;

@@ -1,4 +1,4 @@
-//! What pools hand to their holders, as large as it may be, through the log, a checkpoint and a snapshot.
+//! Tests that the largest allowed network configuration of a pool survives the log, a checkpoint and a snapshot.
 
 use allocator::command::{
     ClaimSpec, Command, Entry, Envelope, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota, Stamp,

@@ -1,4 +1,4 @@
-//! How fast the background writes: gently, unless the log grows faster than that.
+//! Tests that checkpoints and snapshots are written at a limited rate, unless the log grows faster than that.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Snapshots of other nodes: checked and durable before anything counts on them.
+//! Tests that a snapshot from another node is verified and durable before the store relies on it, even across crashes.
 
 use std::time::Duration;
 

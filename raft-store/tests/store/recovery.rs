@@ -1,4 +1,4 @@
-//! What a start makes of a log whose end is not certain.
+//! Tests of recovering the write-ahead log at startup after failed syncs, damaged votes and incomplete segments.
 
 use std::time::Duration;
 

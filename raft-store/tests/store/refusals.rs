@@ -1,4 +1,4 @@
-//! Directories that are refused: each with the reason and the way out.
+//! Tests that an unusable data directory is rejected with an error that gives the cause and the remedy.
 
 use std::path::Path;
 use std::sync::Arc;

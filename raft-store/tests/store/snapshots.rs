@@ -1,4 +1,4 @@
-//! Snapshots: built, sent, installed, damaged.
+//! Tests of building, transferring and installing snapshots, and of corrupt snapshot files.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! openraft's own certification of a store, on real files and real sled.
+//! Runs openraft's storage conformance suite against the store, with real files and sled.
 
 use std::fmt::Debug;
 use std::ops::RangeBounds;

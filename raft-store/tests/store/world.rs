@@ -1,4 +1,4 @@
-//! A simulated machine with one store on it.
+//! The fixture of the store's tests: one store on a simulated disk and clock, with helpers that write log entries.
 
 use std::collections::BTreeMap;
 use std::future::Future;

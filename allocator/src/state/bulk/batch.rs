@@ -1,7 +1,7 @@
-//! Batches of claims and releases of one tenant.
+//! Applies a batch of claims and releases for one tenant.
 //!
-//! An atomic batch is one change: its operations are done one after the other, each seeing those
-//! before it, and at the first refusal all of them are taken back. The others are one change each.
+//! An atomic batch is a single revision: its operations run in order, each sees the effects of the earlier ones, and
+//! the first rejection rolls all of them back. In a non-atomic batch each operation is a separate change.
 
 use alloc::format;
 use alloc::vec::Vec;

@@ -1,5 +1,7 @@
-//! Why an atomic batch was refused, told by the state before it: what its first operations did was taken back, and nobody
-//! is to hear of holdings that never were.
+//! Builds the error for a rejected atomic batch.
+//!
+//! The error describes the state before the batch. Its earlier operations were rolled back, so it must not mention the
+//! allocations that they made.
 
 use core::mem::discriminant;
 

@@ -1,9 +1,8 @@
-//! Removing a pool with what is under it: what was given at or before a revision, and nothing of
-//! another tenant's.
+//! Cascading deletion of a pool, with the claims and child pools under it.
 //!
-//! Who cascades means it: a block under a pool that goes is not kept for its holder, since the pool that
-//! would keep it is not there any more; what is kept already goes too. Costs in proportion to what is
-//! held under the pool.
+//! It removes only what was allocated at or before a given revision, and never another tenant's objects. Blocks get no
+//! grace period, since their pool is being deleted; blocks that are already in one are freed too. The cost is
+//! proportional to the number of allocations under the pool.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

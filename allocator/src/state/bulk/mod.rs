@@ -1,4 +1,7 @@
-//! One command, many holdings: batch, owner release, live sets, cascade. Each holding ends as `claims` and `pools` end it.
+//! Commands that affect many allocations at once: batches, release by owner, reconciliation and cascading pool
+//! deletion.
+//!
+//! They end each allocation through the same code in `claims` and `pools` as the single-object commands.
 
 pub(super) mod batch;
 pub(super) mod batch_refusal;

@@ -1,7 +1,7 @@
-//! Giving back what an owner holds, or some holdings that are told by their generations.
+//! Releases all claims of an owner, or a list of allocations identified by block and generation.
 //!
-//! Costs in proportion to what the owner holds (of its tenant, under the prefix), whatever else there
-//! is. Child pools that the owner has are left alone: what is held in them may be others'.
+//! The cost is proportional to the number of claims that the owner (or owner prefix) has in the tenant. The owner's
+//! child pools are not deleted, because they may contain other owners' claims.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

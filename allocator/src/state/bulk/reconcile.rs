@@ -1,12 +1,14 @@
-//! Declared live sets: what is held in a scope by a holder that is not there is a suspect, and is
-//! released once it was one in enough calls and for long enough.
+//! Reconciliation: garbage-collects claims whose holders no longer exist.
 //!
-//! 1. What a live holder has is never released, nor what was given, or changed by its holder, after the
-//!    holder was first seen not to be there: that begins its suspicion anew.
-//! 2. Of a holder, all that it has in the scope is released at once, or nothing.
-//! 3. A call counts once: only one of a later epoch than the last counts at all.
+//! A client declares the *live set*: the holders that still exist in a scope. Any other holder with a claim in that
+//! scope becomes a *suspect*. Its claims are released once it has been a suspect in enough calls and for long enough.
 //!
-//! Costs in proportion to what is held in the scope; in a scope of labels, to the tenant's claims.
+//! 1. A live holder's claims are never released. Neither is a claim that was allocated, or changed by its holder, after
+//!    the holder became a suspect: such activity restarts the suspicion.
+//! 2. A holder's claims in the scope are released all together or not at all.
+//! 3. Retries do not count twice: a call counts only if its epoch is higher than that of the previous call.
+//!
+//! The cost is proportional to the number of claims in the scope or, for a label scope, in the tenant.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Taking a block.
+//! Creates a claim: validates the request, chooses an address block and allocates it.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -1,4 +1,4 @@
-//! Editing tenants and claims: what they say of themselves.
+//! Applies edits to tenants and claims, and rejects changes to their immutable fields.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,6 +1,6 @@
-//! What is due by the log's clock: leases and graces that are over, and operators that do not wait.
+//! Expires leases and grace periods by the replicated clock, and lets an operator reclaim a released block early.
 //!
-//! Nothing is done before its time, and what is due and not done yet is held as before.
+//! Nothing expires before its deadline. An overdue allocation stays in effect until a command processes it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

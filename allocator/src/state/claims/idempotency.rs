@@ -1,4 +1,6 @@
-//! Whether a claim that is asked for is the one that is there: its name is the key, and the rest must not contradict.
+//! Decides whether a claim request is a retry of an existing claim.
+//!
+//! The claim's name is the idempotency key; the other fields of the request must not contradict the existing claim.
 
 use crate::record::{Allocation, AllocationId, Claim, PoolId};
 use crate::rules::Rule;

@@ -1,4 +1,4 @@
-//! What a holder does with its block while it has it, and how it gets it back: confirm, renew, return.
+//! Confirms claims, renews their leases, and gives a block in its grace period back to its previous holder.
 
 use alloc::boxed::Box;
 use alloc::format;

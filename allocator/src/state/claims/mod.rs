@@ -1,4 +1,5 @@
-//! One claim: create, edit, confirm, renew, release, expiry. Never searches for free space.
+//! Commands on a single claim: create, edit, confirm, renew, release and expire. The search for a free block is in
+//! `pools`.
 
 pub(super) mod create;
 pub(super) mod edit;

@@ -1,4 +1,4 @@
-//! Claims from the blocks that a machine has of a pool for itself.
+//! Claims with `nodeBlock`: allocates from child pools that belong to one host, and creates another when they are full.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! What a claim wants, and what it comes to.
+//! Types for planning a claim: its constraints, and the decision (retry, reuse of a released block, or new block).
 
 use alloc::borrow::Cow;
 

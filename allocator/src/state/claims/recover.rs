@@ -1,10 +1,13 @@
-//! Recovery claims: "I am using this block now".
+//! Recovery claims, with which a client re-registers a block that it still uses after a restore from a backup.
+//!
+//! A restore closes every pool to ordinary claims, because the backup may be out of date.
 //!
 //! Invariants:
-//! 1. In a closed pool, a recovery claim replaces the backup's claims at its block and under its name. It never replaces another
-//!    recovered claim, a reservation or a child pool, except another host's block in which nothing was recovered.
+//! 1. In a closed pool, a recovery claim replaces the backup's claims that overlap its block or have its name. It never
+//!    replaces another recovered claim, a reservation or a child pool, except another host's block in which nothing was
+//!    recovered.
 //! 2. In an open pool it is an ordinary claim for an exact block, and replaces nothing.
-//! 3. A refused one changes nothing.
+//! 3. A rejected recovery claim changes nothing.
 
 use alloc::boxed::Box;
 use alloc::format;

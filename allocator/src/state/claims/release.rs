@@ -1,5 +1,7 @@
-//! The end of a holding: a claim gives its block back, or its lease is over. Where a grace keeps the
-//! block, its hold stays, and is gone with the grace; the record of it is made when it goes.
+//! Ends a claim's allocation when the claim is released or its lease expires.
+//!
+//! If a grace period applies, the allocation record stays until that period ends. The history record is written when
+//! the allocation record is removed.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! Claims that name no pool, and how pools are found for them: by label, in order of priority and name.
+//! Chooses the pool for a claim with a label selector. Matching pools are tried in order of priority, then name.
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The past, from the records of ended holdings and the events that tell when each began.
+//! Lists past and current allocations, from the records of ended allocations and the events that mark their start.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Who did what, as far back as the events reach.
+//! The audit log: lists which client made which change, for as long as the events are retained.
 
 use alloc::boxed::Box;
 

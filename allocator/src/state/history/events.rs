@@ -1,4 +1,4 @@
-//! The ring of events: what happened, as far back as its bounds reach.
+//! Lists the retained events, each with the allocation that it refers to. Retention is limited by age, count and size.
 
 use alloc::boxed::Box;
 

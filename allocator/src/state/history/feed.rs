@@ -1,4 +1,4 @@
-//! Events for an archive: every event of every tenant, each with the allocation that it concerns.
+//! The event feed for external archives: every event of every tenant, each with the allocation that it refers to.
 
 use crate::record::{Closure, Event};
 use crate::state::State;

@@ -1,4 +1,4 @@
-//! Who had an address or block at a moment in the past, after the holder and its pool are gone as well.
+//! Point-in-time lookup: finds who held an address or block at a past time or revision, even if the pool is deleted.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Events, watch, history. Changes nothing.
+//! Read-only queries over the retained events: watches, the audit log, allocation history and point-in-time lookups.
 
 pub(super) mod allocations;
 pub(super) mod changes;

@@ -1,4 +1,4 @@
-//! How far back the history reaches.
+//! Reports how far back the retained history reaches, and by how much that falls short of the configured age.
 
 use crate::state::State;
 use crate::types::Reach;

@@ -1,4 +1,4 @@
-//! The ring of events as those who watch read it: from a place on, so many at a time.
+//! Reads events for watch clients: one filtered page at a time, starting after a given event id.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

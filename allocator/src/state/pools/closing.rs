@@ -1,7 +1,8 @@
-//! Closing and opening pools.
+//! Closes pools after a restore from a backup, and reopens them.
 //!
-//! A restore closes every pool, because any of its blocks may have changed hands after the backup. A closed pool accepts only
-//! recovery claims and releases, and nothing in it expires.
+//! A restore closes every pool, because any of its blocks may have been reallocated after the backup was taken. A
+//! closed pool accepts only releases and recovery claims (for blocks that clients already use), and nothing in it
+//! expires.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Whether a pool may hand out what is asked for, and where the block must lie.
+//! Checks a requested block against a pool's constraints: address family, prefix length, ranges and draining.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;

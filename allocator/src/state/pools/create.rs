@@ -1,4 +1,4 @@
-//! Pools: making roots, carving children, and removing what is empty.
+//! Creates root pools and child pools, and deletes empty pools.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -1,5 +1,4 @@
-//! The fields of a pool: what is allowed, and what they come to. Pure: nothing here looks at the
-//! state.
+//! Validates a pool's fields and resolves their defaults. These functions are pure: they do not read the state.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,5 +1,7 @@
-//! Gateways of a pool that is edited. The router is configured elsewhere: its address does not move because a subnet has
-//! grown, and nobody is handed an address that a router had or that was no host's.
+//! Keeps gateway addresses stable when a pool is edited.
+//!
+//! Routers are configured outside ipamd, so a gateway must not move just because its subnet grew. Former gateway,
+//! network and broadcast addresses become exclusions, so that they are not allocated.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -1,4 +1,4 @@
-//! What a pool says of grace and leases: what is allowed, and when it is the same.
+//! Validates and compares a pool's settings for grace periods and leases.
 
 use crate::state::validation;
 use crate::state::validation::Problems;

@@ -1,4 +1,4 @@
-//! Pools, and which block they hand out. Never names claims.
+//! Commands on pools, and the choice of the next free block. This module does not depend on `claims`.
 
 pub(super) mod closing;
 pub(super) mod constraints;

@@ -1,4 +1,4 @@
-//! What a pool hands to its holders: what is allowed, what an edit makes of it, and what is in force.
+//! Validates and edits the network configuration (routes, DNS, MTU, parameters) that a pool returns with its claims.
 
 use alloc::format;
 use alloc::sync::Arc;

@@ -1,4 +1,5 @@
-//! What a pool's policy withholds, where some of it may be held from before.
+//! Reserves the addresses that a pool excludes from allocation. One that is already allocated is reserved once it is
+//! freed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

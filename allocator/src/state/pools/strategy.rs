@@ -1,7 +1,7 @@
-//! Which free block is handed out.
+//! The allocation strategies, which choose a pool's next free block: first fit, best fit, next fit and least utilized.
 //!
-//! Each strategy asks the tries of a pool's CIDRs (at most 256) for what they know of their holes; none
-//! goes through what is held. `within` narrows the search to at most 16 spans.
+//! Each strategy queries the free-space tries of the pool's CIDRs (at most 256); none scans the allocations. A claim's
+//! `within` field narrows the search to at most 16 address ranges.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Where a pool has room.
+//! Lists and counts the free blocks of a pool.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;

@@ -1,5 +1,7 @@
-//! Lists and single objects. A list goes on after a key and examines a bounded number of rows, so
-//! that no reader holds the state for long: a page may be short, or empty, and still have a next key.
+//! Gets and lists tenants, pools and claims.
+//!
+//! Lists are paginated by key. Each call examines a bounded number of rows, so that no reader locks the state for long.
+//! A page can therefore be short, or even empty, and still have a continuation key.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;

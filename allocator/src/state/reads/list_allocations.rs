@@ -1,4 +1,4 @@
-//! Lists of what is held: from a tenant's pools, and by it from others'.
+//! Lists a tenant's allocations: those in its own pools, then those that it has in other tenants' shared pools.
 
 use alloc::boxed::Box;
 use core::ops::ControlFlow;

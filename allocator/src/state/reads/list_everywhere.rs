@@ -1,9 +1,9 @@
-//! Lists over all tenants: tenant after tenant, each as its own list stands.
+//! Lists pools, claims and allocations across all tenants, by concatenating the per-tenant lists.
 //!
-//! 1. What is listed is listed once, with the tenant whose object it is: a block that a tenant holds of
-//!    another one's pool stands in the holder's part, and is passed over in the pool's.
-//! 2. A tenant that is passed over, or empty, is a row like any other, so that the time under the lock
-//!    does not grow with their number.
+//! 1. Each object appears once, under the tenant that owns it. An allocation in another tenant's shared pool is listed
+//!    under the holder's tenant, not the pool's.
+//! 2. A skipped or empty tenant counts as an examined row, so the time under the lock does not grow with the number of
+//!    tenants.
 
 use core::ops::ControlFlow;
 

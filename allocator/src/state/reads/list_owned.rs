@@ -1,6 +1,7 @@
-//! Lists of what owners have: where they have little, nothing else is looked at.
+//! A fast path for lists filtered by owner: if the owner has few objects, they are read from the owner index without a
+//! scan.
 //!
-//! The order is that of the list without an owner, so that a page goes on whichever way it was made.
+//! The order is the same as in the unfiltered list, so a continuation key works with either path.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Who has an address or block, at present.
+//! Looks up the pools, the allocation and the claim that currently contain an address or block.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! Lists, look-up, map, tree, free blocks, search. Changes nothing.
+//! Read-only queries of the current state: lists, address lookup, pool map, pool tree, free blocks and search.
 
 pub(super) mod free_space;
 pub(super) mod list;

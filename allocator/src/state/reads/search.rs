@@ -1,5 +1,7 @@
-//! Looking through what there is. There is no index of words: the records are looked at in the order of their places, in a
-//! copy that shares its pages with the state, so that no claim waits.
+//! Text and address search over tenants, pools and claims.
+//!
+//! There is no search index. Records are scanned in id order in a copy-on-write snapshot, so a search does not block
+//! writes.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! A pool with what is below it.
+//! Builds the tree view of a pool and its descendant pools.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The writes of passes.
+//! Inserts, replaces and removes credential records (tokens and bindings).
 
 use crate::record::{Credential, CredentialId, table};
 use crate::state::State;

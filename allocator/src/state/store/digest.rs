@@ -1,4 +1,4 @@
-//! The digest: the sum over all records, kept up to date with each write.
+//! Updates the state digest, the sum of the hashes of all records, with each write.
 
 use serde::Serialize;
 

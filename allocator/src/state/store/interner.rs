@@ -1,4 +1,4 @@
-//! Interned texts: each once, as long as something refers to it.
+//! A reference-counted string interner: each string is stored once, for as long as a record refers to it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

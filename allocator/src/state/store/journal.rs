@@ -1,4 +1,4 @@
-//! What was written while something is attempted, so that it can be taken back.
+//! The undo journal: records writes after a savepoint, so that a dry run or a rejected command can be rolled back.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

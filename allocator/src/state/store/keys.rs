@@ -1,4 +1,4 @@
-//! The keys by which the indexes order records.
+//! Builds the sort keys of records for the ordered indexes.
 
 use crate::ordered_index::Key;
 use crate::record::{

@@ -1,4 +1,4 @@
-//! The memory of all records, kept up to date with each write.
+//! Running totals of the estimated memory of all records, updated with each write.
 
 use crate::record::{Footprint, table};
 use crate::types::MemoryUse;

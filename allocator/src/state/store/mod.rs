@@ -1,5 +1,6 @@
-//! The only writes: each changes one record, its part of the digest and what is indexed of it, and
-//! notes in the journal how to take it back.
+//! The write layer of the state; all changes go through it.
+//!
+//! Each write changes one record, updates the digest and the indexes, and adds an entry to the undo journal.
 
 pub(super) mod credentials;
 pub(super) mod digest;

@@ -1,4 +1,4 @@
-//! From the state to its pages and back.
+//! Takes a snapshot of the state, and rebuilds a state with its indexes from a snapshot's pages.
 
 use alloc::format;
 use alloc::string::String;

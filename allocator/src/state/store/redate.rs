@@ -1,4 +1,6 @@
-//! The writes of a correction of wall time. No index has a wall time as its key, so only records and the digest change.
+//! Rewrites the timestamps in records when wall time is corrected.
+//!
+//! No index is keyed by these timestamps, so only the records and the digest change.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,5 +1,6 @@
-//! The writes of scopes and suspects: each changes one record, its part of the digest and what is
-//! indexed of it, and notes in the journal how to take it back.
+//! Writes the records of reconciliation: scopes, and suspects (holders that a client's live set did not list).
+//!
+//! Each write changes one record, updates the digest and the indexes, and adds an entry to the undo journal.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The records: all that is durable, apart from the counters.
+//! The tables of records. Together with the metadata record, they are the entire persistent state.
 
 use alloc::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Recomputing what is kept and what is due.
+//! Consistency checks for leases, grace periods and their indexes.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

@@ -1,4 +1,4 @@
-//! Recomputing everything the slow way.
+//! The consistency check of the state: recomputes counters, indexes and the digest from the records, and compares them.
 
 mod lifecycle;
 mod owners;

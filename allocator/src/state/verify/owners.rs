@@ -1,4 +1,4 @@
-//! Recomputing what owners have, and what declared live sets left behind.
+//! Consistency checks for the owner index and for the records of reconciliation.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

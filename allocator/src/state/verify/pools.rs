@@ -1,4 +1,4 @@
-//! What is kept for a pool's policy, recomputed.
+//! Consistency checks for pools: reservations, network configuration, allocation strategies and pool indexes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

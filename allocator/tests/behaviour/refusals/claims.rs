@@ -1,4 +1,4 @@
-//! Claims, releases, quotas, batches, and the commands of the cluster.
+//! Tests of the reasons for rejecting claims, releases, batches and cluster commands, including exceeded quotas.
 
 use crate::prelude::*;
 

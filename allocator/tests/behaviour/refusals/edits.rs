@@ -1,4 +1,4 @@
-//! Edits that are refused.
+//! Tests that invalid edits of pools, tenants and claims are rejected.
 
 use crate::prelude::*;
 

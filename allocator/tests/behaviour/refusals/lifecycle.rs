@@ -1,4 +1,4 @@
-//! Grace, leases, confirmations and reclaims.
+//! Tests that invalid grace periods, leases, confirmations, renewals and reclaims are rejected.
 
 use crate::prelude::*;
 

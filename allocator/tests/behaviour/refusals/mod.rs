@@ -1,5 +1,7 @@
-//! Refusals: each beside the accepted command that it differs from in one thing, in order of
-//! precedence. That a refusal changes nothing is checked by the harness.
+//! Table-driven tests of rejected commands, in order of the rejections' precedence.
+//!
+//! Each rejected command differs in one detail from an accepted one. The harness checks that a rejection changes
+//! nothing.
 
 mod claims;
 mod edits;

@@ -1,4 +1,4 @@
-//! Bounds of what a pool hands out: what is just allowed is accepted, what is just beyond is refused.
+//! Boundary tests for the limits on a pool's network configuration (routes, DNS, MTU, parameters).
 
 use crate::network_config::{handing, route};
 use crate::prelude::*;

@@ -1,4 +1,4 @@
-//! Releases of what owners hold.
+//! Tests that invalid bulk commands are rejected: releases by owner, cascading deletions and reconciliations.
 
 use crate::cascade::cascade;
 use crate::owners::{listed, own, owned};

@@ -1,4 +1,4 @@
-//! What a pool's policy refuses.
+//! Tests of the rejections caused by `privateOnly`, `usableOnly`, a draining pool, or a claim's address ranges.
 
 use crate::prelude::*;
 

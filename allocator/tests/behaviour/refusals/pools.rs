@@ -1,4 +1,4 @@
-//! Pools: roots, children, deletion.
+//! Tests that invalid requests to create or delete root pools and child pools are rejected.
 
 use crate::prelude::*;
 

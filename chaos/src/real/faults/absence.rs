@@ -1,8 +1,8 @@
-//! A node that is away for so long that the others cannot give it the log any more, and give it a snapshot.
+//! Fault: keeps a node down until the others have purged the log entries that it needs, so it must catch up from a
+//! snapshot.
 //!
-//! A node makes a snapshot when its log has grown by 64 MiB, and keeps as much behind it; no switch makes that less. So the
-//! log is made to grow: by batches of almost a megabyte that the state machine refuses for their first operation. They are
-//! entries like any other, and change nothing.
+//! A node takes a snapshot after 64 MiB of log and retains another 64 MiB; no flag lowers these limits. The test
+//! inflates the log with batches of almost a megabyte whose first operation is rejected, so they change nothing.
 
 use std::time::Duration;
 

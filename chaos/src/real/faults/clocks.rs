@@ -1,4 +1,4 @@
-//! Wall clocks that are years apart. The machine's own is never set.
+//! Fault: shifts the wall clocks that nodes see by years. The host's own clock is never changed.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Disks that are full, fail, are slow, or lose their power.
+//! Disk faults: a full disk, failing or slow syncs, and power loss.
 
 use std::time::Duration;
 

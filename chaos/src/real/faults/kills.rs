@@ -1,4 +1,4 @@
-//! `kill -9`.
+//! Fault: kills one or more nodes with `SIGKILL`, then restarts them.
 
 use anyhow::Result;
 

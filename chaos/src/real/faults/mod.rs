@@ -1,7 +1,7 @@
-//! The faults: what kinds there are, and how each is done to the nodes.
+//! The kinds of faults that are injected into real daemons, and the code that runs them.
 //!
-//! Each kind breaks something, keeps it broken for a while, and makes it whole again; the history has a line for each
-//! beginning and end. None waits for the nodes to be well again: that is waited for, and judged, after each alike.
+//! Each fault is started, maintained for a while and then removed; the history records its start and end. After every
+//! fault, common code waits for the nodes to recover and checks that they do.
 
 mod absence;
 mod clocks;

@@ -1,4 +1,4 @@
-//! Peers that reach each other through a proxy which is slow, stalls or hangs up.
+//! Network faults: routes the traffic between nodes through a proxy that delays, stalls or closes connections.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

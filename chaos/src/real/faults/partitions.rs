@@ -1,4 +1,4 @@
-//! Partitions, in all shapes.
+//! Network partitions: an isolated node, a majority and a minority, one-way links, and overlapping majorities.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! A node that does nothing for a while and does not know it.
+//! Fault: suspends a node's process with `SIGSTOP`, and resumes it later.
 
 use anyhow::Result;
 use rustix::process::Signal;

@@ -1,4 +1,4 @@
-//! Which fault comes next. The seed decides.
+//! The schedule of faults in a run against real daemons, generated from the run's seed.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Restarts in good order.
+//! Fault: a rolling restart, which stops and restarts each node gracefully in turn.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What an answer over HTTP means for the history: done, seen or refused, surely not done, or nobody knows.
+//! Classifies an HTTP response for the history: a result or rejection, a definite failure, or an unknown outcome.
 
 use cluster_tests::http::Reply as Answer;
 use serde_json::Value;

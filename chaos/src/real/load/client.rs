@@ -1,4 +1,4 @@
-//! One client: it asks one thing at a time, at its own pace, and writes down what came of it.
+//! One client of a fault test: sends one request at a time at a steady rate, and records each outcome in the history.
 
 use std::sync::Arc;
 use std::time::Duration;

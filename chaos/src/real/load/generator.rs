@@ -1,4 +1,4 @@
-//! What a client asks for next.
+//! Randomly generates a fault test client's next operation: a claim, release, renewal, batch or read.
 
 use rand::Rng;
 use rand::rngs::StdRng;

@@ -1,4 +1,5 @@
-//! What clients have been told of holdings, shared by all of them: any may release what another claimed.
+//! The generations that clients have seen for each claim name. They are shared, so any client can release another's
+//! claim.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};

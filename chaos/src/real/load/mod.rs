@@ -1,4 +1,4 @@
-//! The load: clients that ask for a mixture of everything, and watchers.
+//! The workload of a fault test against real daemons: clients that send a mix of operations, and watch clients.
 
 mod answer;
 mod client;

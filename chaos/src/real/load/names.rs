@@ -1,4 +1,4 @@
-//! What there is to claim, and under which names. All claims of one name ask for the same.
+//! The pools and claim names that a fault test's workload uses. All claims of one name are identical requests.
 
 use crate::history::{Op, PoolFact};
 

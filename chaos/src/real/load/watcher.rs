@@ -1,4 +1,4 @@
-//! Watchers: each follows all changes, and goes on at another node where it left off.
+//! The watch clients of a fault test. Each follows all events, and resumes on another node if its stream breaks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Asking, and writing down what was asked and what was told.
+//! Sends a simulated client's operations to its node, and records the requests and responses in the history.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Hosts that start and stop pods, with tokens of the role `node`, and the operator who rotates those tokens.
+//! Simulated hosts that claim addresses for pods with tokens of the `node` role, and an operator who rotates those
+//! tokens.
 //!
 //! Pods with even numbers get an address from their host's block (`nodeBlock`), the others from a pool with a grace period.
 

@@ -1,4 +1,4 @@
-//! Clients on each simulated node: they ask its replica, and write down what they asked and what they were told.
+//! The simulation's clients. They run on each node, call its replica directly, and record their requests and responses.
 
 mod call;
 pub(super) mod hosts;

@@ -1,7 +1,7 @@
-//! The remaining commands, sent at random in a tenant of their own.
+//! Sends the commands that the simulation's main workload does not use, at random and in a separate tenant.
 //!
-//! Any answer is accepted. They are there for the invariants of replication: all nodes must reach the same state from them,
-//! through crashes, checkpoints and snapshots, and that state must pass its audit.
+//! Any result is accepted. The purpose is to test replication: all nodes must reach the same state despite crashes,
+//! checkpoints and snapshots, and that state must be consistent.
 
 use allocator::cascade::PoolCascade;
 use allocator::command::{

@@ -1,5 +1,7 @@
-//! The tenant, its pools, and which names want what. Every pool but one is so small that it is full most of the time,
-//! so that a wrong answer shows.
+//! The tenant, pools and claim names of the simulation's workload.
+//!
+//! All pools but one are small enough to be full most of the time, so that a wrong allocation causes a visible
+//! conflict.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a client asks for next.
+//! Randomly generates a simulated client's next operation.
 
 use rand::Rng;
 use rand::seq::IteratorRandom;

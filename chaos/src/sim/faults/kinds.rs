@@ -1,4 +1,4 @@
-//! The kinds of faults.
+//! The kinds of faults that the simulation injects: crashes, power losses, disk errors, network faults and clock jumps.
 
 use std::fmt;
 

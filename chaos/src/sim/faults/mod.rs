@@ -1,4 +1,4 @@
-//! What goes wrong, and when: faults of every kind come, overlap and go, as the seed draws them.
+//! The simulation's fault injector: starts and ends faults, which may overlap, on a schedule chosen by the seed.
 
 pub(super) mod kinds;
 

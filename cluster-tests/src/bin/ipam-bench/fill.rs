@@ -1,4 +1,4 @@
-//! Clusters that hold much before anything is measured.
+//! Fills a cluster with many claims before a benchmark, and waits until they are checkpointed.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How long requests took.
+//! Collects request latencies and computes their percentiles.
 
 use std::time::Duration;
 

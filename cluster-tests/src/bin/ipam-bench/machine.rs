@@ -1,4 +1,4 @@
-//! The machine that the figures come from.
+//! Describes and measures the benchmark host: its hardware, sync latency, CPU steal time, and the nodes' memory use.
 
 use std::fs::File;
 use std::io::Write;

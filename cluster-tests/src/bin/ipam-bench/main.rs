@@ -1,7 +1,7 @@
-//! `ipam-bench`: what three nodes can do on this machine, and what others can on the same.
+//! The `ipam-bench` binary: benchmarks a three-node cluster, and comparable systems, on the local host.
 //!
-//! Nothing here is asserted: a machine that is busy with something else would fail it. Nodes are real processes on
-//! loopback with fsync, and share the machine with the load generator. Build it with `--release`.
+//! It asserts nothing, because results depend on the host's other load. The nodes are real processes on loopback with
+//! fsync enabled, and share the host with the load generator. Use an optimised build.
 
 mod benchmarks;
 mod fill;

@@ -1,4 +1,4 @@
-//! Tables, for people and for programs, and figures beside what they may be.
+//! Formats benchmark results as text tables and JSON, and compares them with their performance budgets.
 
 use std::io::Write;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Loads that are repeated; what counts is the median of the rounds.
+//! Repeats a benchmark load for several rounds, and takes the median of the results.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Access control when something has gone wrong: a forgotten upgrade, a lost token, a partition.
+//! Tests that access control fails closed after a forgotten upgrade, a lost token or a network partition.
 
 use std::fs;
 use std::process::{Command, Output};

@@ -1,4 +1,4 @@
-//! The recovery after a restore, judged by a ledger that is kept outside of ipamd.
+//! Tests that no address gets two holders after a restore from a backup, checked against a record kept outside ipamd.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Keys and certificates as `openssl` writes them: which are read, which are refused, and when they expire.
+//! Tests with key and certificate files made by `openssl`: accepted and rejected formats, reloading and expiry.
 
 use std::fs;
 use std::io::{Read, Write};

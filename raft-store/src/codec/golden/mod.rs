@@ -1,4 +1,4 @@
-//! Golden bytes for every record, with every enum variant and versioned field that it can contain.
+//! Golden-file tests of the binary encoding of every record, with every enum variant and versioned field.
 //!
 //! `tests/golden/RECORD.txt` has one line per case: its name, its bytes, and the decoded value as JSON without null
 //! fields. The cases are derived from the record's `Deserialize` implementation, so a new variant or field fails the

@@ -1,4 +1,4 @@
-//! Sample values of a type: one for each enum variant and each versioned field that it can contain.
+//! Generates sample values for the golden-file tests: one for each enum variant and each versioned field of a type.
 //!
 //! A deserializer invents the values that it is asked for. Options are `Some`, collections have one item, and
 //! neighbouring fields differ, so that swapping two of them shows.

@@ -1,4 +1,4 @@
-//! What a simulated disk holds: what is there, what of it is durable, and what may be lost.
+//! The contents of a simulated disk, which separates synced data from the writes that a crash may lose.
 
 use std::collections::BTreeMap;
 use std::io;

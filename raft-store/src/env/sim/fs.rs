@@ -1,14 +1,12 @@
-//! A file system in memory that is as forgetful as POSIX allows.
+//! A simulated in-memory file system that can lose, in a crash, anything that POSIX allows it to lose.
 //!
 //! Invariants:
-//! 1. After a crash a file holds what was synced, plus any subset of the 512-byte sectors written
-//!    since, chosen by the seed.
-//! 2. After a crash a directory holds the entries that were there at its last `sync_dir`, plus a
-//!    prefix (over the whole file system, as a journal would) of the later changes.
-//! 3. After a failed sync the writes that it covered are readable but will never be durable: a
-//!    later successful sync does not bring them back.
-//! 4. A handle from before a crash fails for ever.
-//! 5. The last sync of a core's step is durable when its time is over, and not before.
+//! 1. After a crash, a file contains its synced data plus a seed-chosen subset of the 512-byte sectors written since.
+//! 2. After a crash, a directory contains its entries as of the last `sync_dir`, plus a prefix of the later changes
+//!    (ordered across the whole file system, as in a journal).
+//! 3. After a failed sync, the affected writes stay readable but never become durable, even if a later sync succeeds.
+//! 4. A handle opened before a crash always fails afterwards.
+//! 5. The last sync in a worker's step becomes durable only after its simulated latency has elapsed.
 
 use std::collections::BTreeMap;
 use std::io;

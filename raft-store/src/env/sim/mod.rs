@@ -1,8 +1,7 @@
-//! A simulated world: one thread, a seed, disks that forget what was not synced.
+//! The simulated implementation of `Env`: single-threaded, driven by a seed, with disks that lose unsynced writes.
 //!
-//! [`SimEnv`] runs inside a tokio runtime whose time is simulated (turmoil, or tokio's paused
-//! clock). Cores run as tasks; the time that their disk operations take passes between steps, so
-//! that a crash can fall between a write, its sync and the acknowledgement.
+//! [`SimEnv`] runs in a tokio runtime with simulated time (turmoil, or tokio's paused clock). Workers run as tasks.
+//! Their disk latency elapses between steps, so a crash can occur between a write, its sync and the acknowledgement.
 
 mod disk;
 mod fs;

@@ -1,4 +1,4 @@
-//! The simulation's random numbers: small, seeded, the same on every machine.
+//! A small seeded random number generator for the simulation, which gives the same sequence on every platform.
 
 use rand_core::{RngCore, impls};
 

@@ -1,8 +1,7 @@
-//! Making a log, and finding out what a log holds.
+//! Creates a write-ahead log, or recovers an existing one at startup.
 //!
-//! Finding out and setting right are two steps: nothing in the directory is changed before all of it
-//! has been judged. What was read is then written once more where nothing proves that it is on disk:
-//! after a failed sync the system may hold bytes in memory that it will never write by itself.
+//! Recovery examines the whole log before it repairs anything. It then rewrites the data that is not proven to be on
+//! disk, because after a failed sync the page cache may contain bytes that the kernel will never write.
 
 mod replay;
 mod scan;

@@ -1,4 +1,4 @@
-//! Putting a log's contents together from its records.
+//! Replays the records of the write-ahead log during recovery, to rebuild its entries, vote and committed id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the segments hold as far as their groups tell, and where the log ends.
+//! Scans the segments of the write-ahead log to find its valid end, and distinguishes a torn write from corruption.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a point is called: the step of the script, what is done, and to what.
+//! Names each fault injection point of the crash tests by its script step, its I/O operation and its kind of file.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! One process of the store: what a script does with it, told to the model before and after.
+//! Wraps a running store for the crash tests, and updates the model before and after each operation.
 
 use std::time::Duration;
 

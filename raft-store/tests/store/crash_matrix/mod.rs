@@ -1,19 +1,17 @@
-//! The crash matrix: the power goes, or the disk fails, at every single operation of everything that
-//! the store does.
+//! Exhaustive crash tests: inject a power loss or a disk error at every I/O operation of the store.
 //!
-//! A script does one thing, step by step ([`scripts`]). It runs once in peace, which numbers the
-//! operations that change a disk or the applied store, the *points*. Then it runs again for every
-//! point and every fault at it; whatever is left is drawn several times, since a power loss keeps any
-//! part of what was not synced. From each draw the store must
-//! 1. open by itself,
-//! 2. have what was acknowledged, and nothing that was never asked for,
-//! 3. be in the state that the allocator itself has after some entry between the two,
-//! 4. work on: a vote, entries, a checkpoint, a snapshot, a purge; and survive the power going in the
-//!    middle of that, or after it.
+//! Each script ([`scripts`]) exercises one feature. It first runs without faults, to number its *points*: the
+//! operations that change the disk or the checkpoint store. It then runs again for each fault at each point. The
+//! surviving data is sampled several times, since a power loss can keep any part of the unsynced writes. For each
+//! sample the store must:
+//! 1. open without manual repair,
+//! 2. contain everything that was acknowledged, and nothing that was never requested,
+//! 3. have the allocator's state after some entry between these two bounds,
+//! 4. keep working (vote, append, checkpoint, snapshot, purge), and survive another power loss during or after that.
 //!
-//! Each script's table says which points it has and what an error or a full disk does there, so that a
-//! script that no longer does what it is for fails. `CRASH_DRAWS=n` draws that often, and lets the
-//! power go at as many points after an error.
+//! Each script has a table of its expected points, with the effect of an I/O error or a full disk at each, so a script
+//! that stops covering its feature fails. `CRASH_DRAWS=n` sets the number of samples, and of the power losses that are
+//! tried after an error.
 
 mod labels;
 mod live;

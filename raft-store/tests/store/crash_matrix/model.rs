@@ -1,4 +1,4 @@
-//! What a store must have after whatever happened to it, and what it may have.
+//! The model for the crash tests: the data that a store must contain after a crash, and the data that it may contain.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
-//! A machine whose power or disk fails at one chosen operation.
+//! Wraps the simulated environment to inject a power loss or a disk error at one chosen I/O operation.
 //!
-//! Every operation that changes a disk or the applied store is a *point*. Points are counted in the
-//! order in which they are crossed, which the same start and the same seed repeat, so that a number
-//! names one. Around the simulated disk rather than in it: the disk decides what is lost, this when.
+//! Every operation that changes the disk or the checkpoint store is a *point*. Points are numbered in execution order,
+//! which is the same for the same initial state and seed. This wrapper decides when a fault occurs; the simulated disk
+//! decides which data is lost.
 
 use std::fmt;
 use std::io;

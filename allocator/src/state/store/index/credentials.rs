@@ -1,4 +1,4 @@
-//! Where passes are found.
+//! The index of credentials (tokens and bindings): by name, by bearer and by expiry time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Where a tenant finds what it holds of other tenants' pools.
+//! The index of the allocations that a tenant has in other tenants' shared pools.
 
 use alloc::collections::BTreeSet;
 use core::ops::Bound::{Excluded, Included, Unbounded};

@@ -1,4 +1,4 @@
-//! Where ended holdings are found: by generation, by block, and the newest of each claim's name.
+//! The index of ended allocations in the history: by generation, by block and by claim name.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::ops::Bound;

@@ -1,4 +1,5 @@
-//! Where holds are found by their life: what is kept, for whom and since when, and what is due.
+//! Indexes for leases and grace periods: released blocks by their previous holder, and allocations by their next
+//! deadline.
 
 use alloc::collections::BTreeMap;
 

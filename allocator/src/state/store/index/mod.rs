@@ -1,7 +1,7 @@
-//! What is kept beside the records so that nothing is ever scanned: tries, counts, indexes.
+//! In-memory data derived from the records, so that commands need no scans: free-space tries, counters and indexes.
 //!
-//! All of it follows from the records; none of it is written, hashed or sent. It changes only with a
-//! record, through the methods here.
+//! None of it is persisted, hashed or replicated. It changes only together with a record, through the methods in this
+//! module.
 
 pub(crate) mod credentials;
 pub(crate) mod cross_tenant;

@@ -1,4 +1,4 @@
-//! Where what owners have is found: what their claims hold, what is kept for them, their child pools.
+//! The index by owner of claims, of released blocks in their grace period, and of child pools.
 
 use alloc::boxed::Box;
 use alloc::format;

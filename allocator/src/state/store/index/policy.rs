@@ -1,4 +1,4 @@
-//! How many holders of a pool its present policy would not have allowed.
+//! Counts the allocations that violate a pool's current prefix length limits or exclusions, for example after an edit.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

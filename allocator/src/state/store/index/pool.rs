@@ -1,4 +1,4 @@
-//! What is kept of one pool: the tries of its blocks, and counts.
+//! The derived data of one pool: a free-space trie for each of its CIDRs, and usage counters.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

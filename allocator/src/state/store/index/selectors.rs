@@ -1,4 +1,4 @@
-//! Where pools are found for claims that name none: by label, in order of priority and name.
+//! The index of pools by label, ordered by priority and name, for claims that choose their pool with a selector.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Where scopes of live sets and their suspects are found.
+//! The index of reconciliation scopes and their suspects (holders that a client's live set did not list).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

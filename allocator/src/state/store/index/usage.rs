@@ -1,4 +1,4 @@
-//! What a hold adds to the counts of its pool, and takes from them.
+//! A pool's usage counters, updated whenever an allocation is added or removed.
 
 use alloc::collections::BTreeSet;
 

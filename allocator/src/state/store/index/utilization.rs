@@ -1,4 +1,4 @@
-//! The CIDRs of a pool in order of the share that is held of each.
+//! Keeps a pool's CIDRs ordered by utilization, for the `LeastUtilized` allocation strategy.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

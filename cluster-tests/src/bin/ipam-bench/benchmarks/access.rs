@@ -1,4 +1,5 @@
-//! What it costs to know who asks, and one tenant or token beside another that floods.
+//! Benchmark of the overhead of tokens and TLS, and of one client's latency while another tenant or token floods the
+//! cluster.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Atomic batches of a thousand claims, the most that one may have.
+//! Benchmark of atomic batches of 1,000 claims, the maximum batch size.
 
 use std::fmt::Write;
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! Claims of one address each: from three durable nodes of ipamd, and from its peers, in turn.
+//! Benchmark of single-address claims: throughput and latency of a three-node ipamd cluster, compared with etcd and
+//! PostgreSQL.
 
 use std::collections::{BTreeMap, HashSet};
 use std::net::Ipv4Addr;

@@ -1,4 +1,4 @@
-//! The same claims from this `ipamd` and from another one, in turn: whether a release is slower than the one before.
+//! Runs the same claim benchmarks against two `ipamd` binaries in turn, to detect performance regressions.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

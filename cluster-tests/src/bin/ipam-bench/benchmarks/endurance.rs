@@ -1,5 +1,7 @@
-//! Minutes of claims and releases while a million is held: what is done in each minute, and what the nodes take of memory and disk
-//! at its end. A machine that is busy for long may itself become slower, so that what its host took is told too.
+//! Soak benchmark: claims and releases for several minutes, with a million addresses allocated.
+//!
+//! It reports throughput, memory and disk use for each minute. It also reports CPU steal time, since a virtual machine
+//! can itself slow down under sustained load.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A hundred thousand leases that are over at one instant, and the claims beside that.
+//! Benchmark of claim latency while 100,000 leases expire at the same instant.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,7 @@
-//! Three nodes that hold a million: their claims beside those of nodes that hold little, their memory, and how soon one of them is
-//! back after a stop. Beside them host-local, with few and many held.
+//! Benchmark with a million addresses allocated: claim latency compared with a nearly empty cluster, memory, and
+//! restart time.
+//!
+//! For comparison, it measures the CNI plugin host-local with few and with many addresses.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Three nodes with a slow network between them: all that they send each other goes through a proxy that delays it.
+//! Benchmark of claims over a high-latency network, simulated by a proxy that delays all traffic between the three
+//! nodes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

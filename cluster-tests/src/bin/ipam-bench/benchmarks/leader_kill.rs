@@ -1,4 +1,4 @@
-//! How long nobody is served after the leader was killed.
+//! Benchmark of failover time: how long claims are unavailable after the leader is killed.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

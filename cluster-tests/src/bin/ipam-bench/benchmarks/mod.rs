@@ -1,4 +1,4 @@
-//! What is measured: a file for each benchmark.
+//! The benchmarks of `ipam-bench`, one per file.
 
 pub(crate) mod access;
 pub(crate) mod batches;

@@ -1,4 +1,4 @@
-//! Claims and releases from more and more connections, in turn, up to three times as many requests as three nodes work on at once.
+//! Benchmark of throughput and latency under rising load, up to three times the cluster's limit of concurrent requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

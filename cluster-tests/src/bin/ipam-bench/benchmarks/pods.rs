@@ -1,4 +1,4 @@
-//! A pod's address as a runtime asks for it: a process for each, of `ipam-cni` and of host-local in turn.
+//! Benchmark of CNI `ADD` latency for `ipam-cni` and host-local, with one process per pod as in a container runtime.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

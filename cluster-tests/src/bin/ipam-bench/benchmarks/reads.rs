@@ -1,4 +1,4 @@
-//! Reads of one claim, local and linearizable, beside linearizable ones of etcd; and pages of a list.
+//! Benchmark of local and linearizable reads of one claim, compared with etcd's linearizable reads, and of list pages.
 
 use std::path::Path;
 use std::sync::Arc;

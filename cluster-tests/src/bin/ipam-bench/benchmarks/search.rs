@@ -1,4 +1,4 @@
-//! Searches through a million claims, and the claims beside them.
+//! Benchmark of searches through a million claims, and of their effect on the latency of concurrent claims.
 
 use std::convert::Infallible;
 use std::sync::Arc;

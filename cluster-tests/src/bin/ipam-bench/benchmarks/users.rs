@@ -1,5 +1,5 @@
-//! Datum's load test of its IPAM: ten users that claim a /28 and release it, nine times in ten from a pool of their own,
-//! else from one that all share.
+//! A replica of the load test of Datum's IPAM: ten users claim and release a /28, 90% of the time in their own pool and
+//! otherwise in a shared one.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A thousand who watch, and the claims that they watch.
+//! Benchmark with 1,000 watch clients: the delay of event delivery, and the effect on claim latency.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

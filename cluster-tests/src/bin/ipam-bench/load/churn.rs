@@ -1,4 +1,4 @@
-//! Claims that are released at once, so that as many are held after a load as before it.
+//! A benchmark workload that releases each claim immediately, so that the number of allocations stays constant.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! Claims of one address each from pools of a tenant of ipamd's, spread over its nodes.
+//! A benchmark workload of single-address claims, spread over the nodes and pools of an ipamd cluster.
 
 use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! A closed loop: each connection asks again as soon as it was answered.
+//! Closed-loop load generation: each connection sends its next request as soon as it gets a response.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The same document asked for again and again.
+//! A benchmark workload that repeats the same GET request.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Claims and releases from more connections than are served at once.
+//! A benchmark workload for overload: claims and releases that expect 429 responses and retry almost immediately.
 
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
-//! The load generator's own HTTP/1.1: one request at a time on one connection, without a task beside it.
+//! The load generator's minimal HTTP/1.1 client: one request at a time per connection, with no background task.
 //!
-//! The generator shares two cores with what it measures, so that what it costs is missing there. The client of the tests
-//! (`cluster_tests::http`) is hyper's, with a task for each connection; this one writes a request, reads the answer's head
-//! and as much body as it says, and is done.
+//! The generator shares CPUs with the system under test, so its overhead lowers the results. This client is cheaper
+//! than the hyper-based one in `cluster_tests::http`, which runs a task for each connection.
 
 use std::io::Write;
 use std::net::SocketAddr;

@@ -1,9 +1,9 @@
-//! One load generator for ipamd and its peers: connections that each have one request in flight.
+//! The load generator for ipamd and the systems that it is compared with. Each connection has one request in flight.
 //!
-//! It has a thread of its own (and an open loop one that paces it), so that all who are measured share the machine with it. In a *closed*
-//! loop each connection asks again as soon as it was answered: it tells how much a server does. In an *open* loop turns
-//! begin at their times, however long those before them take, and what a turn waits for a free connection counts: it
-//! tells what those who come see, stalls too.
+//! It runs on its own thread, plus a pacing thread for an open loop, on the same host as every system that it measures.
+//! In a *closed* loop, each connection sends its next request on receiving a response, which measures throughput. In an
+//! *open* loop, requests start on a fixed schedule and the wait for a free connection counts as latency, which shows
+//! stalls as clients would see them.
 
 mod churn;
 mod claims;

@@ -1,4 +1,4 @@
-//! An open loop: turns begin at their times, over whichever connection is free first.
+//! Open-loop load generation: requests start on a fixed schedule, each on the first free connection.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,5 +1,6 @@
-//! A watcher that costs next to nothing itself, so that a thousand of them measure the nodes: of what
-//! comes it looks at the first and the last event only, in a buffer that all share.
+//! A low-overhead watch client, so that a thousand of them measure the server and not the client.
+//!
+//! It parses only the first and last event of each read, in a buffer that all clients share.
 
 use std::cell::RefCell;
 use std::future::poll_fn;

@@ -1,4 +1,5 @@
-//! The CNI plugin host-local: a process for each address, and a file for each that is held.
+//! The host-local baseline for the benchmarks: the CNI plugin that runs once per address and stores each address in a
+//! file.
 
 use std::io::Write;
 use std::net::Ipv4Addr;

@@ -1,6 +1,7 @@
-//! The systems that ipamd is compared with, started here from Debian's packages where they are installed.
+//! The systems that the benchmarks compare ipamd with: etcd, PostgreSQL and host-local.
 //!
-//! Each is asked with what it offers for this, in as few round trips as it can be.
+//! They are started from Debian's packages, if installed. Each is used through its native features, with as few round
+//! trips as possible.
 
 pub(crate) mod etcd;
 pub(crate) mod host_local;

@@ -1,8 +1,9 @@
-//! One server of PostgreSQL that syncs what it commits, and claims in it under a row lock.
+//! The PostgreSQL baseline for the benchmarks: a single server with synchronous commits, which allocates under a row
+//! lock.
 //!
-//! A claim locks its pool's row (`SELECT … FOR UPDATE`), takes the next address, writes the claim, and commits: what an
-//! application with an allocator in a database does. It is one call of a function, so that the lock is not held while
-//! anything goes over the network.
+//! A claim locks its pool's row (`SELECT … FOR UPDATE`), takes the next address, inserts the claim and commits, as a
+//! typical database-backed allocator does. This is one function call, so the lock is not held across a network round
+//! trip.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::process::CommandExt;

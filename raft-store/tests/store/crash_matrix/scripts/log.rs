@@ -1,4 +1,4 @@
-//! The directory and the log.
+//! Crash test scripts for creating a data directory, and for log appends, votes, new segments, truncation and purging.
 
 use std::time::Duration;
 

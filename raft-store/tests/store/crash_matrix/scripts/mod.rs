@@ -1,5 +1,6 @@
-//! The scripts, and what each of their points does when the disk fails there. Points before the first
-//! step that has a name are tried like all others, and not listed.
+//! The crash test scripts, with the expected effect of a disk error at each of their I/O operations.
+//!
+//! Operations before a script's first named step are tested too, but are not listed.
 
 mod log;
 mod state;

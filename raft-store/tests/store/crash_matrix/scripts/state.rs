@@ -1,4 +1,4 @@
-//! Checkpoints and snapshots.
+//! Crash test scripts for writing checkpoints, and for building, receiving and installing snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

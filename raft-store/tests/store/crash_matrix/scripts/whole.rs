@@ -1,4 +1,5 @@
-//! What crashes leave behind, and everything at the same time.
+//! Crash test scripts for opening a directory with leftovers from earlier crashes, and for all operations running
+//! together.
 
 use std::path::Path;
 use std::time::Duration;

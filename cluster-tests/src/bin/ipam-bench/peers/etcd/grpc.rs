@@ -1,5 +1,7 @@
-//! Unary calls of gRPC over a connection of HTTP/2: a frame of five bytes before each message, and a status behind the
-//! answer. That is all there is to it; a client with load balancing and retries would cost more than it measures.
+//! A minimal gRPC client for unary calls over HTTP/2: a five-byte prefix before each message, and a status in the
+//! trailers.
+//!
+//! A full client with load balancing and retries would distort the benchmark.
 
 use std::net::SocketAddr;
 

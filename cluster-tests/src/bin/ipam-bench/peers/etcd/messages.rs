@@ -1,5 +1,6 @@
-//! Of etcd's messages (`etcdserverpb`, `rpc.proto` of etcd 3.4) what claims and reads need: those fields that are sent or
-//! looked at, by their numbers. protobuf passes over the others.
+//! The protobuf messages that the etcd benchmarks need, from `rpc.proto` of etcd 3.4 (`etcdserverpb`).
+//!
+//! Only the fields in use are declared; protobuf skips the others.
 
 use prost::Message;
 

@@ -1,8 +1,8 @@
-//! Three nodes of etcd, and claims in it by compare-and-set.
+//! The etcd baseline for the benchmarks: a three-node cluster in which a claim is a compare-and-set transaction.
 //!
-//! A claim is one transaction: it puts the address's key and the name's, where neither is there. That is all that etcd
-//! needs to give no address twice and a name one address. Each connection takes addresses of its own, so that none of its
-//! transactions is ever refused and none has to look for what is free: an allocator made of etcd would do more.
+//! The transaction puts one key for the address and one for the name, if neither exists. That is the minimum needed to
+//! keep both unique. Each request uses a fresh address, so no transaction conflicts or searches for a free one; a real
+//! allocator on etcd would do more work.
 
 mod grpc;
 mod messages;

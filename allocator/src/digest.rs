@@ -14,7 +14,7 @@ use twox_hash::XxHash3_128;
 
 use crate::versioned::Mark;
 
-/// Hashes records, with buffers that are used again.
+/// Hashes records, reusing its buffers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Digester {
     buffer: Vec<u8>,
@@ -23,7 +23,7 @@ pub(crate) struct Digester {
 }
 
 impl Digester {
-    /// The part of a record in the digest.
+    /// A record's contribution to the digest.
     pub(crate) fn record<T: Serialize>(&mut self, table: u8, index: u64, record: &T) -> u128 {
         self.buffer.clear();
         self.buffer.push(table);
@@ -76,7 +76,7 @@ impl Canonical<'_> {
         self.put(length.to_le_bytes());
     }
 
-    /// A field of a later version, behind the record.
+    /// Appends a field of a later version after the record.
     fn put_later<T: Serialize + ?Sized>(
         &mut self,
         since: u8,

@@ -135,7 +135,7 @@ impl Link {
     }
 }
 
-/// The index. Every method is given `key_of`, which tells the key of a record that is in it.
+/// The index. Each method takes `key_of`, which returns the key of an indexed record.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OrderedIndex {
     branches: Arena<Branch>,
@@ -160,7 +160,7 @@ impl OrderedIndex {
         self.nearest(&key).filter(|id| key_of(*id) == key)
     }
 
-    /// Adds a record; `false`, and nothing has changed, where its key is there already.
+    /// Adds a record. Returns `false` and changes nothing if its key exists.
     pub(crate) fn insert<'a>(
         &mut self,
         key: Key<'_>,
@@ -188,8 +188,8 @@ impl OrderedIndex {
         true
     }
 
-    /// Where a branch of `position` belongs: the last branch before it on the way of `key` with the side
-    /// taken, and what hangs there.
+    /// Finds where to insert a branch for `position`: the last earlier branch on the path of `key`, the side taken, and
+    /// the link there.
     fn above(&self, key: &Key<'_>, position: u32) -> (Option<(u32, bool)>, Link) {
         let mut parent = None;
         let mut link = self.top.expect("the index is not empty here");
@@ -212,7 +212,7 @@ impl OrderedIndex {
         }
     }
 
-    /// Takes a record with its key out; `false`, and nothing has changed, where it is not there.
+    /// Removes a record. Returns `false` and changes nothing if it is not indexed.
     pub(crate) fn remove(&mut self, key: Key<'_>, id: u32) -> bool {
         let (mut grandparent, mut parent) = (None, None);
         let Some(mut link) = self.top else {
@@ -277,7 +277,7 @@ impl OrderedIndex {
     }
 }
 
-/// See [`OrderedIndex::after`].
+/// The iterator that [`OrderedIndex::after`] returns.
 #[derive(Debug)]
 pub(crate) struct After<'i> {
     index: &'i OrderedIndex,

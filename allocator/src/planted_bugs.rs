@@ -28,35 +28,35 @@ macro_rules! bugs {
 bugs! {
     /// Entries are acknowledged when they are written, before they are synced.
     AcknowledgedBeforeSync => "acknowledged-before-sync",
-    /// A vote is told to the candidate before it is synced.
+    /// A vote is sent to the candidate before it is synced.
     VoteNotSynced => "vote-not-synced",
-    /// The log does not say what has been purged of it.
+    /// The log does not report which entries were purged.
     PurgedForgotten => "purged-forgotten",
     /// The first entry after a start is applied twice.
     AppliedTwice => "applied-twice",
-    /// The last of an entry's commands is answered and not done.
+    /// The last command of an entry is answered but not applied.
     LastCommandSkipped => "last-command-skipped",
-    /// What ends by the log's clock ends a tick early.
+    /// Leases and grace periods end one tick early.
     EndedATickEarly => "ended-a-tick-early",
     /// Leaders measure time by their wall clocks.
     WallClockForExpiry => "wall-clock-for-expiry",
     /// A state that is read from a snapshot or checkpoint has lost the end of one lease.
     LeaseForgotten => "lease-forgotten",
-    /// A checkpoint says that it ends one entry before it does.
+    /// A checkpoint records a last log index that is one too low.
     CheckpointSplit => "checkpoint-split",
-    /// A linearizable read does not ask the leader's quorum.
+    /// A linearizable read skips the quorum check.
     ReadWithoutIndex => "read-without-index",
-    /// A group of the log counts whatever its checksums say.
+    /// A group of log records is accepted despite bad checksums.
     BadChecksumAccepted => "bad-checksum-accepted",
-    /// A leader that is started again goes on in its term.
+    /// A restarted leader resumes its term.
     TermResumed => "term-resumed",
-    /// Time that was stamped in an earlier term counts, too.
+    /// Time that was stamped in an earlier term is counted too.
     TimeCountedTwice => "time-counted-twice",
     /// A forwarded command whose outcome is unknown is proposed again.
     ForwardedTwice => "forwarded-twice",
-    /// A node whose directory is gone votes as the member that it was.
+    /// A node that lost its data directory votes as its former member.
     WipedMemberVotes => "wiped-member-votes",
-    /// An edit of a pool gives one of its holders another holding.
+    /// Editing a pool gives one of its claims a new allocation.
     RenumberedOnEdit => "renumbered-on-edit",
     /// A restore leaves the pools open.
     RestoredPoolOpen => "restored-pool-open",
@@ -76,7 +76,7 @@ pub const fn planted(_bug: Bug) -> bool {
     false
 }
 
-/// Has one bug take effect in the whole process, or none. Returns whether this build has any.
+/// Enables one bug, or none, in the whole process. Returns whether this build has planted bugs.
 #[cfg(all(feature = "planted-bugs", debug_assertions))]
 pub fn choose(bug: Option<Bug>) -> bool {
     let position = Bug::ALL.iter().position(|known| Some(*known) == bug);
@@ -84,7 +84,7 @@ pub fn choose(bug: Option<Bug>) -> bool {
     true
 }
 
-/// Has one bug take effect in the whole process, or none. Returns whether this build has any: it has none.
+/// Does nothing and returns `false`, since this build has no planted bugs.
 #[cfg(not(all(feature = "planted-bugs", debug_assertions)))]
 pub const fn choose(_bug: Option<Bug>) -> bool {
     false
@@ -94,7 +94,7 @@ pub const fn choose(_bug: Option<Bug>) -> bool {
 mod chosen {
     use core::sync::atomic::{AtomicUsize, Ordering};
 
-    /// The place of the bug among all of them; none where there is no such place.
+    /// The index of the enabled bug; out of range if there is none.
     pub(super) static CHOSEN: AtomicUsize = AtomicUsize::new(usize::MAX);
     pub(super) const ORDER: Ordering = Ordering::SeqCst;
 }

@@ -24,12 +24,12 @@ use crate::record::{
 
 pub use crate::cow_pages::LOADED;
 
-/// The name of a page: its table, and its place in the table.
+/// Identifies a page by its table and its index in that table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PageKey {
     /// The table.
     pub table: u8,
-    /// The place.
+    /// The index.
     pub index: u64,
 }
 
@@ -40,7 +40,7 @@ pub struct PageKey {
 pub struct Page(pub(crate) Body);
 
 impl Page {
-    /// The first version of the state that has such pages; their records may need a later one.
+    /// The first state version that has this kind of page. Its records may need a later one.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn since(&self) -> u32 {
         match self.0 {
@@ -59,7 +59,7 @@ impl Page {
     }
 }
 
-/// What is in a page: the counters with the digest of the state, or the records of a leaf.
+/// The contents of a page: the metadata with the state's digest, or the records of one leaf.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Body {
     Meta(Box<(Meta, u128)>),
@@ -76,7 +76,7 @@ pub(crate) enum Body {
     Credentials(Arc<CredentialLeaf>),
 }
 
-/// Records of a page, by table: so many that a page of ordinary records stays below 16 KiB.
+/// The number of records per page in each table, chosen so that a page of typical records is below 16 KiB.
 pub(crate) mod size {
     pub(crate) const TENANTS: usize = 8;
     pub(crate) const POOLS: usize = 4;
@@ -102,7 +102,7 @@ pub(crate) type SuspectLeaf = Leaf<Suspect, { size::SUSPECTS }>;
 pub(crate) type CredentialLeaf = Leaf<Credential, { size::PASSES }>;
 
 impl<T: Serialize, const N: usize> Serialize for Leaf<T, N> {
-    /// The records with their places; vacant places are not written.
+    /// Writes the records with their slots, and omits vacant slots.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let records: Vec<(u8, &T)> = self
             .records()
@@ -126,19 +126,19 @@ impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for Leaf<T, N> {
     }
 }
 
-/// What became of a page between two cuts.
+/// The change to a page between two snapshots.
 #[derive(Debug, Clone)]
 pub enum PageChange {
     /// It is new, or has changed.
     Put(PageKey, Page),
-    /// It is gone, or never was there.
+    /// It was removed, or never existed.
     Removed(PageKey),
     /// Every page of the same table with a smaller index is gone.
     RemovedBefore(PageKey),
 }
 
-/// The state between two entries, held fast while the state goes on. As long as it lives, the state
-/// copies each page before its first change.
+/// An immutable copy of the state between two entries. While it exists, the live state copies each page before first
+/// changing it.
 #[derive(Debug, Clone)]
 pub struct Snapshot {
     pub(crate) epoch: u64,
@@ -157,24 +157,24 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The epoch that this cut closes: what changes afterwards belongs to the next one.
+    /// The epoch that this snapshot ends. Later changes belong to the next one.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Digest of the state in the cut.
+    /// The digest of the state in the snapshot.
     pub fn digest(&self) -> u128 {
         self.digest
     }
 
-    /// The same, made anew from every record: where it is another, memory has changed by itself. Takes a third of a
-    /// second for a million held blocks.
+    /// Recomputes the digest from every record; a mismatch means memory corruption. Takes a third of a second for a
+    /// million allocations.
     pub fn digest_recount(&self) -> u128 {
         let meta = Digester::default().record(table::META, 0, &self.meta);
         self.sum_of_records().wrapping_add(meta)
     }
 
-    /// The digest without the counters.
+    /// The digest, excluding the metadata record.
     pub(crate) fn sum_of_records(&self) -> u128 {
         let mut sum = Sum::default();
         sum.table(table::TENANTS, self.tenants.iter());
@@ -190,7 +190,7 @@ impl Snapshot {
         sum.sum
     }
 
-    /// Revision of the state in the cut.
+    /// The revision of the state in the snapshot.
     pub fn revision(&self) -> u64 {
         self.meta.revision
     }
@@ -203,8 +203,8 @@ impl Snapshot {
         })
     }
 
-    /// What has changed after the cut of that epoch; with 0 everything that is there. In order of the
-    /// keys. A store that loaded the state from its own pages asks from [`LOADED`] on.
+    /// The changes since the snapshot of that epoch, in key order; with 0, all pages. A store that loaded the state
+    /// from its own pages passes [`LOADED`].
     pub fn pages_since(&self, epoch: u64) -> impl Iterator<Item = PageChange> + '_ {
         let meta_key = PageKey {
             table: table::META,
@@ -270,12 +270,12 @@ fn changes<T, const N: usize>(
     before.into_iter().chain(changed)
 }
 
-/// Why pages are not a state.
+/// Why pages cannot be loaded as a state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LoadError {
-    /// The page of the counters is not there.
+    /// The metadata page is missing.
     MetaMissing,
-    /// A page is there twice, or cannot belong where its key says.
+    /// A page is duplicated, or does not match its key.
     PageMisplaced(PageKey),
     /// The records are not the ones that were written.
     DigestMismatch {

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use chaos::{checkers, history, power_loss, real, report};
 use clap::{Parser, Subcommand};
 
-/// Breaks nodes, disks and networks, and checks that every promise was kept
+/// Inject faults into ipamd clusters and check their consistency guarantees
 #[derive(Debug, Parser)]
 #[command(name = "ipam-chaos", version)]
 struct Arguments {
@@ -21,23 +21,23 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Clusters in one thread, on simulated disks and networks; a seed decides everything
+    /// Run a deterministic simulation of a cluster, with simulated disks and network
     Sim(Box<simulate::Arguments>),
-    /// Three real nodes on disks of their own, which lose their power at one instant; needs root
+    /// Cut the power to the disks of three real nodes at once, under load (needs root)
     PowerLoss {
-        /// How often
+        /// Number of power losses
         #[arg(long, default_value_t = 5)]
         rounds: u32,
     },
-    /// Judges a history that a run has left (docs/internals/history.md); exits with 1 where something is wrong or undecided
+    /// Check a recorded history (docs/internals/history.md); exit with 1 if a check fails or is undecided
     Check {
-        /// JSON lines
+        /// History file, as JSON lines
         history: PathBuf,
-        /// Write a page with a timeline, too
+        /// Also write an HTML report with a timeline to this file
         #[arg(long)]
         html: Option<PathBuf>,
     },
-    /// Real nodes in network namespaces, under clients and faults of all kinds; needs root
+    /// Inject faults into real nodes in network namespaces, under load (needs root)
     Run(real::Options),
 }
 

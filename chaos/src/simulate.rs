@@ -18,42 +18,43 @@ use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// What of a trace is shown where a world failed.
+/// The number of trace lines shown for a failed run.
 const LAST_LINES: usize = 40;
 
-/// Which worlds
+/// Options of the simulation
 #[derive(Debug, Args)]
 pub(super) struct Arguments {
-    /// The world to run; one at random where none is given
+    /// Seed of the first simulation [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// How many worlds, of the following seeds
+    /// Number of simulations, with consecutive seeds
     #[arg(long, default_value_t = 1)]
     worlds: u64,
-    /// For how long faults come and go, in seconds of the cluster's time
+    /// How long faults are injected, in simulated seconds
     #[arg(long, default_value_t = 40)]
     seconds: u64,
-    /// The worlds without any fault: everything that is asked must then be answered
+    /// Inject no faults; every request must then get a response
     #[arg(long)]
     calm: bool,
-    /// A bug to plant, by name (docs/internals/chaos.md); only in builds that have them
+    /// Enable a planted bug by name (docs/internals/chaos.md); only in builds that include them
     #[arg(long)]
     planted: Option<String>,
-    /// How many worlds at a time
+    /// Number of simulations to run in parallel
     #[arg(long, default_value_t = 1)]
     jobs: usize,
-    /// End at the first world that breaks a promise
+    /// Stop at the first failed simulation
     #[arg(long)]
     stop: bool,
-    /// Print all that happened
+    /// Print the trace of all events
     #[arg(long)]
     trace: bool,
-    /// Print what the nodes log, too, in the world's time: `info`, or for one part `openraft::replication=trace`
+    /// Print the nodes' logs with simulated timestamps, filtered by `info` or `openraft::replication=trace`, for
+    /// example
     #[arg(long, value_name = "FILTER")]
     log: Option<Targets>,
 }
 
-/// The world's time, in seconds.
+/// Formats the simulated time in seconds.
 struct WorldTime;
 
 impl FormatTime for WorldTime {
@@ -64,7 +65,7 @@ impl FormatTime for WorldTime {
 }
 
 thread_local! {
-    /// The world that runs in this thread.
+    /// The seed of the simulation on this thread.
     static WORLD: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
@@ -136,7 +137,7 @@ pub(super) fn run(arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Plants a bug for the rest of the process.
+/// Enables a planted bug for the rest of the process.
 fn plant(name: Option<&str>) -> Result<()> {
     let Some(name) = name else {
         return Ok(());
@@ -217,7 +218,7 @@ fn live(seed: u64, arguments: &Arguments) -> Result<Outcome, Failure> {
     Ok(outcome)
 }
 
-/// A panic of a node ends the process, since its runtime cannot be put away any more. It is said which world it was.
+/// Prints the seed if a node panics. The panic ends the process, since its runtime can no longer be shut down.
 fn name_the_world_of_a_panic() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

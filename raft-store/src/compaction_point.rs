@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use crate::failure::Failures;
 use crate::types::LogId;
 
-/// What is durable beside the log, as the others see it.
+/// Publishes how far checkpoints and snapshots have made the log durable.
 #[derive(Debug)]
 pub(crate) struct Durable(watch::Sender<Known>);
 
@@ -14,9 +14,9 @@ pub(crate) struct Durable(watch::Sender<Known>);
 struct Known {
     checkpoint: Option<LogId>,
     snapshot: Option<LogId>,
-    /// There is no room for checkpoints.
+    /// Whether checkpoints lack disk space.
     lacks_room: bool,
-    /// There is none for a snapshot.
+    /// Whether snapshots lack disk space.
     snapshot_lacks_room: bool,
 }
 
@@ -30,7 +30,7 @@ impl Durable {
         }))
     }
 
-    /// The last entry in the checkpoint that counts.
+    /// The last entry in the current checkpoint.
     pub(crate) fn checkpoint(&self) -> Option<LogId> {
         self.0.borrow().checkpoint
     }
@@ -42,7 +42,7 @@ impl Durable {
         });
     }
 
-    /// Whether the last attempt at a checkpoint was given up for want of room.
+    /// Whether the last checkpoint was abandoned for lack of disk space.
     pub(crate) fn lacks_room(&self) -> bool {
         self.0.borrow().lacks_room
     }
@@ -58,7 +58,7 @@ impl Durable {
         });
     }
 
-    /// Whether the last attempt at a snapshot failed for want of room.
+    /// Whether the last snapshot failed for lack of disk space.
     pub(crate) fn snapshot_lacks_room(&self) -> bool {
         self.0.borrow().snapshot_lacks_room
     }
@@ -68,8 +68,7 @@ impl Durable {
             .send_modify(|known| known.snapshot_lacks_room = lacks_room);
     }
 
-    /// Waits until a checkpoint or a snapshot reaches as far as an index; false when the store has
-    /// failed meanwhile, so that this will never be.
+    /// Waits until a checkpoint or snapshot includes the index. Returns false if the store fails first.
     pub(crate) async fn reaches(&self, index: u64, failures: &Failures) -> bool {
         let mut known = self.0.subscribe();
         let mut failed = failures.watch();

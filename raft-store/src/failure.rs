@@ -18,10 +18,10 @@ pub enum StoreFailure {
     /// The log could not be written or synced.
     #[error("the log could not be written: {reason}")]
     Log {
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
-    /// A sync of the log has not come back.
+    /// A sync of the log hangs.
     #[error("a sync of the log has been hanging for {}", seconds(*waited))]
     SyncHangs {
         /// For how long.
@@ -35,19 +35,19 @@ pub enum StoreFailure {
         /// Why.
         reason: String,
     },
-    /// The applied store could not be written.
+    /// The checkpoint store could not be written.
     #[error("the applied store could not be written: {reason}")]
     Checkpoint {
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
     /// A snapshot could not be written or installed.
     #[error("a snapshot could not be written or installed: {reason}")]
     Snapshot {
-        /// What the system said.
+        /// The operating system's error.
         reason: String,
     },
-    /// A part of the store met a state that should not exist, and stopped in the middle of its work.
+    /// A part of the store panicked.
     #[error("the {core} thread stopped on a bug: {reason}")]
     Bug {
         /// The part.
@@ -61,7 +61,7 @@ fn seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }
 
-/// Where the first failure is published.
+/// The channel on which the first failure is published.
 #[derive(Debug, Clone)]
 pub(crate) struct Failures(Arc<watch::Sender<Option<StoreFailure>>>);
 
@@ -71,7 +71,7 @@ impl Failures {
         Self(Arc::new(watch::Sender::new(None)))
     }
 
-    /// Publishes a failure; the first one stays.
+    /// Publishes a failure, unless there already is one.
     pub(crate) fn publish(&self, failure: StoreFailure) {
         tracing::error!(%failure, "storage failed; this node must stop");
         self.0.send_if_modified(|first| {
@@ -88,7 +88,7 @@ impl Failures {
         self.0.borrow().clone()
     }
 
-    /// Sees the first failure when it comes.
+    /// Subscribes to the first failure.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.0.subscribe()
     }

@@ -24,28 +24,28 @@ use crate::env::{DirectoryLock, Env, Fs, write_durably};
 
 const FILE: &str = "identity";
 const LOCK: &str = "LOCK";
-/// The format of a data directory whose state has the first version; each later one has the next.
+/// The directory format for state version 1. Each later version adds one.
 const FORMAT_FIRST: u32 = 2;
-/// The newest format that this program knows.
+/// The newest format that this binary knows.
 const FORMAT_NEWEST: u32 = format_of(allocator::rules::NEWEST);
 
-/// The format of a directory whose state has a version.
+/// The directory format for a state version.
 const fn format_of(version: u32) -> u32 {
     FORMAT_FIRST + version - allocator::rules::FIRST
 }
 /// A directory of the file system itself, which a freshly mounted disk has.
 const LOST_FOUND: &str = "lost+found";
 
-/// Whose directory it is.
+/// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
     /// The node.
     pub node: u64,
-    /// The directory itself: drawn once, at random.
+    /// The directory's random instance id.
     pub instance: u128,
     /// The cluster, once this node has formed or joined one.
     pub cluster: Option<u128>,
-    /// Whether the cluster's id was drawn here, to form it.
+    /// Whether this node generated the cluster id, in order to bootstrap the cluster.
     pub drawn_here: bool,
     /// The layout of the directory.
     pub format: u32,
@@ -54,18 +54,18 @@ pub struct Identity {
 /// Why a directory cannot be used.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// It cannot be made, read or written.
+    /// It cannot be created, read or written.
     #[error("the data directory {} cannot be used: {action} failed; check that it exists, is not full and is writable by this user", dir.display())]
     Unusable {
         /// The directory.
         dir: PathBuf,
         /// What was tried.
         action: &'static str,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// Another process has it.
+    /// Another process has locked it.
     #[error("the data directory {} is in use by another process; stop that one, or give this node a directory of its own", dir.display())]
     InUse {
         /// The directory.
@@ -81,7 +81,7 @@ pub enum IdentityError {
         /// The node that was to use it.
         asked: u64,
     },
-    /// It is of a format that this program does not know.
+    /// This binary does not know its format.
     #[error("the data directory {} has format {found}, but this program knows formats {FORMAT_FIRST} to {FORMAT_NEWEST}; use the version of ipamd that wrote it", dir.display())]
     OtherFormat {
         /// The directory.
@@ -99,12 +99,12 @@ pub enum IdentityError {
         /// The cluster that it was to join.
         asked: u128,
     },
-    /// It holds files, but none that says whose they are.
+    /// It contains files, but no identity.
     #[error("the data directory {} has no identity but is not empty (it holds {example:?}); give this node an empty directory, or restore the file `identity`", dir.display())]
     NotEmpty {
         /// The directory.
         dir: PathBuf,
-        /// Something in it.
+        /// One of those files.
         example: String,
     },
     /// It has the data of a cluster.
@@ -121,7 +121,7 @@ pub enum IdentityError {
     },
 }
 
-/// A claimed directory: its identity, and the lock on it.
+/// A locked data directory with its identity.
 #[derive(Debug)]
 pub struct Directory {
     fs: Arc<dyn Fs>,
@@ -133,14 +133,14 @@ pub struct Directory {
 /// A directory that was locked.
 #[derive(Debug)]
 pub(crate) enum Claimed {
-    /// It is in use since earlier.
+    /// It already existed.
     Existing(Directory),
-    /// It is new: everything in it is to be made before [`Directory::establish`].
+    /// It is new. Create its contents before calling [`Directory::establish`].
     New(Directory),
 }
 
 impl Directory {
-    /// Locks a directory, made if absent, and reads whose it is.
+    /// Locks a directory, creating it if necessary, and reads its identity.
     pub(crate) fn claim(env: &dyn Env, dir: &Path, node: u64) -> Result<Claimed, IdentityError> {
         let fs = env.fs();
         let unusable = |action| {
@@ -200,18 +200,18 @@ impl Directory {
         })
     }
 
-    /// Writes the identity of a new directory: from now on it counts.
+    /// Writes the identity file, which completes a new directory.
     pub(crate) fn establish(&self) -> Result<(), IdentityError> {
         self.write(self.get())
     }
 
-    /// Whose directory it is.
+    /// The directory's identity.
     pub fn get(&self) -> Identity {
         *self.identity.lock()
     }
 
-    /// The id under which this node may form a cluster: the one that it has drawn before, or else
-    /// `drawn`, which is noted; `None` if it has joined a cluster.
+    /// The id with which this node may bootstrap a cluster: the one that it generated earlier, or else `drawn`, which
+    /// is then saved. `None` if it has joined a cluster.
     ///
     /// # Errors
     /// It cannot be written.
@@ -229,7 +229,7 @@ impl Directory {
         Ok(identity.cluster.filter(|_| identity.drawn_here))
     }
 
-    /// Notes the cluster that this node joins.
+    /// Records the cluster that this node joins.
     ///
     /// # Errors
     /// It belongs to another cluster already, or cannot be written.
@@ -254,7 +254,7 @@ impl Directory {
         }
     }
 
-    /// Notes that the state has a version: from now on only programs that know it take this directory.
+    /// Records the active state version, so that binaries that do not know it reject this directory.
     ///
     /// # Errors
     /// It cannot be written.
@@ -291,9 +291,8 @@ impl Directory {
     }
 }
 
-/// Makes the entry of a directory durable, and of all that it is in. They may have been made by now, or
-/// by an attempt that came no further, or by somebody who did not sync them: with the directory, all
-/// that will be acknowledged in it would be lost.
+/// Syncs the directory entries of `dir` and of all its ancestors. Whoever created them may not have done so, and losing
+/// one would lose every acknowledged write.
 fn sync_above(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
     for made in dir.ancestors() {
         let Some(parent) = made.parent() else { break };
@@ -309,7 +308,7 @@ fn sync_above(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a directory above cannot have been changed by this user lately, or has nothing to sync.
+/// Whether a failure to sync an ancestor is harmless: this user cannot have changed it, or it has nothing to sync.
 fn is_not_ours(error: &io::Error) -> bool {
     [
         io::ErrorKind::PermissionDenied,
@@ -319,7 +318,7 @@ fn is_not_ours(error: &io::Error) -> bool {
     .contains(&error.kind())
 }
 
-/// Whose a directory is; `None` if it is nobody's yet.
+/// Reads a directory's identity; `None` if it has none yet.
 pub(crate) fn read(fs: &dyn Fs, dir: &Path) -> Result<Option<Identity>, IdentityError> {
     let path = dir.join(FILE);
     let read = || -> io::Result<Option<Vec<u8>>> {
@@ -351,7 +350,7 @@ pub(crate) fn read(fs: &dyn Fs, dir: &Path) -> Result<Option<Identity>, Identity
     }
 }
 
-/// A new directory holds nothing, or what an unfinished making of it has left.
+/// Checks that a new directory is empty, apart from the leftovers of an interrupted creation.
 fn empty(fs: &dyn Fs, dir: &Path) -> Result<(), IdentityError> {
     let names = fs.list(dir).map_err(|source| IdentityError::Unusable {
         dir: dir.to_owned(),
@@ -372,10 +371,10 @@ fn empty(fs: &dyn Fs, dir: &Path) -> Result<(), IdentityError> {
     Ok(())
 }
 
-/// Stands in a directory while it is made.
+/// The marker file that exists while a directory is being created.
 pub(crate) const MAKING: &str = "making";
 
-/// Stands behind the id of a cluster that was drawn here.
+/// The suffix of a cluster id that this node generated.
 const DRAWN_HERE: &str = " drawn here";
 
 fn encode(identity: Identity) -> String {
@@ -399,7 +398,7 @@ fn encode(identity: Identity) -> String {
     text
 }
 
-/// The identity in a text; its format if that is another; `None` if it is neither.
+/// Parses an identity file. Returns the format number as an error if it is unknown, and `None` if the text is invalid.
 fn decode(text: &str) -> Option<Result<Identity, u32>> {
     let (body, checksum) = text.strip_suffix('\n')?.rsplit_once('\n')?;
     let body = &text[..=body.len()];

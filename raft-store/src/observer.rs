@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// What takes time at the lock of the state: a hold delays every claim behind it.
+/// A timed use of the state's lock. Holding it delays all waiting claims.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockUse {
     /// A reader holds it.
@@ -14,9 +14,9 @@ pub enum LockUse {
     ApplyWaited,
 }
 
-/// Hears of what the store has done. Called on the store's threads; it must not block.
+/// Receives the store's timings. It is called on the store's threads, and must not block.
 pub trait StoreObserver: Send + Sync + fmt::Debug + 'static {
-    /// A sync of the log has come back; it covered so many entries and bytes.
+    /// A sync of the log completed, covering this many entries and bytes.
     fn log_synced(&self, took: Duration, entries: usize, bytes: u64);
 
     /// A checkpoint is durable.
@@ -28,11 +28,11 @@ pub trait StoreObserver: Send + Sync + fmt::Debug + 'static {
     /// The lock of the state was held or waited for.
     fn lock_used(&self, _what: LockUse, _took: Duration) {}
 
-    /// Whether a checkpoint or a snapshot waits for room.
+    /// Whether a checkpoint or snapshot is waiting for disk space.
     fn checkpoints_wait(&self, _wait: bool) {}
 }
 
-/// Hears nothing.
+/// An observer that ignores everything.
 #[derive(Debug, Clone, Copy)]
 pub struct SilentObserver;
 

@@ -30,10 +30,10 @@ use crate::types::LogId;
 use crate::wal::{self, Examined, Owner, WalError, WalLocation, WalOptions};
 use crate::{SilentObserver, StoreObserver};
 
-/// Where a store is and how it behaves.
+/// The configuration of a store.
 #[derive(Debug, Clone)]
 pub struct StoreOptions {
-    /// The data directory, made if absent.
+    /// The data directory, which is created if necessary.
     pub dir: PathBuf,
     /// The node.
     pub node_id: u64,
@@ -41,14 +41,14 @@ pub struct StoreOptions {
     pub wal: WalOptions,
     /// Checkpoints and snapshots.
     pub background: BackgroundOptions,
-    /// Where checkpoints are kept; sled in the data directory where `None`.
+    /// The checkpoint store; if `None`, sled in the data directory.
     pub applied: Option<Arc<dyn AppliedBackend>>,
-    /// Who is told how long things took.
+    /// Receives the store's timings.
     pub observer: Arc<dyn StoreObserver>,
 }
 
 impl StoreOptions {
-    /// The usual ones.
+    /// The default options.
     pub fn new(dir: impl Into<PathBuf>, node_id: u64) -> Self {
         Self {
             dir: dir.into(),
@@ -61,7 +61,7 @@ impl StoreOptions {
     }
 }
 
-/// Why a data directory cannot be opened. Each says what to do.
+/// Why a data directory cannot be opened. Each message includes the remedy.
 #[derive(Debug, Error)]
 pub enum OpenError {
     /// It is not this node's, or cannot be used.
@@ -79,7 +79,7 @@ pub enum OpenError {
     /// The directory of snapshots cannot be read.
     #[error("the snapshots cannot be read; check the disk of the data directory")]
     Snapshot(#[from] SnapshotError),
-    /// The system did not let the applied store be opened or moved out of the way.
+    /// The operating system failed to open the checkpoint store or to move it aside.
     #[error(
         "the applied store cannot be opened; check that the disk of the data directory has room and that this user may write to it"
     )]
@@ -99,7 +99,7 @@ pub enum OpenError {
         /// The log's.
         last: Option<LogId>,
     },
-    /// The state and the log tell different stories.
+    /// The state and the log have different entries at the same index.
     #[error("the {what} has entry {applied}, but the log has {found} in its place; {}", replace_member(*node))]
     Conflict {
         /// The node.
@@ -111,7 +111,7 @@ pub enum OpenError {
         /// The log's entry of that index.
         found: LogId,
     },
-    /// Nothing that checks reaches the beginning of the log.
+    /// No valid checkpoint or snapshot reaches the start of the log.
     #[error(
         "the log is purged up to {purged}, and neither the applied store nor a snapshot that checks reaches as far; {}",
         replace_member(*node)
@@ -138,10 +138,10 @@ fn shown(id: Option<LogId>) -> String {
     id.map_or_else(|| "nothing".to_owned(), |id| format!("entry {id}"))
 }
 
-/// Opens a data directory, and starts what serves it.
+/// Opens a data directory and starts the store's threads.
 ///
 /// # Errors
-/// It is not this node's, not usable, or damaged where it must not be.
+/// The directory belongs to another node, is unusable, or is corrupt beyond automatic repair.
 pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenError> {
     let directory = claim(env, &options)?;
     let StoreOptions {
@@ -263,7 +263,7 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     })
 }
 
-/// A restored state that waits for its cluster. It has done so if there is a log.
+/// The staged backup, if any. If the log is not empty, the cluster has already been bootstrapped from it.
 fn restored(
     env: &Arc<dyn Env>,
     dir: &Path,
@@ -282,7 +282,7 @@ fn restored(
     Ok(waiting)
 }
 
-/// Locks the directory; makes what a new one has.
+/// Locks the directory, and initializes it if it is new.
 fn claim(env: &Arc<dyn Env>, options: &StoreOptions) -> Result<Directory, OpenError> {
     let fs = env.fs();
     let dir = &options.dir;
@@ -318,7 +318,7 @@ fn claim(env: &Arc<dyn Env>, options: &StoreOptions) -> Result<Directory, OpenEr
     }
 }
 
-/// Marks a directory as being made, without what an earlier attempt has left.
+/// Marks a directory as being created, and removes the leftovers of an earlier attempt.
 fn make(fs: &dyn Fs, dir: &Path, making: &Path) -> io::Result<()> {
     if !fs.exists(making)? {
         fs.create(making)?;
@@ -346,7 +346,7 @@ fn place(env: &Arc<dyn Env>, dir: &Path, directory: &Directory) -> WalLocation {
     }
 }
 
-/// The checkpoint; one that cannot be read is moved aside for an empty one.
+/// Opens the checkpoint store. An unreadable one is moved aside and replaced by an empty one.
 fn open_checkpoint(
     backend: &dyn AppliedBackend,
     instance: u128,
@@ -371,8 +371,8 @@ fn open_checkpoint(
     load_checkpoint(backend, instance).map_err(|error| OpenError::Applied(io::Error::other(error)))
 }
 
-/// Whether an error says something about the machine and nothing about the store: without room, file
-/// descriptors or permission a sound store looks no different from a damaged one.
+/// Whether the error comes from the host rather than from corruption. Without disk space, file descriptors or
+/// permissions, a healthy store fails like a corrupt one.
 pub(crate) fn is_of_the_system(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let known = [

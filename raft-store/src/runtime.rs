@@ -22,18 +22,18 @@ thread_local! {
 pub struct Runtime;
 
 impl Runtime {
-    /// From now on, on this thread, openraft's random numbers follow from `seed`.
+    /// Seeds openraft's random numbers on this thread.
     pub fn seed_thread(seed: u64) {
         SEEDED.set(Some(SimRng::new(seed)));
     }
 
-    /// From now on, on this thread, openraft's random numbers are the machine's again.
+    /// Returns openraft's random numbers on this thread to the system's source.
     pub fn unseed_thread() {
         SEEDED.set(None);
     }
 }
 
-/// The machine's randomness, or the seeded sequence of this thread.
+/// The system's randomness, or this thread's seeded sequence.
 #[derive(Debug)]
 pub struct RuntimeRng;
 

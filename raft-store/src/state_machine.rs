@@ -23,11 +23,11 @@ pub struct Machine {
     pub(crate) snapshots: Arc<Snapshots>,
 }
 
-/// Builds one snapshot, of the state as it is when the background comes to it.
+/// Builds one snapshot, of the state at the time when the background worker starts the job.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    /// `None` once it has been asked, so that whoever waits for a snapshot that cannot be built does
-    /// not keep the store from stopping.
+    /// `None` once the request is sent, so that waiting for a snapshot that cannot be built does not keep the store
+    /// from stopping.
     background: Option<Post<BackgroundRequest>>,
 }
 

@@ -18,14 +18,14 @@ use crate::state_machine::Machine;
 use crate::types::{LogId, Snapshot, SnapshotMeta, StorageError};
 use crate::wal::{LogShared, LogStore};
 
-/// Most bytes of entries that are replayed at once.
+/// Maximum bytes of entries replayed at once.
 const REPLAY_BYTES: u64 = 1 << 20;
 
 /// An open data directory. `log` and `machine` go to openraft; when they and all clones of
 /// `control` are gone, the store's threads stop.
 #[derive(Debug)]
 pub struct Store {
-    /// Whose directory it is.
+    /// The directory's identity.
     pub identity: Arc<Directory>,
     /// The log.
     pub log: LogStore,
@@ -33,15 +33,15 @@ pub struct Store {
     pub machine: Machine,
     /// The applied state.
     pub applied: Arc<AppliedState>,
-    /// Failures, and what decides about snapshots and purges.
+    /// Failure notifications, and control of snapshots and purges.
     pub control: StoreControl,
     /// The store's threads.
     pub tasks: StoreTasks,
-    /// A restored state that is yet to become that of a cluster.
+    /// A staged backup from which a cluster has yet to be bootstrapped.
     pub restored: Option<PendingRestore>,
 }
 
-/// The store's threads, for who waits for their end. The directory stays locked as long.
+/// Handles for waiting until the store's threads have stopped. The directory stays locked until then.
 #[derive(Debug)]
 pub struct StoreTasks {
     cores: Vec<CoreHandle>,
@@ -85,7 +85,7 @@ impl Store {
         }
     }
 
-    /// Lets all of it go, and waits until what was begun is finished.
+    /// Drops the store, and waits until its running work has finished.
     pub async fn close(self) {
         let Self {
             identity,
@@ -101,7 +101,7 @@ impl Store {
     }
 }
 
-/// What the node watches and decides.
+/// The node's handle for monitoring and controlling the store.
 #[derive(Debug, Clone)]
 pub struct StoreControl {
     pub(crate) log: Arc<LogShared>,
@@ -112,7 +112,7 @@ pub struct StoreControl {
     pub(crate) options: BackgroundOptions,
 }
 
-/// Figures of a store at one moment.
+/// A store's current statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoreStats {
     /// The last entry of the log.
@@ -127,14 +127,14 @@ pub struct StoreStats {
     pub log_bytes: u64,
     /// The last entry in the newest snapshot.
     pub snapshot_last: Option<LogId>,
-    /// The size of its file; 0 where there is none.
+    /// The size of its file; 0 if there is none.
     pub snapshot_bytes: u64,
     /// The last entry in the last checkpoint.
     pub checkpoint_last: Option<LogId>,
 }
 
 impl StoreControl {
-    /// Sees the first failure of storage when it comes: the process must then stop.
+    /// Subscribes to the first storage failure, after which the process must stop.
     pub fn failure_watch(&self) -> watch::Receiver<Option<StoreFailure>> {
         self.failures.watch()
     }
@@ -144,13 +144,13 @@ impl StoreControl {
         self.failures.first()
     }
 
-    /// What will end the store soon if nobody does anything, such as a full disk.
+    /// A problem that will soon stop the store unless it is fixed, such as a full disk.
     pub fn trouble(&self) -> Option<String> {
         let reason = self.log.trouble()?;
         Some(format!("no room for the next segment of the log: {reason}"))
     }
 
-    /// What somebody should do something about, though the store goes on.
+    /// Problems that need attention but do not stop the store.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let text = "the disk has no room for checkpoints of the state: this node goes on with its log alone, which grows until \
                     there is room";
@@ -172,8 +172,8 @@ impl StoreControl {
         self.log.bytes_after(last) > size.max(self.options.log_kept)
     }
 
-    /// Up to where `raft.trigger().purge_log()` may go, if it is worth a call: what is both in a
-    /// snapshot and in a checkpoint, less 64 MiB of log.
+    /// The entry up to which `raft.trigger().purge_log()` may purge, if that is worthwhile: 64 MiB before the last
+    /// entry that is in both a snapshot and a checkpoint.
     pub fn purge_due(&self) -> Option<LogId> {
         let current = self.snapshots.current();
         let snapshot = current.filter(|current| !current.damaged)?;
@@ -197,7 +197,7 @@ impl StoreControl {
         after.saturating_sub(self.log.bytes_after(Some(committed)))
     }
 
-    /// Whether the log is four times as long as it should ever be, for want of a purge.
+    /// Whether missing purges have let the log grow to four times its intended maximum.
     pub fn log_too_long(&self) -> bool {
         let snapshot = self.snapshots.current().map_or(0, |current| current.size);
         let ordinary = self.options.log_kept.max(snapshot).saturating_mul(2);
@@ -212,8 +212,8 @@ impl StoreControl {
         durable.await.is_ok()
     }
 
-    /// A new file for a snapshot that another node is about to send. It is removed with its last
-    /// handle, unless [`StoreControl::snapshot_receive`] takes it in.
+    /// Creates a file for an incoming snapshot. It is removed with its last handle, unless
+    /// [`StoreControl::snapshot_receive`] accepts it.
     ///
     /// # Errors
     /// Those of the operating system.
@@ -221,13 +221,11 @@ impl StoreControl {
         self.snapshots.create()
     }
 
-    /// Checks a snapshot that has come whole and makes it durable: what has to happen before openraft
-    /// is told to install it, since it purges the log at once, and takes a snapshot that does
-    /// not check for a failure of this node. The file to hand to openraft.
+    /// Verifies and syncs a fully received snapshot, and returns the file to pass to openraft. This must come first,
+    /// because openraft purges the log at once and treats a corrupt snapshot as a local failure.
     ///
     /// # Errors
-    /// It is not a whole snapshot, not the one that was announced, or could not be made durable. This
-    /// node is as it was before.
+    /// The snapshot is corrupt, differs from its announced metadata, or cannot be synced. The node is unchanged.
     pub async fn snapshot_receive(
         &self,
         meta: SnapshotMeta,
@@ -239,8 +237,7 @@ impl StoreControl {
         received.await.unwrap_or(Err(SnapshotError::Stopped))
     }
 
-    /// Reads the newest snapshot again, after another node has refused it; if it has been damaged
-    /// since it was written, waits until there is another.
+    /// Verifies the newest snapshot after another node rejected it. If it is corrupt, waits until a new one is built.
     pub async fn snapshot_recheck(&self) {
         let (done, sound) = oneshot::channel();
         self.background.send(BackgroundRequest::Recheck { done });
@@ -253,14 +250,14 @@ impl StoreControl {
         drop(built.await);
     }
 
-    /// Whether all records in memory are those that were written there. Reads each of them once.
+    /// Whether the records in memory still match the digest. Reads each record once.
     pub async fn records_are_sound(&self) -> bool {
         let (done, sound) = oneshot::channel();
         self.background.send(BackgroundRequest::Recount { done });
         sound.await.unwrap_or(true)
     }
 
-    /// A snapshot of the state as it is now or a moment later, in the place of the one before.
+    /// Builds a new snapshot of the current state, which replaces the previous one.
     ///
     /// # Errors
     /// The store has stopped.
@@ -270,11 +267,11 @@ impl StoreControl {
         built.await.unwrap_or(Err(SnapshotError::Stopped))
     }
 
-    /// Puts a state in the place of this node's that is made of another node's snapshot and of the log after it, and waits
-    /// until it is durable.
+    /// Replaces this node's state with one built from another node's snapshot and the local log, and waits until it is
+    /// durable.
     ///
     /// # Errors
-    /// The snapshot does not check, or the log does not go on where it ends. The state is as it was.
+    /// The snapshot is invalid, or the log does not continue from it. The state is unchanged.
     pub async fn state_rebuild(
         &self,
         meta: SnapshotMeta,
@@ -291,7 +288,7 @@ impl StoreControl {
         }
     }
 
-    /// Figures for metrics.
+    /// Statistics for metrics.
     pub fn stats(&self) -> StoreStats {
         let snapshot = self.snapshots.current();
         StoreStats {

@@ -28,15 +28,15 @@ pub type LogId = openraft::LogId<u64>;
 pub type Vote = openraft::Vote<u64>;
 /// An entry of the log.
 pub type LogEntry = openraft::Entry<TypeConfig>;
-/// Who votes and who listens.
+/// The voters and learners.
 pub type Membership = openraft::Membership<u64, Member>;
 /// A membership with the id of the entry that set it.
 pub type StoredMembership = openraft::StoredMembership<u64, Member>;
-/// What a snapshot covers.
+/// A snapshot's metadata.
 pub type SnapshotMeta = openraft::SnapshotMeta<u64, Member>;
 /// A snapshot's meta data and file.
 pub type Snapshot = openraft::Snapshot<TypeConfig>;
-/// A failure of storage as openraft knows it; openraft stops at the first.
+/// openraft's storage error. openraft stops at the first one.
 pub type StorageError = openraft::StorageError<u64>;
 
 /// The commands of one log entry, encoded once and shared by the log, its cache and the network.
@@ -63,15 +63,15 @@ impl Payload {
         Ok(Self(codec::join(stamp, commands)?.into()))
     }
 
-    /// The entry.
+    /// Decodes the entry.
     ///
     /// # Errors
-    /// The bytes are not an entry of a version that this program knows.
+    /// The bytes are not an entry of a version that this binary knows.
     pub fn decode(&self) -> Result<allocator::command::Entry, DecodeError> {
         codec::decode(&self.0)
     }
 
-    /// Bytes that came from another node or from disk; they are judged by [`Payload::decode`].
+    /// Wraps bytes from another node or from disk, which [`Payload::decode`] validates.
     pub fn from_bytes(bytes: Bytes) -> Self {
         Self(bytes)
     }
@@ -88,7 +88,7 @@ impl fmt::Debug for Payload {
     }
 }
 
-/// What came of one log entry.
+/// The result of applying one log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     /// Index of the entry.
@@ -99,13 +99,13 @@ pub struct Applied {
     pub answers: Vec<Answer>,
 }
 
-/// A member as it stands in the membership.
+/// A cluster member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The random id of its data directory: a wiped directory is another instance.
     pub instance: u128,
     /// Host and port on which it listens for its peers.
     pub peer_address: String,
-    /// Where its HTTP interface is found by clients and other nodes.
+    /// The URL of its HTTP API, for clients and other nodes.
     pub http_url: String,
 }

@@ -7,11 +7,11 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How much later than the log's clock allows an event may be dated without being wrong,
+/// How far an event's timestamp may exceed what the log clock allows without counting as wrong.
 const TOLERANCE_MS: u64 = 2_000;
-/// plus its age divided by this: monotonic clocks drift by up to 200 ppm.
+/// The tolerance grows by the event's age divided by this, since monotonic clocks drift by up to 200 ppm.
 const DRIFT_DIVISOR: u64 = 5_000;
-/// A date that is off by no more than this is as good as any.
+/// A timestamp that is off by no more than this counts as certain.
 const CERTAIN_MS: u64 = 1_000;
 
 /// One moment on both clocks.
@@ -23,16 +23,16 @@ pub struct Instant {
     pub now_ms: u64,
 }
 
-/// See the module. It is kept so that an archive can redate the events that it copied before.
+/// A correction of wall time. It is stored so that an archive can correct the events that it copied earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Correction {
-    /// When it was made, with the right wall time.
+    /// When it was made, in corrected wall time.
     pub at: Instant,
     /// By how much wall time was set back.
     pub step_ms: u64,
-    /// The last moment whose date was right, if one is known.
+    /// The last instant with a correct timestamp, if one is known.
     pub anchor: Option<Instant>,
-    /// The first revision that it redates; 0 if all events that were kept had the wrong date.
+    /// The first revision that it redates; 0 if all retained events had wrong timestamps.
     pub first_revision: u64,
     /// The first revision that is dated by counting back from now.
     pub exact_revision: u64,
@@ -41,7 +41,7 @@ pub struct Correction {
 }
 
 impl Instant {
-    /// The wall time at another time of the log's clock, if there was a leader all the time in between.
+    /// The wall time at another log clock time, assuming that there was a leader throughout.
     pub(crate) fn carried_to(self, now_ms: u64) -> u64 {
         let ahead = self.wall_ms.saturating_add(now_ms);
         ahead.saturating_sub(self.now_ms)

@@ -21,9 +21,9 @@ use crate::types::{Position, Stamp};
 
 pub use correction::{Correction, Instant};
 
-/// Wall time that is ahead of a stamp by no more than this is jitter: it waits until the stamps catch up.
+/// If wall time is ahead of a stamp by at most this, that is jitter, and it pauses until the stamps catch up.
 const JITTER_MS: u64 = 2_000;
-/// Wall time that is ahead by no more than this runs at half speed until the stamps catch up.
+/// If wall time is ahead by at most this, it runs at half speed until the stamps catch up.
 const SLEW_MAX_MS: u64 = 900_000;
 /// A forward step of more than this is remembered, because the clocks may turn out to be wrong.
 const JUMP_MIN_MS: u64 = 3_600_000;
@@ -35,7 +35,7 @@ const JUMP_KEPT_MS: u64 = 7 * 86_400_000;
 pub struct Clock {
     now_ms: u64,
     wall_ms: u64,
-    /// The leadership of the last stamp that counted, and its monotonic time then.
+    /// The term of the last stamp that advanced the clock.
     term: u64,
     node: u64,
     mono_ms: u64,
@@ -50,12 +50,12 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Milliseconds that leaders measured since the cluster was formed: what leases and grace run on.
+    /// The log clock: milliseconds measured by leaders since the bootstrap. Leases and grace periods use it.
     pub fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
-    /// Wall time for people: milliseconds since the Unix epoch, 0 until a first reading.
+    /// Wall time for display: milliseconds since the Unix epoch, or 0 before the first reading.
     pub fn wall_ms(&self) -> u64 {
         self.wall_ms
     }
@@ -94,13 +94,13 @@ impl Clock {
         (self.ahead_ms, self.before_jump) = (0, None);
     }
 
-    /// The wall time at which the log's clock will be there, if both go on alike: not before.
+    /// The earliest wall time at which the log clock can reach `then_ms`.
     pub(crate) fn wall_at(&self, then_ms: u64) -> u64 {
         self.wall_ms
             .saturating_add(then_ms.saturating_sub(self.now_ms))
     }
 
-    /// The same times, for leaders who begin to count anew.
+    /// The same times for a restored cluster, whose leaders start counting from 0.
     pub(crate) fn of_another_cluster(self) -> Self {
         Self {
             term: 0,

@@ -21,7 +21,7 @@ use core::iter::repeat_n;
 pub(crate) use ring::Ring;
 pub(crate) use slab::Slab;
 
-/// The epoch of the pages that a state was loaded with: what has changed since is of a later one.
+/// The epoch of the pages that a state was loaded with. Later changes have higher epochs.
 pub const LOADED: u64 = 1;
 /// Leaves of a branch.
 const BRANCH: usize = 64;
@@ -78,12 +78,12 @@ impl<T, const N: usize> Leaf<T, N> {
         self.epoch
     }
 
-    /// The page is what a state was loaded with.
+    /// Marks the page as part of the loaded state.
     pub(crate) fn loaded(&mut self) {
         self.epoch = LOADED;
     }
 
-    /// The records with their places in the page.
+    /// The records with their slots in the page.
     pub(crate) fn records(&self) -> impl Iterator<Item = (usize, &T)> {
         self.records
             .iter()
@@ -91,12 +91,12 @@ impl<T, const N: usize> Leaf<T, N> {
             .filter_map(|(place, record)| Some((place, record.as_ref()?)))
     }
 
-    /// No record is left: the page is gone.
+    /// Whether the page has no records left.
     pub(crate) fn is_empty(&self) -> bool {
         self.records.iter().all(Option::is_none)
     }
 
-    /// A page without records, for those that are read.
+    /// An empty page, to be filled while loading.
     pub(crate) fn vacant() -> Self {
         Self {
             epoch: LOADED,
@@ -104,14 +104,14 @@ impl<T, const N: usize> Leaf<T, N> {
         }
     }
 
-    /// Puts a record that was read in its place; `None` where that is beyond the page or taken.
+    /// Stores a loaded record in its slot; `None` if the slot is out of range or occupied.
     pub(crate) fn put(&mut self, place: usize, record: T) -> Option<()> {
         let there = self.records.get_mut(place)?.replace(record);
         there.is_none().then_some(())
     }
 }
 
-/// A place as (branch, leaf in the branch, record in the leaf).
+/// Splits an index into (branch, leaf in the branch, record in the leaf).
 fn split<const N: usize>(index: u64) -> (u64, usize, usize) {
     const {
         assert!(
@@ -130,7 +130,7 @@ fn split<const N: usize>(index: u64) -> (u64, usize, usize) {
 }
 
 impl<T: Clone, const N: usize> CowPages<T, N> {
-    /// The record at a place.
+    /// The record at an index.
     #[inline]
     pub(crate) fn get(&self, index: u64) -> Option<&T> {
         let (branch, leaf, record) = split::<N>(index);
@@ -148,8 +148,8 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
         usize::try_from(branch.checked_sub(self.base)?).ok()
     }
 
-    /// The place itself, in a leaf of its own that is stamped with `epoch`. Places before the first
-    /// branch that is kept are gone for good.
+    /// The slot at an index, in an unshared leaf stamped with `epoch`. Slots before the first retained branch cannot be
+    /// used again.
     fn place_mut(&mut self, index: u64, epoch: u64) -> &mut Option<T> {
         let (branch, leaf, record) = split::<N>(index);
         if self.root.is_empty() {
@@ -187,18 +187,18 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
             .expect("a leaf has a place for each record")
     }
 
-    /// Puts a record at a place; tells what was there.
+    /// Stores a record at an index, and returns the previous one.
     pub(crate) fn set(&mut self, index: u64, record: T, epoch: u64) -> Option<T> {
         self.place_mut(index, epoch).replace(record)
     }
 
-    /// Takes the record out of a place.
+    /// Removes the record at an index.
     pub(crate) fn remove(&mut self, index: u64, epoch: u64) -> Option<T> {
         self.get(index)?;
         self.place_mut(index, epoch).take()
     }
 
-    /// Puts a page where none is; `None` where one is already, or where it is too far off.
+    /// Inserts a page; `None` if one exists there or the position is out of range.
     pub(crate) fn leaf_insert(&mut self, page: u64, leaf: Arc<Leaf<T, N>>) -> Option<()> {
         let (branch, place) = (page >> 6_u32, usize::try_from(page & 63).ok()?);
         if self.root.is_empty() {
@@ -233,7 +233,7 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
         Some(())
     }
 
-    /// Forgets the branches before the one that has this place.
+    /// Drops the branches before the one that contains this index.
     fn trim_before(&mut self, index: u64) {
         let (branch, ..) = split::<N>(index);
         if self.base < branch {
@@ -244,7 +244,7 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
     }
 }
 
-/// Longest root, in branches: room for more records than fit into memory.
+/// The maximum number of branches, enough for more records than fit into memory.
 const ROOT_MAX: usize = 1 << 20;
 
 impl<T, const N: usize> CowPages<T, N> {
@@ -260,7 +260,7 @@ impl<T, const N: usize> CowPages<T, N> {
             })
     }
 
-    /// The records in order of their places.
+    /// The records in index order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
         self.leaves().flat_map(|(page, leaf)| {
             leaf.records().map(move |(place, record)| {
@@ -270,14 +270,14 @@ impl<T, const N: usize> CowPages<T, N> {
         })
     }
 
-    /// A place behind all that there are pages for.
+    /// An index beyond all existing pages.
     pub(crate) fn end(&self) -> u64 {
         let branches = u64::try_from(self.root.len()).unwrap_or(u64::MAX);
         let pages = self.base.saturating_add(branches) << 6_u32;
         pages.wrapping_shl(N.trailing_zeros())
     }
 
-    /// The first page that can be there: those before it are gone for good.
+    /// The first page that can exist. Earlier pages have been dropped.
     pub(crate) fn first_page(&self) -> u64 {
         self.base << 6_u32
     }

@@ -53,7 +53,7 @@ impl<T: Clone, const N: usize> Ring<T, N> {
         there.expect("only a record that is there is replaced")
     }
 
-    /// Takes the newest record back.
+    /// Removes the newest record.
     pub(crate) fn pop_newest(&mut self, epoch: u64) -> Option<T> {
         let number = self
             .end
@@ -75,7 +75,7 @@ impl<T: Clone, const N: usize> Ring<T, N> {
         record
     }
 
-    /// Number of the first record that is not before something, for what only becomes so once.
+    /// The number of the first record for which `is_before` is false. The predicate must be monotonic.
     pub(crate) fn first_after(&self, is_before: impl Fn(&T) -> bool) -> u64 {
         let (mut low, mut high) = (self.first, self.end);
         while low < high {
@@ -94,12 +94,12 @@ impl<T: Clone, const N: usize> Ring<T, N> {
         self.paged.iter()
     }
 
-    /// What a cut keeps.
+    /// A copy-on-write copy of the pages, for a snapshot.
     pub(crate) fn paged(&self) -> CowPages<T, N> {
         self.paged.clone()
     }
 
-    /// Adds a page that was read; `None` where it cannot belong here.
+    /// Adds a loaded page; `None` if it does not belong here.
     pub(crate) fn leaf_insert(&mut self, page: u64, leaf: Arc<Leaf<T, N>>) -> Option<()> {
         self.paged.leaf_insert(page, leaf)
     }

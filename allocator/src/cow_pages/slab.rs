@@ -39,7 +39,7 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         self.vacancy.take(id);
     }
 
-    /// Puts another record in the place of one that is there.
+    /// Replaces an existing record.
     pub(crate) fn replace(&mut self, id: u32, record: T, epoch: u64) -> T {
         let there = self.paged.set(u64::from(id), record, epoch);
         there.expect("only a record that is there is replaced")
@@ -59,12 +59,12 @@ impl<T: Clone, const N: usize> Slab<T, N> {
             .map(|(index, record)| (u32::try_from(index).unwrap_or(u32::MAX), record))
     }
 
-    /// What a cut keeps.
+    /// A copy-on-write copy of the pages, for a snapshot.
     pub(crate) fn paged(&self) -> CowPages<T, N> {
         self.paged.clone()
     }
 
-    /// Adds a page that was read; `None` where it cannot belong here.
+    /// Adds a loaded page; `None` if it does not belong here.
     pub(crate) fn leaf_insert(&mut self, page: u64, leaf: Arc<Leaf<T, N>>) -> Option<()> {
         let records = u64::try_from(N).ok()?;
         let first = page.checked_mul(records)?;
@@ -79,5 +79,5 @@ impl<T: Clone, const N: usize> Slab<T, N> {
     }
 }
 
-/// Ids are below this: an index keeps the bit above for itself.
+/// The exclusive upper bound of ids. Indexes use the next bit as a tag.
 const IDS_MAX: u64 = 1 << 31;

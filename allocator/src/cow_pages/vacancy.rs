@@ -2,17 +2,17 @@
 
 use alloc::vec::Vec;
 
-/// Levels of 64 places each: 64^6 places are more than ids.
+/// Each level has a fan-out of 64, and 64^6 exceeds the number of ids.
 const LEVELS: usize = 6;
 
-/// Taken places, as bits; on each further level a bit says that a whole word below is taken.
+/// A bitmap of occupied slots. On each higher level, a bit means that a whole word below is full.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Vacancy {
     levels: [Vec<u64>; LEVELS],
 }
 
 impl Vacancy {
-    /// The lowest place that is not taken.
+    /// The lowest vacant slot.
     pub(crate) fn lowest(&self) -> u32 {
         let mut place = 0_usize;
         for level in self.levels.iter().rev() {
@@ -24,7 +24,7 @@ impl Vacancy {
         u32::try_from(place).expect("ids are 32 bits")
     }
 
-    /// Marks a place as taken.
+    /// Marks a slot as occupied.
     pub(crate) fn take(&mut self, place: u32) {
         let mut place = usize::try_from(place).expect("places fit the memory");
         for level in &mut self.levels {
@@ -41,7 +41,7 @@ impl Vacancy {
         }
     }
 
-    /// Marks a place as vacant.
+    /// Marks a slot as vacant.
     pub(crate) fn give(&mut self, place: u32) {
         let mut place = usize::try_from(place).expect("places fit the memory");
         for level in &mut self.levels {

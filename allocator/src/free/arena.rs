@@ -5,20 +5,20 @@ use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// Nodes of a chunk. Growth allocates one chunk, so that no single write pays for a copy of all.
+/// Nodes per chunk. The arena grows one chunk at a time, so no write has to copy all nodes.
 const CHUNK: usize = 1_024;
 const CHUNK_SHIFT: u32 = 10;
 const CHUNK_MASK: u32 = 1_023;
 
-/// Whoever links nodes may keep two bits for itself, and one number for what leads nowhere.
+/// The limit on indexes, which leaves two tag bits and one null value for links.
 const MOST: u32 = (1 << 30) - 1;
 
-/// Nodes by number. Numbers stay below 2^30; those of removed nodes are given again, the last first.
+/// Nodes by index. Indexes stay below 2^30, and freed ones are reused in LIFO order.
 #[derive(Debug, Clone)]
 pub(crate) struct Arena<T> {
     chunks: Vec<Box<[T; CHUNK]>>,
     vacant: Vec<u32>,
-    /// One more than the highest number ever given.
+    /// One more than the highest index ever used.
     end: u32,
 }
 
@@ -54,12 +54,12 @@ impl<T: Copy> Arena<T> {
         number
     }
 
-    /// Takes a node out.
+    /// Removes a node.
     pub(crate) fn remove(&mut self, number: u32) {
         self.vacant.push(number);
     }
 
-    /// A node that is there.
+    /// An existing node.
     #[inline]
     pub(crate) fn get(&self, number: u32) -> &T {
         let (chunk, place) = split(number);
@@ -67,7 +67,7 @@ impl<T: Copy> Arena<T> {
         chunk.get(place).expect("a link leads to a node")
     }
 
-    /// A node that is there, to be changed.
+    /// An existing node, for modification.
     #[inline]
     pub(crate) fn get_mut(&mut self, number: u32) -> &mut T {
         let (chunk, place) = split(number);
@@ -75,7 +75,7 @@ impl<T: Copy> Arena<T> {
         chunk.get_mut(place).expect("a link leads to a node")
     }
 
-    /// How many nodes are there.
+    /// The number of nodes.
     pub(crate) fn len(&self) -> usize {
         usize::try_from(self.end)
             .unwrap_or(usize::MAX)

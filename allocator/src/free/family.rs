@@ -31,7 +31,7 @@ enum FamilyTrie {
     V6(Trie<u128>),
 }
 
-/// A run of addresses by their numbers, both ends inclusive.
+/// An inclusive range of address numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) first: u128,
@@ -93,7 +93,7 @@ macro_rules! in_family {
 in_family!(u32, v4, V4, Ipv4Addr);
 in_family!(u128, v6, V6, Ipv6Addr);
 
-/// Does the same to a trie of either family.
+/// Runs the same code on a trie of either family.
 macro_rules! either {
     ($all:expr, $trie:ident => $does:expr) => {
         match $all {
@@ -103,13 +103,13 @@ macro_rules! either {
     };
 }
 
-/// The first and the last address of a span that a trie can have.
+/// The first and last address of a span, in the trie's address type.
 fn ends<A: InFamily>(_: &Trie<A>, span: Span) -> Option<(A, A)> {
     let last = A::of_number(span.last).unwrap_or(!A::ZERO);
     Some((A::of_number(span.first)?, last))
 }
 
-/// Where in a trie an address stands, as families are ordered; `None` behind all of it.
+/// Where to start in a trie for an address, with families in order; `None` if the address is after all of it.
 fn start<A: InFamily>(trie: &Trie<A>, from: Option<Address>) -> Option<A> {
     let Some(from) = from.map(Prefix::single) else {
         return Some(A::ZERO);
@@ -128,7 +128,7 @@ pub(crate) enum Layout {
 }
 
 impl CidrTrie {
-    /// A CIDR of which nothing is held.
+    /// An empty trie for a CIDR.
     pub(crate) fn new(cidr: Prefix) -> Self {
         let v4 = InFamily::block(cidr).map(|block| FamilyTrie::V4(Trie::new(block)));
         let v6 = || InFamily::block(cidr).map(|block| FamilyTrie::V6(Trie::new(block)));
@@ -140,7 +140,7 @@ impl CidrTrie {
         self.cidr
     }
 
-    /// Takes a free block; what stands in the way otherwise (`None`: it is not in the CIDR).
+    /// Allocates a free block. The error is the conflicting allocation, or `None` if the block is outside the CIDR.
     pub(crate) fn take(
         &mut self,
         nodes: &mut FreeNodes,
@@ -157,14 +157,14 @@ impl CidrTrie {
         })
     }
 
-    /// Gives a held block back; `None` where exactly that block is not held.
+    /// Frees an allocated block; `None` unless exactly that block is allocated.
     pub(crate) fn give(&mut self, nodes: &mut FreeNodes, prefix: Prefix) -> Option<u32> {
         either!(&mut self.trie, trie => {
             trie.give(InFamily::nodes_mut(nodes), InFamily::block(prefix)?)
         })
     }
 
-    /// The lowest free block of a length in a span, cut out of a hole that is wanted.
+    /// The lowest free block of a length in a span, within a maximal free block of a wanted size.
     pub(crate) fn find(
         &self,
         nodes: &FreeNodes,
@@ -179,7 +179,7 @@ impl CidrTrie {
         })
     }
 
-    /// The length of the smallest hole out of which a block of a length can be cut in a span.
+    /// The length of the smallest maximal free block that has a block of this length in the span.
     pub(crate) fn tightest(&self, nodes: &FreeNodes, length: u8, span: Span) -> Option<u8> {
         either!(&self.trie, trie => {
             let (first, last) = ends(trie, span)?;
@@ -187,7 +187,7 @@ impl CidrTrie {
         })
     }
 
-    /// The hold that contains a block (or is it).
+    /// The allocation that contains or equals a block.
     pub(crate) fn covering(&self, nodes: &FreeNodes, prefix: Prefix) -> Option<u32> {
         either!(&self.trie, trie => {
             let covering = trie.covering(InFamily::nodes(nodes), InFamily::block(prefix)?);
@@ -195,7 +195,7 @@ impl CidrTrie {
         })
     }
 
-    /// The first hold by address that has an address in common with a block.
+    /// The first allocation, by address, that overlaps a block.
     pub(crate) fn overlapping(&self, nodes: &FreeNodes, prefix: Prefix) -> Option<u32> {
         either!(&self.trie, trie => {
             let overlapping = trie.overlapping(InFamily::nodes(nodes), InFamily::block(prefix)?);
@@ -203,8 +203,8 @@ impl CidrTrie {
         })
     }
 
-    /// Visits the holds whose first address is not below `first`, by address. A `first` of the other
-    /// family is before or after all of them, as families are ordered.
+    /// Visits the allocations that start at or after `first`, by address. An address of the other family sorts before
+    /// or after all of them.
     pub(crate) fn allocations_from(
         &self,
         nodes: &FreeNodes,
@@ -252,12 +252,12 @@ impl CidrTrie {
         })
     }
 
-    /// How many maximal free blocks of a length there are.
+    /// The number of maximal free blocks of a length.
     pub(crate) fn count(&self, length: u8) -> u32 {
         either!(&self.trie, trie => trie.count(length))
     }
 
-    /// How many blocks of a length could be taken one after the other.
+    /// How many more blocks of a length could be allocated.
     pub(crate) fn available(&self, length: u8) -> Count {
         either!(&self.trie, trie => trie.available(length))
     }

@@ -5,7 +5,7 @@ use super::nodes::Nodes;
 use super::trie::Trie;
 use super::width::{Block, Width};
 
-/// Which maximal free blocks may be cut.
+/// Which maximal free blocks may be split.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     /// Those of this length and all larger ones.
@@ -15,7 +15,7 @@ pub enum Wanted {
 }
 
 impl Wanted {
-    /// As a set of lengths; length 0 has no bit and is told by [`Self::allows`].
+    /// As a set of lengths. Length 0 has no bit; see [`Self::allows`].
     pub(super) fn lengths<A: Width>(self) -> A {
         match self {
             Self::UpTo(length) => A::netmask(length),
@@ -31,11 +31,11 @@ impl Wanted {
     }
 }
 
-/// What a search looks for.
+/// The parameters of a search.
 struct Search<A> {
-    /// Length of the block asked for.
+    /// The requested prefix length.
     length: u8,
-    /// Lengths of the maximal free blocks that may be cut for it.
+    /// The lengths of the maximal free blocks that may be split for it.
     lengths: A,
     /// First address of the range in which it must lie.
     first: A,
@@ -44,7 +44,7 @@ struct Search<A> {
 }
 
 impl<A: Width> Search<A> {
-    /// The lowest block of the length asked for in a free block and in the range.
+    /// The lowest block of the requested length that lies in both a free block and the range.
     fn fit(&self, free: Block<A>) -> Option<Block<A>> {
         let start = free.address.max(self.first);
         let host_bits = !A::netmask(self.length);
@@ -64,14 +64,14 @@ impl<A: Width> Search<A> {
         block.address <= self.last && self.first <= block.last()
     }
 
-    /// A block lies within the range wholly.
+    /// Whether the range contains the whole block.
     fn surrounds(&self, block: Block<A>) -> bool {
         self.first <= block.address && block.last() <= self.last
     }
 
-    /// Searches a block in which a node hangs, by address: free siblings left of the way to it, its slot, free siblings
-    /// right of the way. What lies within the range wholly has what its sets of lengths say, so that only the two edges
-    /// of the range can be searched in vain. Each level down is a node, of which at most 64 places are looked at.
+    /// Searches a block that contains a node, by address: the free siblings left of the path, the node's slot, then the
+    /// siblings to the right. The length sets are exact for subtrees that are fully in the range, so only the range's
+    /// two edges can be searched in vain. Each level examines at most 64 places.
     fn below(&self, nodes: &Nodes<A>, block: Block<A>, number: u32) -> Option<Block<A>> {
         if !self.meets(block) {
             return None;
@@ -121,8 +121,8 @@ impl<A: Width> Search<A> {
             })
     }
 
-    /// The lowest hole that may be cut in a block of a length in which a node hangs, and which lies within the range wholly.
-    /// Each step knows from the sets of lengths where to go.
+    /// The lowest wanted free block under a node whose enclosing block is fully in the range. The length sets direct
+    /// each step, so there is no backtracking.
     fn lowest_hole(&self, nodes: &Nodes<A>, length: u8, number: u32) -> Option<Block<A>> {
         let (mut length, mut number) = (length, number);
         loop {
@@ -145,9 +145,9 @@ impl<A: Width> Search<A> {
         }
     }
 
-    /// The longest of the lengths of the holes, in a block in which a node hangs, that have a block of the length asked
-    /// for in the range; `lengths` are those of all holes there. What lies within the range wholly is told by them, so
-    /// that only the two edges of the range are gone down.
+    /// The longest prefix length among the maximal free blocks under a node that have a requested block in the range.
+    /// `lengths` is the set for the whole subtree. It answers for subtrees that are fully in the range, so only the
+    /// range's two edges are descended.
     fn longest(
         &self,
         nodes: &Nodes<A>,
@@ -178,8 +178,7 @@ impl<A: Width> Search<A> {
 }
 
 impl<A: Width> Trie<A> {
-    /// The length of the smallest hole (maximal free block) out of which a block of `length` can be
-    /// cut between two addresses, both inclusive.
+    /// The length of the smallest maximal free block that has a block of `length` in the inclusive address range.
     pub fn tightest_within(&self, nodes: &Nodes<A>, length: u8, first: A, last: A) -> Option<u8> {
         if length < self.cidr.length || length > A::BITS {
             return None;
@@ -197,12 +196,12 @@ impl<A: Width> Trie<A> {
         search.longest(nodes, (self.cidr, lengths), top)
     }
 
-    /// The lowest free block of `length`, cut out of a maximal free block that is wanted.
+    /// The lowest free block of `length`, within a maximal free block of a wanted size.
     pub fn find(&self, nodes: &Nodes<A>, length: u8, wanted: Wanted) -> Option<Block<A>> {
         self.find_within(nodes, length, wanted, self.cidr.address, self.cidr.last())
     }
 
-    /// The same between two addresses, both inclusive.
+    /// Like `find`, within an inclusive address range.
     pub fn find_within(
         &self,
         nodes: &Nodes<A>,
@@ -229,21 +228,21 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// Who holds exactly that block.
+    /// The allocation of exactly that block.
     pub fn get(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<u32> {
         self.covering(nodes, block)
             .filter(|(there, _)| *there == block)
             .map(|(_, allocation)| allocation)
     }
 
-    /// The held block that contains `block` (or is it).
+    /// The allocated block that contains or equals `block`.
     pub fn covering(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<(Block<A>, u32)> {
         let node = nodes.node(self.nearest(nodes, block)?);
         let held = nodes.held_at(node, node.place(block.address));
         held.filter(|(there, _)| there.contains(block))
     }
 
-    /// The first held block, by address, that has an address in common with `block`.
+    /// The first allocated block, by address, that overlaps `block`.
     pub fn overlapping(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<(Block<A>, u32)> {
         let number = self.nearest(nodes, block)?;
         let slot = nodes.node(number).slot();
@@ -253,7 +252,7 @@ impl<A: Width> Trie<A> {
         block.contains(slot).then(|| nodes.lowest_below(number))
     }
 
-    /// Where the way to a block ends; `None` where nothing that is held can have to do with it.
+    /// The node at which the path to a block ends; `None` if no allocation can overlap the block.
     fn nearest(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<u32> {
         let mut number = self.top.filter(|_| self.cidr.overlaps(block))?;
         while let Some(next) = nodes.step(number, block) {

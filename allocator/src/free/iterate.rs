@@ -9,8 +9,7 @@ use super::trie::Trie;
 use super::width::{Block, Width};
 
 impl<A: Width> Trie<A> {
-    /// Visits the held blocks whose first address is in a range, both ends inclusive, by address.
-    /// Each visit costs O(address bits).
+    /// Visits the allocated blocks that start in an inclusive range, by address. Each visit costs O(address bits).
     pub fn holds(
         &self,
         nodes: &Nodes<A>,
@@ -39,7 +38,7 @@ impl<A: Width> Trie<A> {
     }
 }
 
-/// Each level down is a node, of which the places in the range are looked at.
+/// Recurses one node per level, and examines only the places in the range.
 fn allocations_below<A: Width>(
     nodes: &Nodes<A>,
     number: u32,
@@ -69,7 +68,7 @@ fn allocations_below<A: Width>(
     ControlFlow::Continue(())
 }
 
-/// Each level down is a node, and only where something is wanted.
+/// Recurses one node per level, and only into subtrees with a wanted free block.
 fn free_below<A: Width>(
     nodes: &Nodes<A>,
     (block, number): (Block<A>, u32),

@@ -6,20 +6,20 @@ use super::runs::Run;
 use super::slots::{PLACE_BITS, Slots};
 use super::width::{Block, Width};
 
-/// See the module above. What its places lead to or are held by is kept in runs, which [`super::Nodes`] has.
+/// A trie node. Its per-place values are stored in runs, which [`super::Nodes`] owns.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Node<A: Width> {
-    /// Places that are not free, and those that the slot is too small for.
+    /// Places that are not free, and those beyond the end of a small slot.
     pub(super) used: Slots,
-    /// The first place of each held block, and each place that leads on.
+    /// The first place of each allocated block, and each place with a child.
     pub(super) starts: Slots,
-    /// Places that lead to a node.
+    /// Places with a child.
     pub(super) open: Slots,
-    /// Those of them below which something is free.
+    /// Places with a child that has free space.
     pub(super) roomy: Slots,
-    /// For each of `starts`: who holds the block, or which node it is.
+    /// For each of `starts`: the id of the allocation or of the child.
     pub(super) links: Run,
-    /// For each that is open: the lengths of the maximal free blocks there.
+    /// For each place with a child: the lengths of its maximal free blocks.
     pub(super) rooms: Run,
     address: A::Packed,
     slot_length: u8,
@@ -27,7 +27,7 @@ pub(super) struct Node<A: Width> {
 }
 
 impl<A: Width> Node<A> {
-    /// An empty node around an address with places of a length. It hangs in a block of `slot_length`, so that its slot is no larger.
+    /// An empty node around an address, with places of `length`. Its slot fits in a block of `slot_length`.
     pub(super) fn new(address: A, length: u8, slot_length: u8) -> Self {
         let slot_length = slot_length.max(length.saturating_sub(PLACE_BITS));
         let places = Slots::around(0, length.saturating_sub(slot_length));
@@ -44,7 +44,7 @@ impl<A: Width> Node<A> {
         }
     }
 
-    /// The block that it stands for.
+    /// The block that the node covers.
     #[inline]
     pub(super) fn slot(&self) -> Block<A> {
         Block {
@@ -71,7 +71,7 @@ impl<A: Width> Node<A> {
         address.six_bits(self.length) & places.wrapping_sub(1)
     }
 
-    /// The places that a block overlaps which lies in the slot or contains it.
+    /// The places that a block overlaps. The block must lie in the slot or contain it.
     #[inline]
     pub(super) fn places(&self, block: Block<A>) -> Slots {
         let power = self.length.saturating_sub(block.length).min(self.bits());
@@ -87,7 +87,7 @@ impl<A: Width> Node<A> {
         }
     }
 
-    /// The held block that starts at a place.
+    /// The allocated block that starts at a place.
     #[inline]
     pub(super) fn held(&self, start: u8) -> Block<A> {
         let all = Slots::around(0, self.bits());
@@ -107,7 +107,7 @@ impl<A: Width> Node<A> {
         Block::around(self.block(place).address, length)
     }
 
-    /// The first places of the maximal free blocks of some lengths that are a place or larger.
+    /// The first place of each maximal free block of these lengths that covers at least one place.
     #[inline]
     pub(super) fn holes(&self, lengths: A) -> Slots {
         self.used.hole_starts(lengths.six_bits(self.length))
@@ -119,7 +119,7 @@ impl<A: Width> Node<A> {
         self.used.lowest_hole(lengths.six_bits(self.length))
     }
 
-    /// The lengths of those that lie in some places which are not free as a whole.
+    /// The lengths of the maximal free blocks within some places, which must not all be free.
     #[inline]
     pub(super) fn hole_lengths(&self, places: Slots) -> A {
         let all = Slots::around(0, PLACE_BITS);
@@ -128,8 +128,8 @@ impl<A: Width> Node<A> {
     }
 }
 
-/// The lengths from `above` (exclusive) to `below` (inclusive): those of the free siblings on the way from a place down to
-/// a slot in it.
+/// The lengths from `above` (exclusive) to `below` (inclusive): those of the free siblings on the path from a place
+/// down to a child's slot.
 #[inline]
 pub(super) fn edge<A: Width>(above: u8, below: u8) -> A {
     // Where much is held, most slots fill their places.
@@ -139,7 +139,7 @@ pub(super) fn edge<A: Width>(above: u8, below: u8) -> A {
     A::netmask(below) ^ A::netmask(above)
 }
 
-/// The siblings of some lengths to the left of the way to an address, by address.
+/// The siblings of these lengths to the left of the path to an address, by address.
 #[inline]
 pub(super) fn lower<A: Width>(address: A, lengths: A) -> impl Iterator<Item = Block<A>> {
     let mut left = lengths & address;
@@ -152,7 +152,7 @@ pub(super) fn lower<A: Width>(address: A, lengths: A) -> impl Iterator<Item = Bl
     })
 }
 
-/// Those to the right of it, by address.
+/// The siblings of these lengths to the right of the path to an address, by address.
 #[inline]
 pub(super) fn higher<A: Width>(address: A, lengths: A) -> impl Iterator<Item = Block<A>> {
     let mut left = lengths & !address;

@@ -12,12 +12,11 @@ use super::width::{Block, Width};
 #[derive(Debug, Clone)]
 pub struct Nodes<A: Width> {
     all: Arena<Node<A>>,
-    /// Who holds the blocks of nodes, and which nodes hang in them.
+    /// The nodes' allocation ids and child ids.
     links: Runs<u32>,
-    /// What is free in nodes that hang in others.
+    /// The lengths of the free blocks under each child.
     rooms: Runs<A::Packed>,
-    /// The nodes above the one at which the last way ended, from the top. Only a change uses it, and it is kept to
-    /// be used again.
+    /// The ancestors of the node at which the last path ended, from the root. It is a reusable buffer for writes.
     pub(super) way: Vec<u32>,
 }
 
@@ -38,21 +37,20 @@ impl<A: Width> Nodes<A> {
         self.all.get(number)
     }
 
-    /// The node that hangs in an open place, or who holds the block that starts at a place.
+    /// The child at a place, or the allocation that starts there.
     #[inline]
     pub(super) fn link(&self, node: &Node<A>, place: u8) -> u32 {
         self.links.get(node.links, node.starts, place)
     }
 
-    /// Lengths of the maximal free blocks in a roomy place.
+    /// The lengths of the maximal free blocks under a child that has free space.
     #[inline]
     pub(super) fn room(&self, node: &Node<A>, place: u8) -> A {
         A::unpack(self.rooms.get(node.rooms, node.open, place))
     }
 
-    /// The next node on the way to a block. `None` where the way ends: at a place that does not lead on, or at a node
-    /// with places that are no larger than the block. Only some bits of the block lead there, so that it need not lie
-    /// in the slot of any node on the way.
+    /// The next node on the path to a block. `None` if the place has no child, or the node's places are no larger than
+    /// the block. Path compression skips bits, so the block need not lie in the slots along the path.
     #[inline]
     pub(super) fn step(&self, number: u32, block: Block<A>) -> Option<u32> {
         let node = self.node(number);
@@ -70,13 +68,13 @@ impl<A: Width> Nodes<A> {
         open.fold(holes, |all, lengths| all | lengths)
     }
 
-    /// The same for a block of `length` in which there is no other node.
+    /// The lengths of the maximal free blocks in a block of `length` that contains only this node.
     #[inline]
     pub(super) fn lengths_from(&self, length: u8, number: u32) -> A {
         edge::<A>(length, self.node(number).slot().length) | self.lengths(number)
     }
 
-    /// The held block to which a place belongs that does not lead on, and who holds it.
+    /// The allocated block that contains a place without a child, and its allocation id.
     #[inline]
     pub(super) fn held_at(&self, node: &Node<A>, place: u8) -> Option<(Block<A>, u32)> {
         if !node.used.has(place) || node.open.has(place) {
@@ -86,7 +84,7 @@ impl<A: Width> Nodes<A> {
         Some((node.held(start), self.link(node, start)))
     }
 
-    /// The first held block in the slot of a node.
+    /// The first allocated block in the slot of a node.
     pub(super) fn lowest_below(&self, number: u32) -> (Block<A>, u32) {
         let mut node = self.node(number);
         loop {
@@ -98,8 +96,7 @@ impl<A: Width> Nodes<A> {
         }
     }
 
-    /// The first held block that has an address in common with a block which lies in the slot of the node where the
-    /// way to it ends.
+    /// The first allocated block that overlaps a block, in the node at which the path to that block ends.
     pub(super) fn first_of(&self, number: u32, block: Block<A>) -> Option<(Block<A>, u32)> {
         let node = self.node(number);
         let place = node.used.within(node.places(block)).lowest()?;
@@ -109,7 +106,7 @@ impl<A: Width> Nodes<A> {
         self.held_at(node, place)
     }
 
-    /// The node that hangs in one which has nothing else: a step that a way can skip.
+    /// The only child of a node that has nothing else, and can therefore be skipped.
     #[inline]
     pub(super) fn only_below(&self, number: u32) -> Option<u32> {
         let node = self.node(number);
@@ -117,7 +114,7 @@ impl<A: Width> Nodes<A> {
         (node.starts == node.open && node.open.is_one()).then(|| self.link(node, place))
     }
 
-    /// A new node for a held block alone, in a free block of `length`. Its places are as long as the block.
+    /// Creates a node for a single allocated block, in a free block of `length`. Its places have the size of the block.
     pub(super) fn insert_held(&mut self, length: u8, block: Block<A>, allocation: u32) -> u32 {
         let node = Node::new(block.address, block.length, length);
         let number = self.all.insert(node);
@@ -125,8 +122,8 @@ impl<A: Width> Nodes<A> {
         number
     }
 
-    /// A new node in a block of `length`, for the one that is there and for a held block beside it; they share so
-    /// many bits. Slots below it fill its places: they are as long, or six bits longer, and so on.
+    /// Creates a node in a block of `length`, above an existing node and a new allocated block next to it. The child's
+    /// slot fills its place exactly, or is a multiple of six bits longer.
     pub(super) fn insert_above(
         &mut self,
         (length, below): (u8, u32),
@@ -147,7 +144,7 @@ impl<A: Width> Nodes<A> {
         number
     }
 
-    /// A free block of a node, as large as its places or larger, is held from now on.
+    /// Marks a free block, which covers one or more of the node's places, as allocated.
     #[inline]
     pub(super) fn allocation(&mut self, number: u32, block: Block<A>, allocation: u32) {
         let node = self.all.get_mut(number);
@@ -157,7 +154,7 @@ impl<A: Width> Nodes<A> {
         node.starts = node.starts.with(place);
     }
 
-    /// A held block of a node is free from now on; who held it. `None` where exactly that block is not held.
+    /// Frees an allocated block and returns its allocation id; `None` unless exactly that block is allocated.
     #[inline]
     pub(super) fn free(&mut self, number: u32, block: Block<A>) -> Option<u32> {
         let node = self.all.get_mut(number);
@@ -173,7 +170,7 @@ impl<A: Width> Nodes<A> {
         Some(allocation)
     }
 
-    /// Hangs a node in a free place of another one.
+    /// Links a child into a free place of a node.
     pub(super) fn hang(&mut self, above: u32, below: u32) {
         let slot = self.node(below).slot();
         let lengths = self.lengths_from(self.node(above).length(), below);
@@ -189,7 +186,7 @@ impl<A: Width> Nodes<A> {
         }
     }
 
-    /// Takes what hangs in the place of an address out of a node.
+    /// Unlinks the child at an address.
     pub(super) fn unhang(&mut self, above: u32, address: A) {
         let node = self.all.get_mut(above);
         let place = node.place(address);
@@ -201,7 +198,7 @@ impl<A: Width> Nodes<A> {
         node.roomy = node.roomy.without(place);
     }
 
-    /// Hangs a node in an open place of another one, in place of what was there; see [`Nodes::refresh`].
+    /// Replaces a child of a node; see [`Nodes::refresh`].
     pub(super) fn hang_instead(&mut self, above: u32, below: u32) {
         let address = self.node(below).slot().address;
         let node = self.all.get(above);
@@ -209,7 +206,7 @@ impl<A: Width> Nodes<A> {
         *self.links.get_mut(node.links, node.starts, place) = below;
     }
 
-    /// Brings what a node knows of one that hangs in it up to date; whether it did not know it already.
+    /// Updates a node's record of a child's free space, and returns whether it changed.
     #[inline]
     pub(super) fn refresh(&mut self, above: u32, below: u32) -> bool {
         let slot = self.node(below).slot();
@@ -232,17 +229,17 @@ impl<A: Width> Nodes<A> {
         roomy || was_roomy
     }
 
-    /// Takes a node out that has nothing any more.
+    /// Removes an empty node.
     pub(super) fn remove(&mut self, number: u32) {
         self.all.remove(number);
     }
 
-    /// How many nodes are in use, for an account of memory.
+    /// The number of nodes in use, for memory accounting.
     pub fn len(&self) -> usize {
         self.all.len()
     }
 
-    /// No trie of the family holds anything.
+    /// Whether all tries of the family are empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -6,22 +6,22 @@ use alloc::vec::Vec;
 
 use super::slots::Slots;
 
-/// Values of a chunk, a multiple of the longest run. Growth never moves what is there.
+/// Values per chunk, a multiple of the longest run. Growth never moves existing values.
 const CHUNK: usize = 4_096;
 const CHUNK_SHIFT: u32 = 12;
 const CHUNK_MASK: u32 = 4_095;
 
-/// The longest run has a value for each place, so that a change in a node which is mostly used moves none.
-/// Shorter ones have the values of the places that have one, in their order.
+/// The longest run has a value for every place, so changes in a nearly full node move nothing. Shorter runs store only
+/// the used places' values, in order.
 const LONGEST: u32 = 64;
 const LONGEST_POWER: usize = 6;
 
-/// Where a run is and how long: its start, which is a multiple of its length, and half its length.
+/// A run's position and length, packed as its start (a multiple of its length) plus half its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Run(u32);
 
 impl Run {
-    /// The run of no places.
+    /// The empty run.
     pub(super) const NONE: Self = Self(0);
 
     fn new(start: u32, length: u32) -> Self {
@@ -38,13 +38,13 @@ impl Run {
         self.0 & self.0.wrapping_sub(1)
     }
 
-    /// None for the run of no places.
+    /// The run's capacity; 0 for the empty run.
     #[inline]
     fn length(self) -> u32 {
         (self.0 ^ self.start()).wrapping_shl(1)
     }
 
-    /// Where the value of a place is.
+    /// The index of a place's value.
     #[inline]
     fn at(self, places: Slots, place: u8) -> u32 {
         let before = if self.is_longest() {
@@ -56,12 +56,11 @@ impl Run {
     }
 }
 
-/// Runs of 2, 4, 8, 16, 32 and 64 values. What was halved once is not joined again: each length keeps the room that it
-/// needed when it needed most.
+/// A pool of runs of 2, 4, 8, 16, 32 and 64 values. Split runs are never merged, so each size keeps its peak space.
 #[derive(Debug, Clone)]
 pub(super) struct Runs<T> {
     chunks: Vec<Box<[T; CHUNK]>>,
-    /// Where runs start that nobody uses, by the power of two of their length.
+    /// The starts of unused runs, by the base-2 logarithm of their length.
     vacant: [Vec<u32>; LONGEST_POWER + 1],
     /// One more than the last place that was ever in use.
     end: u32,
@@ -86,7 +85,7 @@ impl<T: Copy + Default> Runs<T> {
         *value.expect("a run has a value for each place")
     }
 
-    /// The same, to be changed.
+    /// The value of a place, for modification.
     #[inline]
     pub(super) fn get_mut(&mut self, run: Run, places: Slots, place: u8) -> &mut T {
         let (chunk, at) = split(run.at(places, place));
@@ -95,7 +94,7 @@ impl<T: Copy + Default> Runs<T> {
         value.expect("a run has a value for each place")
     }
 
-    /// Adds the value of a place that has none yet; the run that it is then.
+    /// Adds a value for a place that has none, and returns the possibly moved run.
     #[inline]
     pub(super) fn add(&mut self, run: Run, places: Slots, place: u8, value: T) -> Run {
         let mut run = run;
@@ -110,7 +109,7 @@ impl<T: Copy + Default> Runs<T> {
         run
     }
 
-    /// Takes the value of a place out; the run that it is then.
+    /// Removes a place's value, and returns the possibly moved run.
     #[inline]
     pub(super) fn take_out(&mut self, run: Run, places: Slots, place: u8) -> Run {
         if !run.is_longest() {
@@ -126,7 +125,7 @@ impl<T: Copy + Default> Runs<T> {
         run
     }
 
-    /// All room of a run, and where in it the value after those of some places is.
+    /// The run's whole storage, and the index after the values of the places in `before`.
     #[inline]
     fn all(&mut self, run: Run, before: Slots) -> (&mut [T], usize) {
         let (chunk, at) = split(run.start());
@@ -153,7 +152,7 @@ impl<T: Copy + Default> Runs<T> {
         new
     }
 
-    /// Where a run of 2^`power` values may start. Where none is vacant a longer one is halved.
+    /// Allocates a run of 2^`power` values, splitting a longer one if none is vacant.
     fn room(&mut self, power: usize) -> u32 {
         if let Some(start) = self.vacant.get_mut(power).and_then(Vec::pop) {
             return start;

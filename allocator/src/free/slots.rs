@@ -2,13 +2,13 @@
 
 use core::iter;
 
-/// How many bits of an address tell the place.
+/// The number of address bits that select a place.
 pub(super) const PLACE_BITS: u8 = 6;
 
-/// Holes of all sizes, as [`Slots::hole_sizes`] tells them.
+/// All sizes of holes, in the encoding of [`Slots::hole_sizes`].
 const ALL_SIZES: u8 = 63;
 
-/// Some of the places 0 to 63. The lowest place is the lowest bit.
+/// A set of the places 0 to 63. Place 0 is the lowest bit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Slots(u64);
 
@@ -48,19 +48,19 @@ impl Slots {
         Self(self.0 & !1_u64.wrapping_shl(u32::from(place)))
     }
 
-    /// Those that are in either.
+    /// The union.
     #[inline]
     pub(super) fn or(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Those that are in both.
+    /// The intersection.
     #[inline]
     pub(super) fn within(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
-    /// Those that are not in the other.
+    /// The difference.
     #[inline]
     pub(super) fn outside(self, other: Self) -> Self {
         Self(self.0 & !other.0)
@@ -73,7 +73,7 @@ impl Slots {
         Self(self.0 & lower)
     }
 
-    /// The highest that is no higher than a place.
+    /// The highest member at or below a place.
     #[inline]
     pub(super) fn highest_to(self, place: u8) -> Option<u8> {
         let lower = u64::MAX.wrapping_shr(63_u32.wrapping_sub(u32::from(place)));
@@ -86,7 +86,7 @@ impl Slots {
         self.0 == 0
     }
 
-    /// There is exactly one.
+    /// Whether the set has exactly one member.
     #[inline]
     pub(super) fn is_one(self) -> bool {
         self.0.is_power_of_two()
@@ -104,14 +104,14 @@ impl Slots {
         place.filter(|_| self.0 != 0)
     }
 
-    /// How many there are side by side right after a place.
+    /// The number of consecutive members directly after a place.
     #[inline]
     pub(super) fn count_after(self, place: u8) -> u32 {
         let after = self.0.wrapping_shr(u32::from(place)).wrapping_shr(1);
         after.trailing_ones()
     }
 
-    /// Each of them, the lowest first.
+    /// Iterates over the members, lowest first.
     #[inline]
     pub(super) fn each(self) -> impl Iterator<Item = u8> {
         let mut left = self;
@@ -122,7 +122,7 @@ impl Slots {
         })
     }
 
-    /// Where some place is used: the power of two of the maximal hole that contains a free place.
+    /// The base-2 logarithm of the size of the maximal hole around a free place. At least one place must be used.
     #[inline]
     pub(super) fn hole_around(self, place: u8) -> u8 {
         let mut power = 0_u8;
@@ -136,7 +136,7 @@ impl Slots {
         power
     }
 
-    /// Where some place is used: the first places of the maximal holes, for one size after the other.
+    /// The first places of the maximal holes, for each size in turn. At least one place must be used.
     #[inline]
     fn holes(self) -> impl Iterator<Item = u64> {
         let (mut free, mut size) = (!self.0, 1_u32);
@@ -149,7 +149,7 @@ impl Slots {
         })
     }
 
-    /// Where some place is used: the sizes of the maximal holes. Bit *n* stands for 2^*n* places.
+    /// The sizes of the maximal holes, with bit *n* for 2^*n* places. At least one place must be used.
     #[inline]
     pub(super) fn hole_sizes(self) -> u8 {
         let holes = self.holes().zip(0_u32..);
@@ -158,7 +158,7 @@ impl Slots {
         })
     }
 
-    /// Where some place is used: the first places of the maximal holes of some sizes.
+    /// The first places of the maximal holes of these sizes. At least one place must be used.
     #[inline]
     pub(super) fn hole_starts(self, sizes: u8) -> Self {
         let holes = self.holes().zip(0_u32..);

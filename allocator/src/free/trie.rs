@@ -8,33 +8,33 @@ use crate::types::Count;
 use super::nodes::Nodes;
 use super::width::{Block, Width};
 
-/// Why a block cannot be taken.
+/// Why a block cannot be allocated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused<A> {
     /// It does not lie in the CIDR.
     Outside,
-    /// This block, the first one by address, stands in the way.
+    /// It overlaps an allocated block; this is the first one by address.
     Taken {
-        /// The held block.
+        /// The allocated block.
         block: Block<A>,
-        /// Who holds it.
+        /// Its allocation id.
         allocation: u32,
     },
 }
 
-/// The held and free blocks of one CIDR.
+/// The allocated and free blocks of one CIDR.
 #[derive(Debug, Clone)]
 pub struct Trie<A: Width> {
     pub(super) cidr: Block<A>,
-    /// The number of its top node; `None` when nothing is held.
+    /// The index of its root node; `None` if nothing is allocated.
     pub(super) top: Option<u32>,
-    /// How many maximal free blocks there are, by length from that of the CIDR on. There are never
-    /// more of one length than held blocks, so 32 bits are enough.
+    /// The number of maximal free blocks of each length, starting at the CIDR's own. None exceeds the number of
+    /// allocations, so 32 bits suffice.
     counts: Vec<u32>,
 }
 
 impl<A: Width> Trie<A> {
-    /// A CIDR of which nothing is held.
+    /// An empty trie for a CIDR.
     pub fn new(cidr: Block<A>) -> Self {
         let mut counts = no_counts(cidr);
         counts.iter_mut().take(1).for_each(|count| *count = 1);
@@ -50,12 +50,12 @@ impl<A: Width> Trie<A> {
         self.cidr
     }
 
-    /// Nothing is held.
+    /// Whether nothing is allocated.
     pub fn is_empty(&self) -> bool {
         self.top.is_none()
     }
 
-    /// Takes a free block.
+    /// Allocates a free block.
     ///
     /// # Errors
     /// [`Refused`], and nothing has changed.
@@ -86,7 +86,7 @@ impl<A: Width> Trie<A> {
         self.take_beside(nodes, number, (block, allocation))
     }
 
-    /// Takes a block in the slot of the node at which the way to it ends.
+    /// Allocates a block inside the slot of the node at which its path ends.
     fn take_inside(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -116,7 +116,7 @@ impl<A: Width> Trie<A> {
         Ok(())
     }
 
-    /// Takes a block that lies in the place where a node hangs, but not in the slot of that.
+    /// Allocates a block that lies in a child's place, but outside that child's slot.
     fn take_beside(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -137,7 +137,7 @@ impl<A: Width> Trie<A> {
         Ok(())
     }
 
-    /// Goes to where the way to a block ends, and keeps the nodes above.
+    /// Descends to the end of the path to a block, and records the ancestors.
     fn go(nodes: &mut Nodes<A>, top: u32, block: Block<A>) -> u32 {
         nodes.way.clear();
         let mut number = top;
@@ -148,7 +148,7 @@ impl<A: Width> Trie<A> {
         number
     }
 
-    /// Gives a held block back; `None` where exactly that block is not held.
+    /// Frees an allocated block; `None` unless exactly that block is allocated.
     pub fn give(&mut self, nodes: &mut Nodes<A>, block: Block<A>) -> Option<u32> {
         let top = self.top.filter(|_| self.cidr.contains(block))?;
         let mut number = Self::go(nodes, top, block);
@@ -182,7 +182,7 @@ impl<A: Width> Trie<A> {
         Some(allocation)
     }
 
-    /// Hangs a node where the way ends, in place of what was there.
+    /// Replaces the node at the end of the path.
     fn hang_instead(&mut self, nodes: &mut Nodes<A>, number: u32) {
         match nodes.way.last() {
             Some(above) => nodes.hang_instead(*above, number),
@@ -191,7 +191,7 @@ impl<A: Width> Trie<A> {
         Self::refresh(nodes, number);
     }
 
-    /// Tells the nodes above one at which the way ends what is free in it, upwards until one knows it already.
+    /// Propagates a node's free space to its ancestors, until one is unchanged.
     fn refresh(nodes: &mut Nodes<A>, number: u32) {
         let mut below = number;
         while let Some(above) = nodes.way.pop()
@@ -201,7 +201,7 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// A block of `length` was cut out of a maximal free block of `whole`: its siblings remain.
+    /// Updates the counts after a block of `length` was split off a maximal free block of `whole`.
     pub(super) fn counts_split(&mut self, whole: u8, length: u8) {
         let mut counts = self.counts_of(whole, length);
         if let Some(count) = counts.next() {
@@ -216,7 +216,7 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// A block of `length` went back and completes a maximal free block of `whole`.
+    /// Updates the counts after a freed block of `length` merged into a maximal free block of `whole`.
     pub(super) fn counts_merge(&mut self, whole: u8, length: u8) {
         let mut counts = self.counts_of(whole, length);
         if let Some(count) = counts.next() {
@@ -247,7 +247,7 @@ impl<A: Width> Trie<A> {
             .unwrap_or(0)
     }
 
-    /// How many blocks of `length` could be taken one after the other.
+    /// How many more blocks of `length` could be allocated.
     pub fn available(&self, length: u8) -> Count {
         if length > A::BITS {
             return Count::ZERO;
@@ -270,7 +270,7 @@ impl<A: Width> Trie<A> {
             .map(|(length, _)| length)
     }
 
-    /// Recomputes what is kept, the slow way.
+    /// Recomputes the derived data and compares it.
     ///
     /// # Errors
     /// The number of the invariant (see [`super`]) that does not hold.

@@ -20,21 +20,21 @@ pub trait Width:
     /// The same number without alignment, so that nodes are small.
     type Packed: Copy + Debug + Default;
 
-    /// Into its form in a node.
+    /// Converts to the packed form.
     fn pack(self) -> Self::Packed;
-    /// From its form in a node.
+    /// Converts from the packed form.
     fn unpack(packed: Self::Packed) -> Self;
-    /// The highest `length` bits set; all of them where `length` is above the width.
+    /// A mask of the highest `length` bits; all bits if `length` exceeds the width.
     fn netmask(length: u8) -> Self;
-    /// The bit that a block of `length` decides, which stands for that length in a set; none for 0.
+    /// The last prefix bit of a block of `length`, which represents that length in a set; zero for length 0.
     fn bit(length: u8) -> Self;
     /// How many of the highest bits are zero.
     fn high_zeros(self) -> u8;
     /// How many of the lowest bits are zero.
     fn low_zeros(self) -> u8;
-    /// The six bits that end with the one which a block of `length` decides, as a number; `length` is not 0.
+    /// The last six prefix bits of a block of `length`, as a number. `length` must not be 0.
     fn six_bits(self, length: u8) -> u8;
-    /// A number below 64 in the place of those bits, and no other bit.
+    /// The inverse of `six_bits`, with all other bits zero.
     fn from_six_bits(six: u8, length: u8) -> Self;
     /// The next number; `None` after the last.
     fn next(self) -> Option<Self>;
@@ -129,19 +129,19 @@ impl<A: Width> Block<A> {
         self.address | !A::netmask(self.length)
     }
 
-    /// `other` lies in this block or is this block.
+    /// Whether this block contains or equals `other`.
     #[inline]
     pub fn contains(self, other: Self) -> bool {
         self.length <= other.length && (self.address ^ other.address).high_zeros() >= self.length
     }
 
-    /// The two have an address in common.
+    /// Whether the blocks overlap.
     #[inline]
     pub fn overlaps(self, other: Self) -> bool {
         self.contains(other) || other.contains(self)
     }
 
-    /// The other half of the block of one bit less; for length 0 the block itself.
+    /// The other half of the parent block; for length 0, the block itself.
     #[inline]
     #[must_use]
     pub fn sibling(self) -> Self {

@@ -9,23 +9,23 @@ use crate::types::{ClaimLifecycle, Name, Owner, Phase, PoolSelector, Prefix, Pur
 
 use super::{Kept, Lease, Lifecycle, PackedLabels, PoolId, TenantId};
 
-/// A block that is held from a pool. There may be millions: what few of them have is behind a pointer.
+/// An allocated block. There can be millions, so rarely used fields are behind pointers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Allocation {
     pub(crate) block: Prefix,
     pub(crate) phase: Phase,
-    /// The same block came back to the same holder.
+    /// Whether the holder got its previous block back during the grace period.
     pub(crate) returned: bool,
     pub(crate) pool: PoolId,
     pub(crate) generation: u64,
     /// Revision of the last change.
     pub(crate) revision: u64,
-    /// Wall time at which this generation was given.
+    /// Wall time at which this generation was allocated.
     pub(crate) allocated_at_ms: u64,
     pub(crate) holder: Holder,
 }
 
-/// By whom or what a block is held.
+/// The holder of an allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Holder {
     Claim(Claim),
@@ -41,45 +41,45 @@ pub(crate) struct Claim {
     pub(crate) asked: Requested,
     pub(crate) name: Name,
     pub(crate) extras: Option<Arc<Extras>>,
-    /// What not every claim has of a life; `None` for one that has nothing of it.
+    /// The optional lifecycle fields; `None` if the claim uses none of them.
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
 }
 
-/// How a claim was asked for, as far as its block does not tell it; repeats are compared with it.
+/// The parts of a claim's request that cannot be derived from its block. Retries are compared with them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Requested {
     pub(crate) prefix_length: Option<u8>,
-    /// Exactly this block was asked for.
+    /// The request named exactly this block.
     pub(crate) cidr: bool,
-    /// The family was stated.
+    /// The request specified the family.
     pub(crate) family: bool,
-    /// It withholds its block.
+    /// The claim is a reservation.
     pub(crate) reservation: bool,
 }
 
-/// What not every claim has.
+/// Optional fields of a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extras {
     pub(crate) owner: Option<Owner>,
-    /// Where the block was to lie.
+    /// The ranges in which the block had to lie.
     pub(crate) within: Box<[Range]>,
-    /// By what its pool was found.
+    /// The selector that chose its pool.
     pub(crate) selector: Option<Box<PoolSelector>>,
     pub(crate) labels: PackedLabels,
     pub(crate) annotations: PackedLabels,
     pub(crate) description: Box<str>,
 }
 
-/// What a range counts: two addresses of the larger family.
+/// The size counted for a range: two IPv6 addresses.
 const RANGE_BYTES: usize = 32;
 
 impl Allocation {
-    /// The pool itself withholds the block, not a claim.
+    /// Whether the pool itself reserved the block, not a claim.
     pub(crate) fn is_own_reservation(&self) -> bool {
         matches!(self.holder, Holder::Reservation { .. })
     }
 
-    /// The pool's policy says whether the hold would be allowed: not of what is withheld.
+    /// Whether the pool's policy applies to this allocation. Reservations are exempt.
     pub(crate) fn obeys_policy(&self) -> bool {
         self.purpose() != Purpose::Reservation
     }
@@ -92,7 +92,7 @@ impl Allocation {
         }
     }
 
-    /// The claim that holds the block, or for which it is kept.
+    /// The claim that holds the block, or that held it before the grace period.
     pub(crate) fn claim(&self) -> Option<&Claim> {
         match &self.holder {
             Holder::Claim(claim) => Some(claim),
@@ -102,24 +102,24 @@ impl Allocation {
 }
 
 impl Allocation {
-    /// What keeps the block for the holder that left; `None` while it is held.
+    /// The grace period, if the block was released; `None` while it is held.
     pub(crate) fn kept(&self) -> Option<&Kept> {
         self.lifecycle()?.kept.as_ref()
     }
 
-    /// Lease, confirmation and the like, of a claim that has such.
+    /// The claim's optional lifecycle fields.
     pub(crate) fn lifecycle(&self) -> Option<&Lifecycle> {
         self.claim()?.lifecycle.as_deref()
     }
 
-    /// Revision at which this generation was given.
+    /// The revision at which this generation was allocated.
     pub(crate) fn given_revision(&self) -> u64 {
         self.lifecycle()
             .and_then(|lifecycle| lifecycle.given_revision)
             .unwrap_or(self.revision)
     }
 
-    /// The life of a claim's hold that is about to change, which remembers when it was given.
+    /// A copy of the lifecycle fields for modification, with the original revision of the allocation preserved in it.
     pub(crate) fn lifecycle_to_change(&self) -> Lifecycle {
         let lifecycle = self.lifecycle();
         Lifecycle {
@@ -133,7 +133,7 @@ impl Allocation {
         self.claim()?.lifecycle.as_ref()?.lease.as_ref()
     }
 
-    /// When, by the log's clock, the lease or the grace is over; `None` for what has no end.
+    /// When the lease or grace period ends, by the log clock; `None` if it has no deadline.
     pub(crate) fn end_ms(&self) -> Option<u64> {
         match self.kept() {
             Some(kept) => kept.reclaim_ms,
@@ -141,8 +141,7 @@ impl Allocation {
         }
     }
 
-    /// When, by the log's clock, something is to be done about the hold: its end, or before it the
-    /// announcement.
+    /// The next deadline by the log clock: the expiry warning, or the end of the lease or grace period.
     pub(crate) fn due_ms(&self) -> Option<u64> {
         match (self.kept(), self.lease()) {
             (None, Some(lease)) if lease.told_at_ms.is_none() => Some(lease.tell_ms()),
@@ -152,7 +151,7 @@ impl Allocation {
 }
 
 impl Claim {
-    /// By what its pool was found, where it named none.
+    /// The selector that chose its pool, if it named none.
     pub(crate) fn selector(&self) -> Option<&PoolSelector> {
         self.extras.as_ref()?.selector.as_deref()
     }
@@ -165,7 +164,7 @@ impl Claim {
         self.extras.as_ref()?.owner.as_ref()
     }
 
-    /// What the claim stated of its life.
+    /// The lifecycle settings that the claim requested.
     pub(crate) fn lifecycle_asked(&self) -> ClaimLifecycle {
         self.lifecycle
             .as_ref()
@@ -178,7 +177,7 @@ impl Claim {
 }
 
 impl Extras {
-    /// Bytes of its texts, ranges and selector.
+    /// The total size of its strings, ranges and selector, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         let owner = self.owner.as_ref().map_or(0, |owner| owner.as_str().len());
         [

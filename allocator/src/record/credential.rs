@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::CredentialSpec;
 
-/// A pass as it was asked for, and what became of it.
+/// A credential's specification and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Credential {
     pub(crate) spec: Arc<CredentialSpec>,
-    /// Serial numbers of the tenants of its grants, in their order; 0 where one is for all. A tenant that is made anew under a name is
-    /// another one.
+    /// The serial number of each grant's tenant; 0 for a grant in all tenants. A tenant that is recreated under the
+    /// same name has a new serial number, and so does not inherit the grant.
     pub(crate) tenants: Box<[u64]>,
-    /// A number that no other pass ever had or gets.
+    /// A unique number that is never reused.
     pub(crate) serial: u64,
     pub(crate) revision: u64,
     pub(crate) created_at_ms: u64,

@@ -8,7 +8,7 @@ use crate::types::{Address, EndReason, FreedBy, Name, Prefix};
 
 use super::{Extras, Lifecycle, Requested, TextId};
 
-/// A holding as it last was. It stands on its own: pool and tenant may be gone.
+/// The final state of an allocation. It is self-contained, because its pool and tenant may be deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ended {
     pub(crate) block: Prefix,
@@ -17,20 +17,20 @@ pub(crate) struct Ended {
     pub(crate) gateway: Option<Address>,
     pub(crate) returned: bool,
     pub(crate) generation: u64,
-    /// Revision at which it ended: was released, or its lease was over.
+    /// The revision at which it was released or expired.
     pub(crate) revision: u64,
-    /// Revision at which its block was free or another's: later, where a grace kept it.
+    /// The revision at which its block became free or was reallocated, which is later if it had a grace period.
     pub(crate) gone: u64,
-    /// Why it ended, and by what a grace did.
+    /// Why it ended.
     pub(crate) reason: EndReason,
     pub(crate) freed: Option<FreedBy>,
     pub(crate) allocated_at_ms: u64,
     /// Wall time of the end.
     pub(crate) until_ms: u64,
-    /// Number of the holder's tenant that is never given again, and its name.
+    /// The serial number of the holder's tenant, which is never reused.
     pub(crate) tenant_serial: u64,
     pub(crate) tenant: TextId,
-    /// The pool that it was held from, and the routing domain in which that lay.
+    /// The tenant of its pool.
     pub(crate) pool_tenant: TextId,
     pub(crate) pool: TextId,
     pub(crate) space: TextId,
@@ -61,7 +61,7 @@ impl Ended {
         }
     }
 
-    /// The texts that it refers to.
+    /// The interned strings that it refers to.
     pub(crate) fn texts(&self) -> [TextId; 4] {
         [self.tenant, self.pool_tenant, self.pool, self.space]
     }
@@ -75,7 +75,7 @@ impl Ended {
         }
     }
 
-    /// Lease, confirmation and the like, of a claim that had such.
+    /// The claim's optional lifecycle fields.
     pub(crate) fn lifecycle(&self) -> Option<&Lifecycle> {
         match &self.holder {
             EndedHolder::Claim { lifecycle, .. } => lifecycle.as_deref(),
@@ -83,8 +83,8 @@ impl Ended {
         }
     }
 
-    /// What it counts against the bound on bytes: a fixed part and its texts, so that the count is
-    /// the same on every platform.
+    /// The size counted against the history's byte limit: a constant plus its strings, so it is the same on every
+    /// platform.
     pub(crate) fn weight(&self) -> u64 {
         let extras = self.extras().map_or(0, Extras::bytes);
         let lifecycle = if self.lifecycle().is_some() { 128 } else { 0 };

@@ -5,35 +5,35 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Instant;
 use crate::types::{EventId, EventKind};
 
-/// Number of an interned text; `None` is the empty text.
+/// The id of an interned string; `None` is the empty string.
 pub(crate) type TextId = Option<core::num::NonZeroU32>;
 
-/// One event. Names are interned; the holding is found by its generation, alive or ended.
+/// One event. Names are interned, and its allocation, active or ended, is found by generation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) revision: u64,
-    /// Wall time, for people.
+    /// Wall time, for display.
     pub(crate) at_ms: u64,
-    /// The log's clock, for the age.
+    /// The log clock, which determines the event's age.
     pub(crate) now_ms: u64,
-    /// The holding; 0 where the event concerns none.
+    /// The generation of the affected allocation; 0 if there is none.
     pub(crate) generation: u64,
     pub(crate) tenant: TextId,
     pub(crate) pool: TextId,
     pub(crate) actor: TextId,
     pub(crate) source: TextId,
     pub(crate) ordinal: u32,
-    /// The low half of the last generation that was given by then.
+    /// The low 32 bits of the generation counter at that time.
     pub(crate) given: u32,
-    /// The holding's record while it is held; vacant or another's afterwards.
+    /// The id of the allocation's record. After the allocation ends, the id may be vacant or reused.
     pub(crate) allocation: u32,
     pub(crate) kind: EventKind,
-    /// A holding is gone with it: the record of how it last was is kept as long as the event. The
-    /// holding is that of the event, but for `Returned`: there it is the one before.
+    /// Whether the event removed an allocation, whose history record is then retained as long as the event. For
+    /// `Returned` this is the previous allocation; otherwise it is the event's own.
     pub(crate) ends: bool,
 }
 
-/// What an event counts against the bound on bytes.
+/// The size counted for an event against the history's byte limit.
 pub(crate) const EVENT_WEIGHT: u64 = 64;
 
 impl Event {
@@ -52,13 +52,13 @@ impl Event {
         }
     }
 
-    /// The texts that it refers to.
+    /// The interned strings that it refers to.
     pub(crate) fn texts(&self) -> [TextId; 4] {
         [self.tenant, self.pool, self.actor, self.source]
     }
 }
 
-/// The low half of a counter, as events keep it.
+/// The low 32 bits of a counter, as events store it.
 pub(crate) fn low_half(counter: u64) -> u32 {
     u32::try_from(counter & u64::from(u32::MAX)).unwrap_or(0)
 }

@@ -16,8 +16,8 @@ use super::{
     ScopeRecord, Suspect, Tenant,
 };
 
-/// An allocation counts at least this much. A plain claim takes less, but a confirmation, a renewal or a release into a grace
-/// period adds [`LIFE`], and a full cluster does not refuse those.
+/// The minimum size counted for an allocation. A plain claim needs less, but a confirmation, a renewal or a release
+/// into a grace period adds [`LIFE`], and a full cluster does not reject those.
 const HOLD_MIN: u64 = 256;
 /// A lease, a confirmation or a grace period.
 const LIFE: u64 = 208;
@@ -211,7 +211,7 @@ fn packed(labels: &PackedLabels) -> u64 {
     sum([block(labels.bytes()), block(labels.len().saturating_mul(8))])
 }
 
-/// Labels in a `BTreeMap`, whose first node has room for eleven.
+/// Labels in a `BTreeMap`, whose first node has capacity for eleven.
 fn map(labels: &Labels) -> u64 {
     if labels.is_empty() {
         return 0;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::Labels;
 
-/// Labels as one text: key, value, key, value, in order of the keys, with the end of each.
+/// Labels as one string (key, value, key, value, sorted by key), with the end offset of each part.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PackedLabels {
     text: Box<str>,

@@ -7,52 +7,51 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::ClaimLifecycle;
 
-/// Shortest and longest time before its end at which a lease is told to be expiring.
+/// The minimum and maximum time before expiry at which a lease is announced as expiring.
 const TELL_BEFORE_MS: (u64, u64) = (1_000, 3_600_000);
 
-/// See the module.
+/// The optional lifecycle fields of a claim's allocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lifecycle {
-    /// As the claim stated it, or as it was last renewed.
+    /// The settings that the claim requested, as updated by the last renewal.
     pub(crate) asked: ClaimLifecycle,
     pub(crate) lease: Option<Lease>,
     pub(crate) in_use_at_ms: Option<u64>,
-    /// The revision of the same moment.
+    /// The revision of the confirmation.
     pub(crate) in_use_revision: Option<u64>,
-    /// The block came back to its holder.
+    /// Set if the holder got its previous block back.
     pub(crate) returned: Option<Past>,
-    /// The holder left, and the block is kept for it.
+    /// Set if the claim was released and the block is in its grace period.
     pub(crate) kept: Option<Kept>,
-    /// Revision at which the holding began, once its hold has changed since; before, it is that of the
-    /// hold.
+    /// The revision at which the allocation began, once its record has changed. Until then it is the record's revision.
     pub(crate) given_revision: Option<u64>,
 }
 
-/// A time limit.
+/// A lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lease {
     pub(crate) ttl_seconds: u32,
     pub(crate) expires_ms: u64,
-    /// When its coming end was told.
+    /// When it was announced as expiring soon.
     pub(crate) told_at_ms: Option<u64>,
 }
 
-/// What was before a return.
+/// The times of the earlier allocation of a returned block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Past {
     pub(crate) first_allocated_at_ms: u64,
     pub(crate) released_at_ms: u64,
 }
 
-/// A grace.
+/// A grace period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Kept {
     pub(crate) released_at_ms: u64,
-    /// Its lease was over; else it was released.
+    /// Whether the lease expired, as opposed to an explicit release.
     pub(crate) expired: bool,
-    /// `None`: until an operator reclaims it.
+    /// When the period ends; `None` if an operator must reclaim the block.
     pub(crate) reclaim_ms: Option<u64>,
-    /// Grows with each release: which was the last.
+    /// Increases with each release, to identify the latest one.
     pub(crate) serial: u64,
 }
 
@@ -66,7 +65,7 @@ impl Lease {
         }
     }
 
-    /// When its coming end is to be told: a tenth of the lease before it, 1 s to 1 h.
+    /// When to announce the expiry: a tenth of the lease in advance, clamped to between 1 s and 1 h.
     pub(crate) fn tell_ms(&self) -> u64 {
         let (least, most) = TELL_BEFORE_MS;
         let before = ms(self.ttl_seconds)
@@ -78,13 +77,13 @@ impl Lease {
 }
 
 impl Lifecycle {
-    /// Its use was confirmed at or before a revision.
+    /// Whether its use was confirmed at or before a revision.
     pub(crate) fn used_by(&self, revision: u64) -> bool {
         self.in_use_revision.is_some_and(|since| since <= revision)
     }
 }
 
-/// Seconds in milliseconds.
+/// Converts seconds to milliseconds.
 pub(crate) fn ms(seconds: u32) -> u64 {
     u64::from(seconds).saturating_mul(1_000)
 }

@@ -9,32 +9,32 @@ use crate::clock::{Clock, Correction};
 use crate::rules;
 use crate::types::{Activated, EventId, MemoryBudget, Restore, Settings, TokenHash};
 
-/// What there is once.
+/// The state's metadata, of which there is one record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meta {
     /// The active version of formats and rules.
     pub(crate) version: u32,
     pub(crate) cluster_id: Option<u128>,
-    /// Grows by one for each command that changed something.
+    /// Increases by one for each command that changed something.
     pub(crate) revision: u64,
-    /// The last generation given.
+    /// The last generation issued.
     pub(crate) generation: u64,
     /// The last serial number of a tenant.
     pub(crate) serial: u64,
     pub(crate) clock: Clock,
     pub(crate) bounds: EventBounds,
-    /// Numbers of the oldest event and of the next one.
+    /// The sequence numbers of the oldest event and of the next one.
     pub(crate) events: (u64, u64),
-    /// The same for ended holdings.
+    /// The sequence numbers of the oldest ended allocation and of the next one.
     pub(crate) ended: (u64, u64),
     /// The newest event that was dropped.
     pub(crate) dropped: Option<EventId>,
     /// Wall time of that event.
     pub(crate) dropped_at_ms: u64,
-    /// When the active version was switched on; `None` for the first.
+    /// When the active version was activated; `None` for the first version.
     #[serde(with = "crate::versioned::v2")]
     pub(crate) activated: Option<Activated>,
-    /// The revision since which only those are let in who have a pass.
+    /// The revision at which access control was enabled.
     #[serde(with = "crate::versioned::v3")]
     pub(crate) access_since: Option<u64>,
     /// The latest restores, oldest first.
@@ -54,17 +54,17 @@ pub(crate) struct Meta {
     pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
 }
 
-/// How far back events reach: whichever is passed first.
+/// The limits on event retention. Events are dropped as soon as any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventBounds {
-    /// By the log's clock.
+    /// The maximum age, by the log clock.
     pub(crate) age_ms: u64,
     pub(crate) count: u64,
     pub(crate) bytes: u64,
 }
 
 impl Meta {
-    /// Those of an empty state.
+    /// The metadata of an empty state.
     pub(crate) fn new() -> Self {
         let settings = Settings::default();
         Self {

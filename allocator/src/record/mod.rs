@@ -28,18 +28,18 @@ pub(crate) use pool::{Closure, Content, Pool, PoolBlock};
 pub(crate) use suspect::{ScopeRecord, Suspect};
 pub(crate) use tenant::Tenant;
 
-/// Number of a tenant's record.
+/// The id of a tenant's record.
 pub(crate) type TenantId = u32;
-/// Number of a pool's record.
+/// The id of a pool's record.
 pub(crate) type PoolId = u32;
-/// Number of a hold's record.
+/// The id of an allocation's record.
 pub(crate) type AllocationId = u32;
-/// Number of the record of a scope of live sets.
+/// The id of a reconciliation scope's record.
 pub(crate) type ScopeId = u32;
-/// Number of a suspect's record.
+/// The id of a suspect's record.
 pub(crate) type SuspectId = u32;
 
-/// Number of the record of a token or binding.
+/// The id of a token's or binding's record.
 pub(crate) type CredentialId = u32;
 
 /// The numbers of the tables, in pages and in the digest.

@@ -10,7 +10,7 @@ use crate::types::{Address, Family, Gateway, Name, PoolSpec, Prefix};
 
 use super::{AllocationId, PoolId, TenantId, TextId, ms};
 
-/// A pool as it was asked for, and what that came to.
+/// A pool's specification and the values resolved from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pool {
     pub(crate) spec: Arc<PoolSpec>,
@@ -19,16 +19,16 @@ pub(crate) struct Pool {
     pub(crate) text: TextId,
     pub(crate) space: Name,
     pub(crate) family: Family,
-    /// The pool that a child is carved from, and the hold of it there.
+    /// For a child pool, its parent and its allocation in that parent.
     pub(crate) parent: Option<(PoolId, AllocationId)>,
-    /// 1 for a root.
+    /// The nesting depth; 1 for a root.
     pub(crate) depth: u8,
-    /// In the order in which they were stated.
+    /// Its CIDRs, in the order in which they were specified.
     pub(crate) blocks: Vec<PoolBlock>,
     pub(crate) min_prefix_length: u8,
     pub(crate) max_prefix_length: u8,
     pub(crate) default_prefix_length: Option<u8>,
-    /// Wall time since which nothing new is handed out.
+    /// Wall time since which the pool has been draining.
     pub(crate) draining_since_ms: Option<u64>,
     pub(crate) revision: u64,
     pub(crate) created_revision: u64,
@@ -46,35 +46,36 @@ pub(crate) enum Closure {
     Never,
     /// It is closed, since that wall time.
     Closed { since_ms: u64 },
-    /// It was opened at that time of the log's clock.
+    /// It was reopened at that time of the log clock.
     Reopened { at_ms: u64 },
 }
 
-/// One block of a pool, and what its holders configure.
+/// One CIDR of a pool, with the subnet and gateway for its holders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PoolBlock {
     pub(crate) cidr: Prefix,
     pub(crate) subnet: Prefix,
-    /// The subnet was stated (here or above): a flat network, whose subnet the children share.
+    /// Whether this pool or an ancestor specified the subnet. That makes it a flat network, whose child pools share the
+    /// subnet.
     pub(crate) flat: bool,
-    /// The gateway as stated here or above.
+    /// The gateway setting of this pool or an ancestor.
     pub(crate) rule: Option<Gateway>,
-    /// The gateway in the subnet.
+    /// The resolved gateway address.
     pub(crate) gateway: Option<Address>,
 }
 
-/// What changes in a pool with each claim: kept apart from the rest, which may be large.
+/// The fields of a pool that change with each claim. They are separate from the pool's record, which can be large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Content {
-    /// Revision of the last change of what the pool holds.
+    /// The revision of the last change to the pool's allocations.
     pub(crate) revision: u64,
-    /// Wall time since which it has had no room; `None` while it has.
+    /// Wall time since which the pool has been exhausted; `None` if it is not.
     pub(crate) exhausted_since_ms: Option<u64>,
-    /// Wall time since which some holders are out of policy; `None` while none is.
+    /// Wall time since which allocations have violated the pool's policy; `None` if none does.
     pub(crate) out_of_policy_since_ms: Option<u64>,
-    /// Of a pool with `NextFit`: the last address of the block that was handed out last.
+    /// For `NextFit`: the last address of the most recently allocated block.
     pub(crate) cursor: Option<Address>,
-    /// By the log's clock, since when it has held nothing; only of a pool that goes back then.
+    /// Since when the pool has been empty, by the log clock. Set only for a pool that is deleted when it stays empty.
     #[serde(with = "crate::versioned::v3")]
     pub(crate) empty_since_ms: Option<u64>,
 }
@@ -96,19 +97,19 @@ impl Pool {
         self.draining_since_ms.or(self.closed_since_ms())
     }
 
-    /// It is a block that a host has of its parent (`nodeBlock`).
+    /// Whether this is a host's block of its parent pool (`nodeBlock`).
     pub(crate) fn is_host_block(&self) -> bool {
         self.spec.owner.is_some() && self.spec.keep_empty_seconds.is_some()
     }
 
-    /// When it goes back to its parent, if nothing comes into it.
+    /// When the pool will be deleted and its block returned to the parent, if it stays empty.
     pub(crate) fn goes_back_ms(&self, content: Option<&Content>) -> Option<u64> {
         let since_ms = content?.empty_since_ms.filter(|_| !self.is_closed())?;
         let keep = self.spec.keep_empty_seconds?;
         Some(since_ms.saturating_add(ms(keep)))
     }
 
-    /// The block of the pool that contains a block.
+    /// The pool's CIDR that contains the prefix.
     pub(crate) fn block_of(&self, prefix: Prefix) -> Option<&PoolBlock> {
         self.blocks.iter().find(|block| block.cidr.contains(prefix))
     }

@@ -8,27 +8,27 @@ use crate::types::SuspectHolder;
 
 use super::{ScopeId, TenantId};
 
-/// The scope of live sets.
+/// A scope of reconciliation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ScopeRecord {
     pub(crate) tenant: TenantId,
-    /// What it is, in one form.
+    /// The scope in canonical form.
     pub(crate) key: Box<str>,
     /// The last epoch that was accepted.
     pub(crate) epoch: u64,
-    /// When that was, by the log's clock.
+    /// When that epoch was accepted, by the log clock.
     pub(crate) seen_ms: u64,
 }
 
-/// A holder in a scope that is not there.
+/// A holder that the live sets of its scope did not list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Suspect {
     pub(crate) scope: ScopeId,
     pub(crate) holder: SuspectHolder,
-    /// When it was seen first, by the log's clock.
+    /// When it was first found absent, by the log clock.
     pub(crate) first_ms: u64,
-    /// The revision at which it was seen first: what it did later begins it anew.
+    /// The revision at which it was first found absent. Later activity restarts the suspicion.
     pub(crate) first_revision: u64,
-    /// In how many calls it was seen.
+    /// The number of calls that found it absent.
     pub(crate) sightings: u32,
 }

@@ -9,11 +9,11 @@ use crate::types::{HostReport, Name, TenantSpec};
 
 use super::TextId;
 
-/// A tenant as it was asked for, and when.
+/// A tenant's specification and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tenant {
     pub(crate) spec: Arc<TenantSpec>,
-    /// A number that no other tenant ever had or gets.
+    /// A unique number that is never reused.
     pub(crate) serial: u64,
     /// Its name, interned for its events.
     pub(crate) text: TextId,

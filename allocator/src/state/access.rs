@@ -24,29 +24,29 @@ use super::State;
 use super::store::{Actor, Happened};
 use super::validation::number_check;
 
-/// Name of the token with which access control begins.
+/// The name of the first admin token.
 const FIRST_TOKEN: &str = "bootstrap";
 /// How many recovery tokens are remembered as used.
 const RECOVERY_TOKENS_MAX: usize = 64;
 
-/// A pass that somebody has shown.
+/// A credential that a client has presented.
 #[derive(Debug, Clone)]
 pub struct Held {
-    /// Its number.
+    /// Its id.
     pub id: u64,
-    /// As it was asked for.
+    /// Its specification.
     pub spec: Arc<CredentialSpec>,
-    /// When it was last used, as far as is noted.
+    /// When it was last used, as far as that is recorded.
     pub used_at_ms: Option<u64>,
 }
 
 impl State {
-    /// The revision since which only those are let in who have a pass.
+    /// The revision at which access control was enabled.
     pub fn access_since(&self) -> Option<u64> {
         self.meta.access_since
     }
 
-    /// The pass of a bearer.
+    /// The credential of a bearer.
     pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
         let id = self.index.credentials.bearers.get(bearer)?;
         let credential = self.tables.credentials.get(*id)?;
@@ -57,18 +57,18 @@ impl State {
         })
     }
 
-    /// Grows whenever somebody may do less than before: as long as it stays, whoever was let in may go on.
+    /// A counter that increases whenever a privilege is lost. While it is unchanged, earlier authorizations stay valid.
     pub fn access_lost(&self) -> u64 {
         self.access_lost
     }
 
-    /// The pass of that number is not revoked.
+    /// Whether the credential with that id still exists.
     pub fn credential_is_valid(&self, id: u64) -> bool {
         self.index.credentials.serials.contains_key(&id)
     }
 
-    /// The first revision that a pass sees of a tenant, or of all. A role in one tenant sees nothing of an earlier or later
-    /// tenant of that name. `None` if the pass is revoked or has no role there.
+    /// The first revision of a tenant, or of all tenants, that a credential may see. A role in one tenant does not
+    /// extend to an earlier or later tenant of the same name. `None` if the credential is revoked or has no role there.
     pub fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
         let credential = self.credential_record(*self.index.credentials.serials.get(&id)?);
         let from = |grant: &Grant| match grant.tenant() {
@@ -82,7 +82,7 @@ impl State {
         self.grants_now(credential).filter_map(from).min()
     }
 
-    /// Passes of a kind by name.
+    /// Lists the credentials of one kind, by name.
     pub fn credentials(
         &self,
         kind: CredentialKind,
@@ -115,7 +115,7 @@ impl State {
         credential.expect("an id of a pass leads to it")
     }
 
-    /// The grants of a pass whose tenants are still there.
+    /// The grants of a credential whose tenants still exist.
     fn grants_now<'s>(&'s self, credential: &'s Credential) -> impl Iterator<Item = &'s Grant> {
         let is_there = |(grant, serial): &(&Grant, &u64)| {
             grant.tenant().is_none_or(|name| {
@@ -254,13 +254,13 @@ impl State {
         Ok(Outcome::CredentialDeleted(Box::new(view)))
     }
 
-    /// Its name stands where that of a pool does in other events.
+    /// Records a credential event. The credential's name goes into the event's pool field.
     fn credential_event(&mut self, who: Actor<'_>, kind: EventKind, name: &Name) {
         let name = self.text_intern(name.as_str());
         self.event_push(who, Happened::of(kind, None, name));
     }
 
-    /// From here on only those are let in who have a pass; the first is an administrator's token. Happens once.
+    /// Enables access control and creates the first admin token. This happens only once.
     pub(super) fn access_begin(&mut self, who: Actor<'_>, hash: TokenHash) -> Outcome {
         if self.meta.access_since.is_none() || self.awaits_first_token() {
             let revision = self.revision_open();
@@ -270,7 +270,7 @@ impl State {
         Outcome::Done
     }
 
-    /// Another administrator's token, for a cluster in which nobody has one any more.
+    /// Creates another admin token, for a cluster whose admin tokens are all lost.
     pub(super) fn access_recover(&mut self, who: Actor<'_>, hash: TokenHash) -> Outcome {
         let is_new = !self.follows(Rule::RecoveryTokenOnce) || self.recovery_token_use(hash);
         if self.awaits_first_token() {
@@ -296,7 +296,7 @@ impl State {
         true
     }
 
-    /// Makes the token, with a number behind the name where that is taken; one that is there stays.
+    /// Creates an admin token, adding a number to the name if it is taken. An existing token with that hash stays.
     fn admin_token(&mut self, who: Actor<'_>, name: &str, hash: TokenHash) {
         let bearer = Bearer::Token(hash);
         if self.index.credentials.bearers.contains_key(&bearer) {
@@ -324,7 +324,7 @@ impl State {
         self.credential_build(who, &spec);
     }
 
-    /// Notes when passes were used; those that are gone meanwhile are left out.
+    /// Records when credentials were used, skipping those that have been deleted.
     pub(super) fn credentials_used(&mut self, uses: &[(u64, u64)]) -> Outcome {
         for (serial, at_ms) in uses {
             let Some(id) = self.index.credentials.serials.get(serial).copied() else {
@@ -347,7 +347,7 @@ impl State {
         Outcome::Done
     }
 
-    /// What let a command in still stands, and covers it.
+    /// Checks that the command's credential is still valid and authorizes the command.
     pub(super) fn admit(
         &self,
         command: &Command,
@@ -381,7 +381,7 @@ impl State {
         }
     }
 
-    /// A machine does it for itself.
+    /// Whether the `node` role allows the command: a host may act only for itself.
     fn node_may(&self, grant: &NodeGrant, node: &Name, command: &Command) -> bool {
         let tenant = &grant.tenant;
         let holds = |claim: &Name| self.node_holds(tenant, node, claim);
@@ -469,7 +469,7 @@ impl State {
         })
     }
 
-    /// The caller may read the whole tenant, or is that host.
+    /// Whether the caller may read the whole tenant, or is that host.
     pub(super) fn may_see_host(
         &self,
         caller: &PresentedCredential,
@@ -486,7 +486,7 @@ impl State {
         })
     }
 
-    /// The claim belongs to the machine, or there is none of that name.
+    /// Whether the claim belongs to the host, or does not exist.
     pub fn node_holds(&self, tenant: &Name, node: &Name, claim: &Name) -> bool {
         let id = self.tenant_find(tenant).ok();
         let id = id.and_then(|tenant| self.claim_find(tenant, claim));

@@ -9,11 +9,11 @@ use crate::types::{ClaimView, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
 use super::State;
 
-/// Most rows that one call examines.
+/// Maximum number of rows that one call examines.
 pub(crate) const LIST_ROWS_MAX: usize = 2_000;
 
 impl State {
-    /// The tenant of that name, or the refusal.
+    /// The tenant of that name, or a not-found rejection.
     pub(crate) fn tenant_find(&self, name: &Name) -> Result<TenantId, Rejection> {
         let found = self
             .index
@@ -32,7 +32,7 @@ impl State {
         )
     }
 
-    /// The pool of that name, or the refusal.
+    /// The pool of that name, or a not-found rejection.
     pub(crate) fn pool_get(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
         let id = self.tenant_find(tenant)?;
         self.pool_find(id, pool)
@@ -42,8 +42,7 @@ impl State {
             })
     }
 
-    /// The pool that a reference means to a caller of that tenant. Another tenant's pool is to be seen
-    /// where it is shared with the caller.
+    /// Resolves a pool reference for a caller. Another tenant's pool is visible only if it is shared with the caller.
     pub(crate) fn pool_resolve(
         &self,
         (caller_id, caller): (TenantId, &Name),
@@ -74,7 +73,7 @@ impl State {
         )
     }
 
-    /// There is no claim of that name; what is known of the last one.
+    /// The not-found rejection for a claim, with the last allocation of that name if it is known.
     pub(crate) fn claim_not_found(&self, tenant: TenantId, name: &Name) -> Rejection {
         let serial = self.tables.tenant(tenant).serial;
         let kept = self
@@ -98,8 +97,7 @@ impl State {
         }
     }
 
-    /// The holding of that name and generation, if it has ended and is kept, or events reach back to
-    /// its end.
+    /// The ended allocation with that name and generation, if it is in its grace period or still in the history.
     pub(super) fn ended_claim(
         &self,
         tenant: TenantId,
@@ -119,7 +117,7 @@ impl State {
         if same { self.ended_view(ended) } else { None }
     }
 
-    /// What claims of those owners hold, in no order that matters.
+    /// The allocations of those owners' claims, in no particular order.
     pub(crate) fn owned_allocations<'s>(
         &'s self,
         tenant: TenantId,
@@ -129,8 +127,8 @@ impl State {
         index.held.matching(&self.tables, tenant, owners)
     }
 
-    /// The pools that contain a block, the root first, and the holds that do, the outermost first: of
-    /// the ways down that the tenant has, the one that goes furthest; its own root's where two go as far.
+    /// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, the
+    /// deepest one wins, and on a tie the one from its own root.
     pub(crate) fn chain(
         &self,
         tenant: TenantId,
@@ -156,8 +154,8 @@ impl State {
             .unwrap_or_default()
     }
 
-    /// The ways down to a block: from the tenant's own root, and from what it holds of other tenants'
-    /// pools in a space of that name, the widest first.
+    /// All chains down to a block: from the tenant's own root, and from its allocations in other tenants' pools in a
+    /// space of that name, the widest first.
     pub(crate) fn chains(
         &self,
         tenant: TenantId,
@@ -185,7 +183,7 @@ impl State {
         own.into_iter().chain(elsewhere)
     }
 
-    /// The way down from a pool, or from a hold to its child pool: as far as the tenant may see.
+    /// The chain down from a pool, or from a child pool's allocation, as far as the tenant may see it.
     fn chain_from(
         &self,
         tenant: TenantId,
@@ -221,8 +219,8 @@ impl State {
         (pools, allocations)
     }
 
-    /// What a tenant holds inside a block of other tenants' pools in a space of that name; of at most so
-    /// many there in all spaces.
+    /// A tenant's allocations inside a block, in other tenants' pools in a space of that name. A limited number are
+    /// examined, counted over all spaces.
     pub(crate) fn foreign_inside(
         &self,
         tenant: TenantId,

@@ -14,7 +14,7 @@ pub(super) const GATEWAY_REASON: &str = "gateway";
 const NETWORK_REASON: &str = "network address";
 const BROADCAST_REASON: &str = "broadcast address";
 const ANYCAST_REASON: &str = "subnet-router anycast address";
-/// Reasons why a single address is withheld without being excluded.
+/// The reasons for reserving a single address that is not an exclusion.
 pub(super) const SINGLE_REASONS: [&str; 4] = [
     GATEWAY_REASON,
     NETWORK_REASON,
@@ -22,14 +22,14 @@ pub(super) const SINGLE_REASONS: [&str; 4] = [
     ANYCAST_REASON,
 ];
 
-/// What a pool hands out where nothing is said of the length.
+/// What a pool allocates to a claim that specifies no length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Singles {
-    /// Blocks: nobody configures a gateway of the pool's subnet.
+    /// Larger blocks, whose holders do not use the gateway of the pool's subnet.
     None,
-    /// Single addresses, all but the gateways.
+    /// Single addresses, except the gateways.
     All,
-    /// The same without those that no holder can use.
+    /// Single addresses, except the gateways and the unusable addresses.
     UsableOnly,
 }
 
@@ -78,26 +78,25 @@ fn is_link_local(address: Address) -> bool {
     }
 }
 
-/// An address can be the gateway of a subnet.
+/// Whether the address can be the subnet's gateway.
 pub(super) fn gateway_fits(address: Address, subnet: Prefix) -> bool {
     Family::of(address) == subnet.family()
         && (subnet.contains_address(address) || is_link_local(address))
 }
 
-/// A rule that names no address.
+/// Whether the gateway rule is `First` or `Last` rather than an address.
 pub(super) fn is_counted(rule: Option<Gateway>) -> bool {
     matches!(rule, Some(Gateway::First | Gateway::Last))
 }
 
-/// The gateway of a subnet by a rule. An address that cannot be its gateway (it was stated above, for
-/// another subnet) is none.
+/// Resolves a gateway rule for a subnet. An inherited address that does not fit this subnet yields `None`.
 pub(super) fn gateway_of(subnet: Prefix, rule: Option<Gateway>) -> Option<Address> {
     let address = usable(subnet, rule?);
     gateway_fits(address, subnet).then_some(address)
 }
 
-/// What the holder of a block configures: a single address the subnet and gateway of the pool's
-/// block, a wider block those of itself.
+/// The subnet and gateway for a block's holder. A single address uses those of the pool's CIDR; a wider block is its
+/// own subnet.
 pub(super) fn holder_network(pool: &Pool, block: Prefix) -> (Prefix, Option<Address>) {
     let around = pool.block_of(block).expect("a hold lies in its pool");
     if block.is_single() {
@@ -107,7 +106,7 @@ pub(super) fn holder_network(pool: &Pool, block: Prefix) -> (Prefix, Option<Addr
     }
 }
 
-/// A run of addresses that is withheld, both ends inclusive, and which exclusion says why.
+/// An inclusive range of excluded addresses, with the exclusion that it came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) first: u128,
@@ -115,8 +114,8 @@ pub(super) struct Run {
     pub(super) exclusion: usize,
 }
 
-/// The exclusions as disjoint runs by address. Where they overlap, the one that begins lower (of two
-/// that begin together the one stated first) keeps the shared part.
+/// The exclusions as disjoint ranges, by address. An overlap belongs to the exclusion that starts lower or, on a tie,
+/// to the one listed first.
 pub(super) fn runs(exclusions: &[Exclusion]) -> Vec<Run> {
     let mut stated: Vec<Run> = exclusions
         .iter()
@@ -166,8 +165,8 @@ pub(super) fn run_within(blocks: &[PoolBlock], first: u128, last: u128) -> bool 
     false
 }
 
-/// What a pool withholds: its exclusions, and of single addresses its gateways and what is not usable.
-/// Disjoint blocks with their reasons, by address; where they are more than [`RESERVATIONS_MAX`], not all.
+/// The blocks that a pool reserves, by address, with reasons: its exclusions and, in a pool of single addresses, its
+/// gateways and unusable addresses. The result is incomplete if it exceeds [`RESERVATIONS_MAX`].
 pub(super) fn withheld(
     blocks: &[PoolBlock],
     family: Family,
@@ -219,7 +218,7 @@ pub(super) fn withheld(
     withheld
 }
 
-/// The parts of a run in each of the pool's blocks: a reservation lies in one of them.
+/// Splits a range at the pool's CIDRs, since a reservation must lie within one of them.
 fn parts(blocks: &[PoolBlock], first: u128, last: u128) -> impl Iterator<Item = (u128, u128)> {
     blocks.iter().filter_map(move |block| {
         let low = address_number(block.cidr.first()).max(first);
@@ -228,7 +227,7 @@ fn parts(blocks: &[PoolBlock], first: u128, last: u128) -> impl Iterator<Item = 
     })
 }
 
-/// What a pool withholds that was made or edited before: its fields were judged then.
+/// The reserved blocks of an existing pool, whose fields were validated when it was created or edited.
 pub(crate) fn withheld_of(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
     let singles = singles(
         pool.spec.usable_only,
@@ -243,7 +242,7 @@ pub(crate) fn widest(cidrs: impl Iterator<Item = Prefix>) -> u8 {
     cidrs.map(Prefix::length).min().unwrap_or(0)
 }
 
-/// Which single addresses a pool withholds by itself: some only where a claim that names no length gets one.
+/// Which single addresses a pool reserves automatically. It does so only if its default block is a single address.
 pub(crate) fn singles(usable_only: bool, default: Option<u8>, family: Family) -> Singles {
     match (default == Some(family.bits()), usable_only) {
         (true, true) => Singles::UsableOnly,
@@ -251,7 +250,7 @@ pub(crate) fn singles(usable_only: bool, default: Option<u8>, family: Family) ->
         (false, _) => Singles::None,
     }
 }
-/// Most blocks that a pool's exclusions and gateways may come to.
+/// Maximum number of blocks that a pool's exclusions and gateways may reserve.
 pub(crate) const RESERVATIONS_MAX: usize = 10_000;
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::types::{
 
 use super::State;
 
-/// Whether a command may grow the state.
+/// When a command is allowed to grow the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Growth {
     /// Always. It frees memory, adds little, or is needed to keep an allocation or the cluster.
@@ -38,7 +38,8 @@ pub(crate) struct Alarm {
 }
 
 impl Alarm {
-    /// The reserve is a quarter on top of the limit. It comes out of the room that nodes keep for a snapshot.
+    /// Whether the alarm rejects this kind of growth. The reserve is a quarter above the limit, taken from the headroom
+    /// that nodes keep for a snapshot.
     fn refuses(self, growth: Growth) -> bool {
         let reserve = self.limit_bytes >> 2_u32;
         match growth {
@@ -66,9 +67,9 @@ impl State {
         budgets.min_by_key(|budget| budget.bytes)
     }
 
-    /// The refusal that a command, or one operation of it, would get from an alarm at this limit. Nothing changes.
+    /// The rejection that a command, or one of its operations, would get from an alarm at this limit. Changes nothing.
     ///
-    /// Before state version 4 the log has no budgets, and a node that is full asks this before it proposes a command.
+    /// Before state version 4 the log has no budgets, so a full node calls this before it proposes a command.
     pub fn memory_refusal(
         &mut self,
         envelope: &Envelope,
@@ -113,7 +114,7 @@ impl State {
         })
     }
 
-    /// Like the clock, a budget opens no revision: clients see nothing of it.
+    /// Sets a voter's budget. Like a clock change, this creates no revision, so clients do not see it.
     pub(super) fn memory_budget_set(&mut self, node: u64, bytes: Option<u64>) -> Outcome {
         let budgets = &mut self.meta.memory_budgets;
         budgets.retain(|budget| budget.node != node);
@@ -160,7 +161,7 @@ impl State {
         }
     }
 
-    /// A batch is judged operation by operation.
+    /// The growth class of a command. A batch is checked per operation.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn growth_of(&self, command: &Command) -> Growth {
         match command {

@@ -74,37 +74,37 @@ pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
 pub use verify::VerifyFailure;
 
-/// Events that the end of an entry may drop.
+/// Maximum number of events dropped at the end of an entry.
 const DROPPED_PER_ENTRY: u64 = 256;
 
-/// Everything that is allocated, and to whom.
+/// The replicated state of the allocator.
 #[derive(Debug)]
 pub struct State {
     meta: Meta,
     tables: Tables,
     index: Index,
     texts: TextIndex,
-    /// The digest without the counters.
+    /// The digest, excluding the metadata record.
     sum: u128,
     digester: Digester,
     memory: MemoryCounts,
-    /// The memory alarm, for the command at hand.
+    /// The memory alarm for the current command.
     alarm: Option<Alarm>,
-    /// Epoch of what changes now.
+    /// The epoch that is stamped on changed pages.
     epoch: u64,
-    /// What is being done may have to be taken back,
+    /// Whether a savepoint is open, so that writes are journaled.
     attempting: bool,
-    /// in this way.
+    /// The undo journal.
     journal: Vec<Undo>,
-    /// The command at hand has its revision.
+    /// Whether the current command has created its revision.
     revision_open: bool,
     /// Ordinal of the next event of that revision.
     ordinal: u32,
-    /// What the command at hand has done that was due.
+    /// The expirations that the current command has processed.
     swept: Swept,
-    /// How many holds the command at hand has ended and taken back, since that did not help it.
+    /// The number of allocations that the current command ended and then rolled back, because that did not help it.
     swept_in_vain: usize,
-    /// How often a pass or a tenant was taken out since this state is in memory.
+    /// The number of credentials and tenants deleted since this state was loaded.
     access_lost: u64,
 }
 
@@ -137,7 +137,7 @@ impl State {
         }
     }
 
-    /// Begins an entry: moves the clock.
+    /// Begins an entry, and advances the clock.
     pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
         self.clock_stamp(at, stamp);
     }
@@ -223,13 +223,12 @@ impl State {
         }
     }
 
-    /// Ends the entry: drops some events that have passed their bounds, so that they go although
-    /// nothing new comes.
+    /// Ends the entry. Drops some events that exceed the retention limits, so that they expire even without new events.
     pub fn entry_end(&mut self) {
         self.events_drop(DROPPED_PER_ENTRY);
     }
 
-    /// Applies an entry: one answer for each of its commands.
+    /// Applies an entry, and returns one result for each of its commands.
     pub fn apply(&mut self, at: Position, entry: &Entry) -> Vec<Answer> {
         self.entry_begin(at, &entry.stamp);
         let answers = entry
@@ -241,7 +240,7 @@ impl State {
         answers
     }
 
-    /// The exact answer that the command would get now. Nothing changes.
+    /// The exact result that the command would have now. Changes nothing.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
         let savepoint = self.savepoint();
         let answer = self.command_do(envelope, self.memory_alarm());
@@ -249,12 +248,12 @@ impl State {
         answer
     }
 
-    /// One more for each command that changed something; 0 at the beginning.
+    /// The number that increases by one with each command that changes something; initially 0.
     pub fn revision(&self) -> u64 {
         self.meta.revision
     }
 
-    /// The last generation that was given; 0 at the beginning.
+    /// The last generation issued; initially 0.
     pub fn generation(&self) -> u64 {
         self.meta.generation
     }
@@ -269,17 +268,17 @@ impl State {
         self.meta.version
     }
 
-    /// When the active version was switched on; `None` for the first.
+    /// When the active version was activated; `None` for the first version.
     pub fn activated(&self) -> Option<Activated> {
         self.meta.activated
     }
 
-    /// A rule counts for the command at hand.
+    /// Whether a rule applies at the active version.
     fn follows(&self, rule: Rule) -> bool {
         self.meta.version >= rule.since()
     }
 
-    /// The log's clock.
+    /// The log clock.
     pub fn clock(&self) -> &Clock {
         &self.meta.clock
     }

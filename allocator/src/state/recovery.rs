@@ -17,7 +17,7 @@ use crate::types::{
 use super::State;
 use super::validation::{invalid, number_check};
 
-/// No member lags this many revisions behind its cluster.
+/// An upper bound on how many revisions a member can lag behind its cluster.
 const LAG_MAX: u64 = 1 << 32_u32;
 
 impl State {
@@ -87,7 +87,8 @@ impl State {
         }
     }
 
-    /// Its holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a live allocation.
+    /// Whether the holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a
+    /// live allocation.
     pub(super) fn is_recovered(&self, allocation: &Allocation) -> bool {
         let restore = self.meta.restores.last();
         allocation.kept().is_none()

@@ -18,11 +18,11 @@ use super::store::Actor;
 
 /// Counters stay below this, so that JSON numbers represent them exactly.
 const COUNTER_END: u64 = 1 << 53_u32;
-/// The least that a counter skips: more than the lost cluster can have used after its backup.
+/// The minimum jump of a counter: more than the lost cluster can have used after its backup.
 const SKIP_MIN: u64 = 1_000_000_000_000;
-/// The random part of a skip is at most the remaining range divided by this. That leaves room for 200 successive restores.
+/// The random part of a jump is at most the remaining range divided by this, which allows 200 successive restores.
 const SKIP_SHARE: u64 = 32;
-/// Most restores that the state lists.
+/// Maximum number of restores that the state lists.
 const RESTORES_MAX: usize = 64;
 /// The actor in the history.
 const ACTOR: &str = "restore";
@@ -79,7 +79,8 @@ impl State {
         }
     }
 
-    /// Access control is on, and nobody has a token yet: the first one is to come, as in a new cluster.
+    /// Whether access control is on but no token exists yet, so that the bootstrap token is accepted as in a new
+    /// cluster.
     pub fn awaits_first_token(&self) -> bool {
         self.meta.access_since == Some(AWAITS_TOKEN)
     }

@@ -13,7 +13,7 @@ use super::validation::Problems;
 const SECOND_MS: u64 = 1_000;
 
 impl State {
-    /// The settings that are in force.
+    /// The current settings.
     pub fn settings(&self) -> Settings {
         let bounds = &self.meta.bounds;
         Settings {
@@ -23,7 +23,7 @@ impl State {
         }
     }
 
-    /// Edits the settings. What lies beyond a bound that is closer now goes little by little.
+    /// Edits the settings. Events beyond a lowered limit are dropped gradually.
     pub(super) fn settings_edit(&mut self, edit: &SettingsEdit) -> Result<Outcome, Rejection> {
         let (now, first) = (self.settings(), Settings::default());
         let wanted = Settings {
@@ -49,7 +49,7 @@ impl State {
     }
 }
 
-/// Each setting is within its bounds; all that are not are told.
+/// Checks each setting's range, and reports all violations.
 fn check(wanted: &Settings) -> Result<(), Rejection> {
     let mut problems = Problems::default();
     for (field, value, bounds) in [

@@ -81,7 +81,7 @@ impl State {
         self.event_push(who, Happened::of(kind, tenant, None));
     }
 
-    /// The tenant may hold one more claim of that size.
+    /// Checks that the tenant's quotas allow one more claim of this size.
     pub(super) fn quota_check(&self, tenant: TenantId, block: Prefix) -> Result<(), Rejection> {
         let quota = &self.tables.tenant(tenant).spec.quota;
         let used = self.index.usage(tenant).copied().unwrap_or_default();
@@ -140,7 +140,7 @@ impl State {
     }
 }
 
-/// The first field in which a tenant differs from what is asked.
+/// The first field in which the existing tenant differs from the request.
 fn difference(there: &TenantSpec, spec: &TenantSpec) -> Option<&'static str> {
     let fields = [
         ("labels", there.labels == spec.labels),
@@ -151,7 +151,7 @@ fn difference(there: &TenantSpec, spec: &TenantSpec) -> Option<&'static str> {
     validation::difference(fields)
 }
 
-/// Used and asked together are within a limit.
+/// Checks that the current usage plus the request is within a limit.
 pub(crate) fn limit_check(
     quota: &str,
     limit: Option<u128>,

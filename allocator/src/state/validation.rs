@@ -8,7 +8,7 @@ use core::fmt::Display;
 use crate::record::PoolBlock;
 use crate::types::{FieldProblem, LABELS_MAX, Labels, Rejection};
 
-/// Collects all that is wrong, so that one answer tells it.
+/// Collects all problems of a request, so that one rejection reports them.
 #[derive(Default)]
 pub(crate) struct Problems(Vec<FieldProblem>);
 
@@ -21,7 +21,7 @@ impl Problems {
         });
     }
 
-    /// A field that cannot change, and whether it stays: it is as it was asked for, or says what is there.
+    /// Records a problem if an immutable field would change.
     pub(crate) fn immutable(&mut self, field: &str, same: bool) {
         if !same {
             let allowed = &"absent, or the value that it has";
@@ -38,7 +38,7 @@ impl Problems {
     }
 }
 
-/// One field is wrong.
+/// The rejection for one invalid field.
 pub(crate) fn invalid(field: &str, problem: &str, allowed: String) -> Rejection {
     Rejection::InvalidField(vec![FieldProblem {
         field: String::from(field),
@@ -47,7 +47,7 @@ pub(crate) fn invalid(field: &str, problem: &str, allowed: String) -> Rejection 
     }])
 }
 
-/// Blocks as a list for a message: the first few of them.
+/// Formats the first few blocks as a list for an error message.
 pub(crate) fn blocks_text(blocks: &[PoolBlock]) -> String {
     const SHOWN: usize = 4;
     let mut texts: Vec<String> = blocks
@@ -61,7 +61,7 @@ pub(crate) fn blocks_text(blocks: &[PoolBlock]) -> String {
     texts.join(", ")
 }
 
-/// There are not too many labels after an edit.
+/// Checks the number of labels and annotations after an edit.
 pub(crate) fn labels_check(labels: &Labels, annotations: &Labels) -> Result<(), Rejection> {
     let mut problems = Problems::default();
     for (field, there) in [("labels", labels), ("annotations", annotations)] {
@@ -74,7 +74,7 @@ pub(crate) fn labels_check(labels: &Labels, annotations: &Labels) -> Result<(), 
     problems.check()
 }
 
-/// A change was meant for the revision that is there.
+/// Checks that the expected revision, if any, is the current one.
 pub(crate) fn revision_check(given: Option<u64>, current: u64) -> Result<(), Rejection> {
     match given.filter(|given| *given != current) {
         None => Ok(()),
@@ -82,7 +82,7 @@ pub(crate) fn revision_check(given: Option<u64>, current: u64) -> Result<(), Rej
     }
 }
 
-/// There are not more than so many.
+/// Checks a count against its limit.
 pub(crate) fn number_check(what: &str, count: u64, limit: u64) -> Result<(), Rejection> {
     if count <= limit {
         return Ok(());
@@ -94,7 +94,7 @@ pub(crate) fn number_check(what: &str, count: u64, limit: u64) -> Result<(), Rej
     })
 }
 
-/// The first field that is not the same.
+/// The first field that differs.
 pub(crate) fn difference(
     fields: impl IntoIterator<Item = (&'static str, bool)>,
 ) -> Option<&'static str> {

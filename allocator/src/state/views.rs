@@ -82,7 +82,7 @@ impl State {
         }
     }
 
-    /// The claim that a hold is by.
+    /// The view of an allocation's claim.
     pub(super) fn claim_view(&self, allocation: &Allocation, claim: &Claim) -> ClaimView {
         let pool = self.tables.pool(allocation.pool);
         let (subnet, gateway) = holder_network(pool, allocation.block);
@@ -131,7 +131,7 @@ impl State {
         Some(self.meta.clock.wall_at(kept?.reclaim_ms?))
     }
 
-    /// A holding of a claim that has ended, as it last was; `None` for that of a child pool.
+    /// The view of a claim's ended allocation; `None` for that of a child pool.
     pub(super) fn ended_view(&self, ended: &Ended) -> Option<ClaimView> {
         let tenant = self.text_name(ended.tenant);
         let (pool_tenant, pool) = (
@@ -236,8 +236,8 @@ impl State {
         )
     }
 
-    /// What the holders of a pool's blocks get: of each part the pool's own, else that of the next pool
-    /// above that states one. Looks at the pool's ancestors and at nothing else.
+    /// A pool's effective network configuration: each part is the pool's own or that of the nearest ancestor that sets
+    /// it.
     pub(crate) fn effective_network_config(&self, pool: &Pool) -> NetworkConfig {
         let mut network_config = pool.spec.network_config.clone();
         let mut above = pool.parent;
@@ -251,13 +251,13 @@ impl State {
         network_config
     }
 
-    /// How many holders of a pool its present policy would not have allowed.
+    /// The number of holders that violate the pool's current policy.
     pub(crate) fn out_of_policy(&self, id: PoolId) -> u64 {
         self.pool_index(id).out_of_policy(self.tables.pool(id))
     }
 }
 
-/// The names around a claim.
+/// The names of a claim's tenant and pool.
 struct Named<'a> {
     tenant: &'a Name,
     name: &'a Name,
@@ -265,7 +265,7 @@ struct Named<'a> {
     pool: &'a Name,
 }
 
-/// A claim as it was asked for, from what is kept of that.
+/// Reconstructs a claim's specification from its stored fields.
 fn claim_spec(
     named: &Named<'_>,
     block: Prefix,
@@ -310,7 +310,7 @@ fn cidr_view(block: &PoolBlock) -> PoolCidrView {
     }
 }
 
-/// The addresses of a pool.
+/// A pool's capacity in addresses.
 pub(super) fn capacity(index: &PoolIndex) -> Capacity {
     Capacity {
         total: index.total,

@@ -19,7 +19,7 @@ use super::State;
 const AUTOMATIC_MIN_MS: u64 = 60_000;
 /// A step back undoes a forward step if they differ by at most the forward step divided by this.
 const MISMATCH_DIVISOR: u64 = 20;
-/// Most corrections that the state lists.
+/// Maximum number of corrections that the state lists.
 const CORRECTIONS_MAX: usize = 16;
 
 impl State {
@@ -34,7 +34,7 @@ impl State {
         corrections.find(|correction| correction.is_uncertain_at(at_ms))
     }
 
-    /// Moves both clocks by the stamp of an entry.
+    /// Advances both clocks by the stamp of an entry.
     pub(super) fn clock_stamp(&mut self, at: Position, stamp: &Stamp) {
         if !self.follows(Rule::WallTimeIsCorrected) {
             self.meta.clock.advance(at, stamp);

@@ -10,31 +10,31 @@ use serde::{Deserialize, Serialize};
 
 use super::name::{Name, Owner};
 
-/// Most roles that one pass gives.
+/// Maximum number of grants per credential.
 pub const GRANTS_MAX: usize = 64;
-/// Most tokens and bindings together.
+/// Maximum number of tokens and bindings together.
 pub const PASSES_MAX: u64 = 500_000;
-/// How long a token is listed after its end, by wall time.
+/// How long an expired token is still listed, in wall time.
 pub const ENDED_KEPT_MS: u64 = 7 * 86_400_000;
 
-/// What somebody is to a tenant, or to all; each may do what those before it may.
+/// A role in one tenant or in all. Each role includes the permissions of those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// Sees.
+    /// May read.
     Viewer,
-    /// Claims.
+    /// May claim and release.
     User,
-    /// Manages pools.
+    /// May manage pools.
     Operator,
-    /// Does everything, in all tenants.
+    /// May do everything, in all tenants.
     Admin,
 }
 
 impl Role {
-    /// All, the least first.
+    /// All roles, from the least privileged.
     pub const ALL: [Self; 4] = [Self::Viewer, Self::User, Self::Operator, Self::Admin];
 
-    /// As the API writes it.
+    /// The role's name in the API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -51,20 +51,20 @@ impl fmt::Display for Role {
     }
 }
 
-/// Makes [`Permission`] of a table: a deed, the role that it takes, and what it is.
+/// Defines [`Permission`] from a table with each permission, the role that it requires, and its description.
 macro_rules! permissions {
     ($($permission:ident $role:ident $doc:literal;)+) => {
-        /// What somebody does.
+        /// A class of actions that requires a role.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Permission {
             $(#[doc = $doc] $permission,)+
         }
 
         impl Permission {
-            /// All, with what each is.
+            /// All permissions, with their descriptions.
             pub const ALL: &'static [(Self, &'static str)] = &[$((Self::$permission, $doc)),+];
 
-            /// The least role that may do it.
+            /// The least privileged role that has this permission.
             pub const fn role(self) -> Role {
                 match self {
                     $(Self::$permission => Role::$role,)+
@@ -81,35 +81,35 @@ permissions! {
     Administer Admin "manage tenants, quotas, tokens, bindings and the cluster";
 }
 
-/// What a pass lets its bearer do.
+/// A privilege that a credential gives its bearer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Grant {
-    /// A role in a tenant; in all, where none is named.
+    /// A role in one tenant, or in all if none is named.
     Role {
         /// The role.
         role: Role,
         /// The tenant.
         tenant: Option<Name>,
     },
-    /// What a machine needs for what runs on it, and no more.
+    /// The `node` role: only the access that a host needs for its own workloads.
     Node(Box<NodeGrant>),
 }
 
-/// The role of a machine: it claims and releases for itself alone.
+/// The `node` role, with which a host claims and releases only for itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeGrant {
     /// The tenant.
     pub tenant: Name,
-    /// The machine. Where none is named, the one that the bearer proves to be on.
+    /// The host. If absent, the host that the bearer's identity proves.
     pub node: Option<Name>,
-    /// The pools that it may use, beside those that it owns; all of the tenant, where none is named.
+    /// The pools that the host may use in addition to its own. If empty, all pools of the tenant.
     pub pools: Vec<Name>,
-    /// It may make root pools.
+    /// Whether the host may create root pools.
     pub make_pools: bool,
 }
 
 impl Grant {
-    /// The tenant that it is for; `None` for all.
+    /// The tenant that the grant applies to; `None` for all tenants.
     pub fn tenant(&self) -> Option<&Name> {
         match self {
             Self::Role { tenant, .. } => tenant.as_ref(),
@@ -117,7 +117,7 @@ impl Grant {
         }
     }
 
-    /// It is a role that may do that, in that tenant or, where none is named, in all.
+    /// Whether this grant has the permission in the tenant `asked` or, if that is `None`, in all tenants.
     pub fn covers(&self, permission: Permission, asked: Option<&Name>) -> bool {
         match self {
             Self::Role { role, tenant } => {
@@ -128,13 +128,13 @@ impl Grant {
     }
 }
 
-/// An owner is a machine, or something on it.
+/// Whether the owner is this host or one of its workloads.
 pub fn is_of_node(owner: &Owner, node: &Name) -> bool {
     let rest = owner.as_str().strip_prefix(node.as_str());
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The SHA-256 of a token: all that is kept of it.
+/// The SHA-256 hash of a token. The token itself is never stored.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TokenHash(pub [u8; 32]);
 
@@ -144,7 +144,7 @@ impl fmt::Debug for TokenHash {
     }
 }
 
-/// Somebody as an issuer of identities calls him.
+/// A subject or group of an external identity provider.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
     /// The issuer.
@@ -153,30 +153,30 @@ pub struct Identity {
     pub name: Box<str>,
 }
 
-/// Whom a pass is for: how he proves that it is his.
+/// How the bearer of a credential authenticates.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Bearer {
-    /// Whoever has the token.
+    /// With the token that has this hash.
     Token(TokenHash),
-    /// The subject of an issuer's tokens.
+    /// With a JWT for this subject.
     Subject(Identity),
-    /// All of a group, as the issuer says.
+    /// With a JWT that lists this group.
     Group(Identity),
-    /// Whose certificate has that common name.
+    /// With a client certificate that has this common name.
     Certificate(Box<str>),
 }
 
-/// What kind of pass it is; each has names of its own.
+/// The kind of a credential. Each kind has its own namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CredentialKind {
-    /// For whoever has a token.
+    /// A token issued by ipamd.
     Token,
-    /// For somebody whom others know.
+    /// A binding of an external identity to roles.
     Binding,
 }
 
 impl Bearer {
-    /// The kind of a pass for him.
+    /// The kind of credential that has such a bearer.
     pub fn kind(&self) -> CredentialKind {
         match self {
             Self::Token(_) => CredentialKind::Token,
@@ -185,42 +185,42 @@ impl Bearer {
     }
 }
 
-/// A pass as asked for.
+/// The specification of a credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialSpec {
-    /// Its name, which may be used again when it is gone.
+    /// Its name, which can be reused after the credential is deleted.
     pub name: Name,
-    /// Whom it is for.
+    /// How its bearer authenticates.
     pub bearer: Bearer,
-    /// What he may do; at most [`GRANTS_MAX`].
+    /// Its privileges; at most [`GRANTS_MAX`].
     pub grants: Vec<Grant>,
-    /// When it ends, in wall time.
+    /// When it expires, in wall time.
     pub ends_at_ms: Option<u64>,
 }
 
-/// A pass as it is.
+/// A credential, as queries return it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialView {
-    /// As it was asked for.
+    /// Its specification.
     pub spec: CredentialSpec,
-    /// A number that no other pass ever had or gets.
+    /// A unique id that is never reused.
     pub id: u64,
-    /// Revision at which it was made.
+    /// The revision at which it was created.
     pub revision: u64,
-    /// When it was made.
+    /// When it was created.
     pub created_at_ms: u64,
-    /// By whom.
+    /// Who created it.
     pub created_by: Box<str>,
-    /// When it was last used, to the hour or so.
+    /// When it was last used, accurate to about an hour.
     pub used_at_ms: Option<u64>,
 }
 
-/// The pass that let a command in.
+/// The credential with which a command was authenticated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PresentedCredential {
-    /// Its number.
+    /// The credential's id.
     pub id: u64,
-    /// The machine that its bearer has proved to be on.
+    /// The host that the bearer's identity proves.
     pub node: Option<Name>,
 }
 

@@ -17,123 +17,122 @@ use super::recovery::{HostReport, RecoveryView};
 use super::settings::Settings;
 use super::view::{AllocationView, ClaimView, PoolView, TenantView};
 
-/// The answer to one command.
+/// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     /// The revision of the state after the command.
     pub revision: u64,
-    /// What came of it.
+    /// The outcome, or the reason for the rejection.
     pub result: Result<Outcome, Rejection>,
-    /// What was due and has been done on the way, by an expiry step or for a claim without room.
+    /// The expirations that were processed, by an expiry command or by a claim on a full pool.
     pub swept: Swept,
 }
 
 /// What a command did.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// A tick, a formation or an activation: nothing to show.
+    /// The command has no result to return, as for a tick, the bootstrap or a version activation.
     Done,
-    /// A tenant was made.
+    /// A tenant was created.
     TenantCreated(Box<TenantView>),
-    /// The same tenant was there already.
+    /// An identical tenant already existed.
     TenantRepeated(Box<TenantView>),
-    /// A tenant was removed; as it last was.
+    /// A tenant was deleted; its last state.
     TenantDeleted(Box<TenantView>),
-    /// A pool was made.
+    /// A pool was created.
     PoolCreated(Box<PoolView>),
-    /// The same pool was there already.
+    /// An identical pool already existed.
     PoolRepeated(Box<PoolView>),
-    /// A pool was edited, or was so already.
+    /// A pool was edited, or already had these values.
     PoolEdited(Box<PoolView>),
-    /// A tenant was edited, or was so already.
+    /// A tenant was edited, or already had these values.
     TenantEdited(Box<TenantView>),
-    /// A claim was edited, or was so already.
+    /// A claim was edited, or already had these values.
     ClaimEdited(Box<ClaimView>),
-    /// A pool was removed; as it last was.
+    /// A pool was deleted; its last state.
     PoolDeleted(Box<PoolView>),
-    /// What is under a pool was given back, and the pool removed once nothing was left.
+    /// The allocations under a pool were released, and the pool was deleted if none remained.
     PoolCascaded(Box<PoolCascaded>),
-    /// A block was taken.
+    /// A block was allocated.
     ClaimCreated(Box<ClaimView>),
-    /// The same claim was there already, with the block that it has.
+    /// The claim already existed, and keeps its block.
     ClaimRepeated(Box<ClaimView>),
-    /// A block was given back; the claim as it last was.
+    /// A claim was released; its last state.
     ClaimReleased(Box<ClaimView>),
-    /// The holding of that generation had ended before; as it last was.
+    /// The allocation with that generation had already ended; its last state.
     ClaimAlreadyReleased(Box<ClaimView>),
-    /// The block is in use, from now on or from before.
+    /// The claim is confirmed as in use, by this command or an earlier one.
     ClaimConfirmed(Box<ClaimView>),
-    /// The lease began anew.
+    /// The lease was renewed.
     ClaimRenewed(Box<ClaimView>),
-    /// A kept block is free again; the allocation as it last was.
+    /// A block in its grace period was freed early; the allocation's last state.
     AllocationReclaimed(Box<AllocationView>),
-    /// What an owner held was given back.
+    /// An owner's claims were released.
     OwnerReleased(Box<OwnerReleased>),
-    /// A live set was taken note of, and what others held given back.
+    /// A live set was recorded, and the claims of absent holders were released if they were due.
     Reconciled(Box<Reconciled>),
-    /// What was due has been done.
+    /// Due leases and grace periods were processed.
     Expired(Swept),
-    /// The log's clock was moved: by so many milliseconds in all since the cluster was formed.
+    /// The log clock was advanced by a test.
     ClockAdvanced {
-        /// The sum of all such moves.
+        /// The total of all such advances since the cluster was bootstrapped.
         advanced_ms: u64,
     },
-    /// The cluster's settings were edited, or were so already.
+    /// The cluster's settings were edited, or already had these values.
     SettingsEdited(Settings),
-    /// One result for each operation. An atomic batch that was refused is
-    /// [`Rejection::BatchRefused`] instead.
+    /// One result for each operation. A rejected atomic batch yields [`Rejection::BatchRefused`] instead.
     Batch(Vec<Result<Outcome, Rejection>>),
-    /// A token or binding was made.
+    /// A token or binding was created.
     CredentialCreated(Box<CredentialView>),
-    /// The same one was there already.
+    /// An identical token or binding already existed.
     CredentialRepeated(Box<CredentialView>),
-    /// A token or binding is gone; as it last was.
+    /// A token or binding was deleted; its last state.
     CredentialDeleted(Box<CredentialView>),
-    /// A host's report was recorded. This and what follows: since version 4.
+    /// A host's report was recorded. This variant and the following ones were added in version 4.
     HostReported(Name, Box<HostReport>),
     /// The recovery has ended, now or earlier.
     RecoveryEnded(RecoveryView),
 }
 
-/// How many holds the log's clock has done something to.
+/// Counts of the allocations that expiry has processed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swept {
-    /// Leases whose coming end was told.
+    /// Leases that were announced as expiring soon.
     pub expiring: u32,
-    /// Leases that were over.
+    /// Leases that expired.
     pub expired: u32,
-    /// Blocks whose grace was over.
+    /// Blocks whose grace period ended.
     pub reclaimed: u32,
-    /// More is due now.
+    /// Whether more allocations are already due.
     pub more: bool,
 }
 
-/// Why a command was refused. Each is a value: replicated, the same on every node, and nothing
-/// changed. Where several would apply, what can be told without the state comes first, then whether the
-/// names exist and whether it is a repeat, then the rules of the pool, then what is taken, then quotas,
-/// and that there is no room comes last.
+/// Why a command was rejected. A rejection is deterministic, so it is the same on every node, and it changes nothing.
+///
+/// If several apply, the order of precedence is: checks that need no state, missing objects and retries, the pool's
+/// rules, conflicting allocations, quotas, and finally pool exhaustion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rejection {
     /// The version is not the active one plus 1.
     VersionRefused {
         /// The active version.
         active: u32,
-        /// The one asked for.
+        /// The requested version.
         asked: u32,
     },
-    /// The cluster has its id already.
+    /// The cluster already has an id.
     AlreadyFormed {
-        /// The id that it has.
+        /// Its id.
         cluster_id: u128,
     },
     /// Fields that contradict each other or the object they refer to.
     InvalidField(Vec<FieldProblem>),
-    /// No such tenant, or not for this caller.
+    /// The tenant does not exist, or is not visible to the caller.
     TenantNotFound {
         /// The name.
         tenant: Name,
     },
-    /// No such pool, or not for this caller.
+    /// The pool does not exist, or is not visible to the caller.
     PoolNotFound {
         /// Its tenant.
         tenant: Name,
@@ -146,10 +145,10 @@ pub enum Rejection {
         tenant: Name,
         /// The name.
         claim: Name,
-        /// The last holding under that name, while the events reach back.
+        /// The last allocation of that name, if it is still in the history.
         ended: Option<Box<ClaimView>>,
     },
-    /// No pool of the tenant's space holds exactly that block.
+    /// No allocation in the tenant's space has exactly that block.
     AllocationNotFound {
         /// The tenant.
         tenant: Name,
@@ -158,7 +157,7 @@ pub enum Rejection {
         /// The block.
         cidr: Prefix,
     },
-    /// The name is taken by something of other content.
+    /// An object with that name exists, and differs from the request.
     AlreadyExists {
         /// `tenant` or `pool`.
         kind: ObjectKind,
@@ -167,60 +166,60 @@ pub enum Rejection {
         /// The first field that differs, in the API's spelling.
         field: String,
     },
-    /// The claim's name is taken by a claim that differs from what is stated.
+    /// A claim with that name exists, and differs from the request.
     ClaimMismatch {
         /// The name.
         claim: Name,
         /// The first field that differs, in the API's spelling.
         field: String,
     },
-    /// The generation is not the claim's.
+    /// The requested generation is not the claim's current one.
     GenerationStale {
-        /// The one given.
+        /// The requested generation.
         given: u64,
-        /// The one that the claim has, if it exists.
+        /// The claim's generation, if the claim exists.
         current: Option<u64>,
     },
-    /// The claim has another owner than the one that was given, or none was given.
+    /// The request names a different owner than the claim's, or none.
     NotTheHolder {
         /// The claim.
         claim: Name,
     },
-    /// The block is held, not kept for a holder that left: there is nothing to reclaim.
+    /// The block is still allocated, not in a grace period, so it cannot be reclaimed.
     NotReleased {
-        /// What holds it.
+        /// The allocation.
         held: Box<AllocationView>,
     },
-    /// The pool's revision is not the one that the caller saw.
+    /// The object's revision differs from the one that the caller expects.
     RevisionMismatch {
-        /// The one given.
+        /// The expected revision.
         given: u64,
-        /// The one that the pool has.
+        /// The current revision.
         current: u64,
     },
     /// The family is not the pool's.
     FamilyMismatch {
-        /// The field that says so.
+        /// The offending field.
         field: String,
-        /// The family asked for.
+        /// The requested family.
         asked: Family,
-        /// The pool's.
+        /// The pool's family.
         pool: Family,
     },
     /// The length is outside the pool's bounds.
     PrefixLengthOutOfBounds {
-        /// The field that says so.
+        /// The offending field.
         field: String,
-        /// The length asked for; `None` where none was named and the pool has no default.
+        /// The requested length; `None` if there is none and the pool has no default.
         asked: Option<u8>,
-        /// The pool's smallest number.
+        /// The pool's minimum prefix length.
         min: u8,
-        /// The pool's largest number.
+        /// The pool's maximum prefix length.
         max: u8,
     },
     /// The gateway is neither in the subnet nor link-local.
     GatewayNotInSubnet {
-        /// The field that says so.
+        /// The offending field.
         field: String,
         /// The gateway.
         gateway: Address,
@@ -229,12 +228,12 @@ pub enum Rejection {
     },
     /// The pool is for private addresses only (RFC 1918, RFC 4193).
     NotPrivate {
-        /// The field that says otherwise.
+        /// The offending field.
         field: String,
         /// The block that is not private.
         cidr: Prefix,
     },
-    /// The pool hands out nothing new.
+    /// The pool is draining, and accepts no new allocations.
     PoolDraining {
         /// The pool's tenant.
         tenant: Name,
@@ -243,18 +242,18 @@ pub enum Rejection {
     },
     /// A root block overlaps one of the same tenant and space.
     CidrOverlap {
-        /// The block asked for.
+        /// The requested block.
         cidr: Prefix,
-        /// The one that is there.
+        /// The existing block.
         other: Prefix,
         /// The pool that has it.
         pool: Name,
     },
-    /// The exact block is held, in whole or in part.
+    /// The requested block is allocated, wholly or in part.
     AddressTaken {
-        /// The block asked for.
+        /// The requested block.
         cidr: Prefix,
-        /// The first one (by address) that stands in the way.
+        /// The first conflicting allocation, by address.
         held: Box<AllocationView>,
     },
     /// The quota would be exceeded.
@@ -263,23 +262,23 @@ pub enum Rejection {
         quota: String,
         /// Its limit.
         limit: u128,
-        /// What is used.
+        /// The current usage.
         used: u128,
-        /// What was asked on top.
+        /// The additional amount requested.
         asked: u128,
     },
-    /// The pool holds something.
+    /// The pool is not empty.
     PoolInUse {
         /// The pool.
         pool: Name,
-        /// Claims in it (released ones within their grace included).
+        /// Its claims, including released ones in their grace period.
         claims: u64,
         /// Child pools in it.
         children: u64,
         /// The first ten holders, by address.
         holders: Vec<AllocationView>,
     },
-    /// A block that the pool was to lose holds something.
+    /// A CIDR cannot be removed from the pool, because it contains allocations.
     CidrInUse {
         /// The pool.
         pool: Name,
@@ -299,7 +298,7 @@ pub enum Rejection {
     },
     /// No pool that the caller may see matches the selector.
     NoPoolMatches {
-        /// The tenant whose pools were looked at.
+        /// The tenant whose pools were searched.
         tenant: Name,
     },
     /// No free block of that length.
@@ -308,30 +307,30 @@ pub enum Rejection {
         tenant: Name,
         /// The pool.
         pool: Name,
-        /// The length asked for.
+        /// The requested prefix length.
         prefix_length: u8,
         /// Free addresses in total.
         free: Count,
         /// Length of the largest free block; `None` when nothing is free.
         largest_free_prefix_length: Option<u8>,
-        /// The figures are the whole pool's, but the block was to lie within some ranges of it.
+        /// Whether the claim was restricted to ranges. The figures are for the whole pool in either case.
         within: bool,
     },
-    /// A live set is older than the last one of its scope.
+    /// The live set's epoch is older than the last one accepted for its scope.
     EpochStale {
-        /// The epoch given.
+        /// The requested epoch.
         given: u64,
         /// The last one that was accepted.
         current: u64,
     },
     /// A live set would release more blocks than its caller expects.
     TooManySuspects {
-        /// How many.
+        /// The number of blocks that would be released.
         count: u64,
-        /// How many it expects at most.
+        /// The caller's limit.
         limit: u64,
     },
-    /// More than one command may touch or hold.
+    /// A limit on the size of a command or on the number of objects would be exceeded.
     TooMany {
         /// What there are too many of, in the API's spelling.
         what: String,
@@ -340,34 +339,34 @@ pub enum Rejection {
         /// How many are allowed.
         limit: u64,
     },
-    /// An atomic batch was refused because of at least one of its operations.
+    /// An atomic batch was rejected because of at least one of its operations.
     BatchRefused {
-        /// Index of the first operation that was refused.
+        /// Index of the first rejected operation.
         failed_index: u32,
         /// Why; one for each operation, `NotApplied` for those that were not at fault.
         reasons: Vec<Rejection>,
     },
-    /// The operation was not at fault, but the atomic batch that it is part of was refused.
+    /// The operation was not at fault, but its atomic batch was rejected.
     NotApplied,
-    /// The operation would go through by itself, and does not after those before it in its atomic batch. Since version 2.
+    /// The operation is valid by itself, but conflicts with earlier operations of its atomic batch. Added in version 2.
     NotTogether(Clash),
-    /// There is no such token or binding. This and what follows: since version 3.
+    /// There is no such token or binding. This variant and the following ones were added in version 3.
     CredentialNotFound {
-        /// Which of the two.
+        /// Token or binding.
         kind: CredentialKind,
         /// The name.
         name: Name,
     },
-    /// What let the command in was revoked before it was done.
+    /// The command's credential was revoked before the command was applied.
     CredentialInvalid,
-    /// What let the command in does not cover it.
+    /// The command's credential does not authorize it.
     NotPermitted {
-        /// The least role that does.
+        /// The least privileged role that would.
         role: Role,
-        /// In which tenant; in all, where there is none.
+        /// The tenant in which the role is needed; `None` for all tenants.
         tenant: Option<Name>,
     },
-    /// The pool is closed after a restore. This and what follows: since version 4.
+    /// The pool is closed after a restore. This variant and the following ones were added in version 4.
     PoolClosed {
         /// The pool's tenant.
         tenant: Name,
@@ -383,41 +382,41 @@ pub enum Rejection {
     },
 }
 
-/// What operations of one atomic batch cannot have together. Facts are those of the state before the batch.
+/// A conflict between the operations of one atomic batch. The figures describe the state before the batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Clash {
-    /// Two take blocks that overlap.
+    /// Two operations allocate overlapping blocks.
     Block {
-        /// The block asked for.
+        /// The requested block.
         cidr: Prefix,
-        /// The one that was taken before it.
+        /// The block that the earlier operation allocated.
         taken: Prefix,
-        /// The claim that took it, where one did.
+        /// The claim that allocated it, if any.
         claim: Option<Name>,
     },
-    /// Two claim one name, and differ.
+    /// Two different claims have the same name.
     Claim {
         /// The name.
         claim: Name,
         /// The first field that differs, in the API's spelling.
         field: String,
     },
-    /// What one gives back, another has given back before.
+    /// Two operations release the same claim.
     Release {
         /// The tenant.
         tenant: Name,
         /// The claim.
         claim: Name,
     },
-    /// A pool has room for some of the claims only.
+    /// The pool has enough free space for only some of the claims.
     Room {
         /// The pool's tenant.
         tenant: Name,
         /// The pool.
         pool: Name,
-        /// The length asked for.
+        /// The requested prefix length.
         prefix_length: u8,
-        /// How many claims of the batch are to have a block of it.
+        /// The number of claims in the batch that need a block from this pool.
         claims: u32,
         /// Free addresses in total.
         free: Count,
@@ -439,13 +438,13 @@ pub enum ObjectKind {
     Binding,
 }
 
-/// A field, what is wrong with it and what is allowed.
+/// A problem with one field of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldProblem {
     /// The field in the API's spelling: `cidrs[1]`, `exclude[0]`.
     pub field: String,
-    /// What is wrong, as a clause.
+    /// The problem, as a clause.
     pub problem: String,
-    /// What would be right, as a clause.
+    /// The allowed values, as a clause.
     pub allowed: String,
 }

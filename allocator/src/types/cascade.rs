@@ -7,39 +7,39 @@ use serde::{Deserialize, Serialize};
 use super::name::Name;
 use super::owners::PoolTally;
 
-/// Most pools that a cascade finds: a larger tree goes pool by pool.
+/// Maximum number of pools in a cascading deletion. A larger tree must be deleted in parts.
 pub const CASCADE_POOLS_MAX: u32 = 10_000;
 
-/// A cascade as asked for.
+/// A request for a cascading deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolCascade {
     /// The pool's tenant.
     pub tenant: Name,
     /// The pool.
     pub pool: Name,
-    /// Refused unless the pool's own revision is this one.
+    /// If set, the request is rejected unless the pool has this revision.
     pub if_revision: Option<u64>,
-    /// The last revision at which what goes may have been given or made; not above the state's own.
+    /// Only objects created at or before this revision are removed. It must not exceed the current revision.
     pub as_of_revision: u64,
-    /// The first so many blocks in order of address, 1 to 10,000; without it all of them, or none
-    /// where they are more than that.
+    /// Releases at most this many blocks (1 to 10,000), in address order. Without a limit, releases all of them, or
+    /// none if there are more than 10,000.
     pub limit: Option<u32>,
 }
 
-/// What a cascade came to.
+/// The result of a cascading deletion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolCascaded {
-    /// Blocks that were held under the pool and are no longer: of claims, kept, or of child pools.
+    /// Blocks that were freed: those of claims, of grace periods and of child pools.
     pub released: u64,
-    /// Blocks that are meant and were left for the next step.
+    /// Matching blocks that were left for the next request.
     pub remaining: u64,
-    /// Blocks that stay because they, or something in them, were given after the revision; the pool
-    /// itself where it was made after it.
+    /// Blocks that stay because they, or allocations in them, are newer than the revision. Includes the pool itself if
+    /// it is newer.
     pub newer: u64,
-    /// The pool is gone.
+    /// Whether the pool was deleted.
     pub deleted: bool,
-    /// The part of `released` that was kept for holders that had left.
+    /// How many of `released` were in their grace period.
     pub reclaimed: u32,
-    /// Claims that ended, by pool.
+    /// The released claims, counted by pool.
     pub pools: Box<[PoolTally]>,
 }

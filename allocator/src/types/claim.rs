@@ -12,49 +12,49 @@ use super::pool::PoolRef;
 use super::prefix::{Address, Family, Prefix};
 use super::selector::PoolSelector;
 
-/// Which pool a claim is for.
+/// How a claim chooses its pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimFrom {
-    /// This one.
+    /// By name.
     Pool(PoolRef),
-    /// The first that can satisfy the claim, of those that match.
+    /// The first matching pool that can satisfy the claim.
     Selector(Box<PoolSelector>),
 }
 
-/// A claim as asked for.
+/// The specification of a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimSpec {
     /// The tenant that will own it.
     pub tenant: Name,
     /// Its name: the idempotency key.
     pub name: Name,
-    /// The pool to take from.
+    /// The pool to allocate from.
     pub from: ClaimFrom,
-    /// It withholds its block from automatic allocation: outside of the pool's length bounds, counted as
-    /// reserved, without grace.
+    /// Whether this is a reservation, which sets its block aside. It is exempt from the pool's prefix length limits,
+    /// counts as reserved, and has no grace period.
     pub reservation: bool,
-    /// The length wanted; the pool's default where neither this nor `cidr` is given.
+    /// The requested prefix length. The pool's default applies if neither this nor `cidr` is set.
     pub prefix_length: Option<u8>,
     /// Exactly this block.
     pub cidr: Option<Prefix>,
-    /// Where the block must lie, in any of them together; anywhere where there is none.
+    /// The block must lie within the union of these ranges. If empty, it may lie anywhere.
     pub within: Vec<Range>,
-    /// The family as a check.
+    /// If set, the pool must have this family.
     pub family: Option<Family>,
-    /// Key of the holder.
+    /// The holder's owner key.
     pub owner: Option<Owner>,
-    /// How long it is held, and kept afterwards.
+    /// Its lease and grace period.
     pub lifecycle: ClaimLifecycle,
     /// Its labels.
     pub labels: Labels,
     /// Its annotations.
     pub annotations: Labels,
-    /// What it is for.
+    /// Its description.
     pub description: Box<str>,
-    /// It is stated to be no reservation. A repeat that says neither leaves that open.
+    /// The request explicitly says that this is not a reservation. A retry that sets neither flag matches both kinds.
     #[serde(with = "crate::versioned::v2")]
     pub ordinary: bool,
-    /// The block is to come from what a machine has of the pool.
+    /// Allocates from a host's own child pools of the pool.
     #[serde(with = "crate::versioned::v3")]
     pub node_block: Option<Box<NodeBlock>>,
     /// The holder is using `cidr` now: the only kind of claim that a closed pool accepts.
@@ -62,78 +62,78 @@ pub struct ClaimSpec {
     pub recovery: bool,
 }
 
-/// Blocks that a machine has of a pool for itself: child pools that it owns. One more is carved with the claim that finds them
-/// full, and goes back when it is empty.
+/// Per-host blocks: child pools that belong to one host. A claim that finds them all full creates another, and an empty
+/// one is returned to the parent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeBlock {
-    /// The machine.
+    /// The host.
     pub node: Name,
-    /// Length of each block.
+    /// The prefix length of each block.
     pub prefix_length: u8,
-    /// How many it may have, at most [`NodeBlock::BLOCKS_MAX`].
+    /// The host's maximum number of blocks, at most [`NodeBlock::BLOCKS_MAX`].
     pub blocks_max: u16,
-    /// How long an empty one is kept.
+    /// How long an empty block stays before it is returned.
     pub keep_empty_seconds: u32,
 }
 
 impl NodeBlock {
-    /// Most blocks that a machine can have of a pool.
+    /// Maximum number of blocks per host and pool.
     pub const BLOCKS_MAX: u16 = 64;
 }
 
-/// A release as asked for.
+/// A request to release a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimRelease {
     /// The claim's tenant.
     pub tenant: Name,
     /// The claim.
     pub name: Name,
-    /// The holding that is meant; without it, whatever the name holds now.
+    /// If set, only the allocation with this generation is released.
     pub generation: Option<u64>,
 }
 
-/// A confirmation as asked for.
+/// A request to confirm that a claim is in use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimConfirm {
     /// The claim's tenant.
     pub tenant: Name,
     /// The claim.
     pub name: Name,
-    /// Who asks: the claim's owner, if it has one.
+    /// Must be the claim's owner, if it has one.
     pub owner: Option<Owner>,
-    /// The holding that is meant; without it, whatever the name holds now.
+    /// If set, the claim must have this generation.
     pub generation: Option<u64>,
 }
 
-/// A renewal as asked for.
+/// A request to renew a claim's lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimRenew {
     /// The claim's tenant.
     pub tenant: Name,
     /// The claim.
     pub name: Name,
-    /// Who asks: the claim's owner, if it has one.
+    /// Must be the claim's owner, if it has one.
     pub owner: Option<Owner>,
-    /// The holding that is meant; without it, whatever the name holds now.
+    /// If set, the claim must have this generation.
     pub generation: Option<u64>,
-    /// The length of the lease from now on; without it, the length that it has.
+    /// The new length of the lease; unchanged if absent.
     pub ttl_seconds: Option<u32>,
 }
 
-/// An early reclaim as asked for.
+/// A request to free a released block before its grace period ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocationReclaim {
-    /// Tenant of the pool that the block is kept in.
+    /// The tenant of the block's pool.
     pub tenant: Name,
     /// The routing domain.
     pub space: Name,
     /// The block.
     pub cidr: Prefix,
-    /// The holding that was released.
+    /// The generation of the released allocation.
     pub generation: u64,
 }
 
-/// A run of addresses of one family, both ends inclusive.
+/// An inclusive range of addresses of one family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Range {
     /// The first address.
@@ -151,7 +151,7 @@ impl ClaimSpec {
         }
     }
 
-    /// A claim that states nothing but its pool.
+    /// A claim with defaults for everything but its pool.
     pub fn new(tenant: Name, name: Name, pool: PoolRef) -> Self {
         Self {
             tenant,

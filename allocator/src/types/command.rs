@@ -28,14 +28,14 @@ pub use super::pool::{
 pub use super::selector::PoolSelector;
 pub use super::tenant::{Quota, TenantSpec};
 
-/// Most commands in one entry.
+/// Maximum number of commands per entry.
 pub const ENTRY_COMMANDS_MAX: usize = 1_024;
-/// Most operations in one batch.
+/// Maximum number of operations per batch.
 pub const BATCH_OPERATIONS_MAX: usize = 1_000;
-/// Most holds that one [`Command::Expire`] ends or tells of.
+/// Maximum number of allocations that one [`Command::Expire`] processes.
 pub const EXPIRE_HOLDS_MAX: u32 = 1_000;
 
-/// Where in the log an entry stands: the leadership that appended it, and its index.
+/// The position of an entry in the log: the leadership that appended it, and its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Term of the leader that appended the entry.
@@ -49,42 +49,42 @@ pub struct Position {
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The times that the leader put on it.
+    /// The leader's timestamps.
     pub stamp: Stamp,
     /// The commands, in order; at most [`ENTRY_COMMANDS_MAX`].
     pub commands: Vec<Envelope>,
 }
 
-/// The time that has passed, as the proposing leader measured it.
+/// The timestamps that the proposing leader puts on an entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// Term of the leadership for which the entry was stamped.
     pub clock_term: u64,
     /// The leader of that term.
     pub clock_node: u64,
-    /// Milliseconds of that leader's monotonic clock since it took office.
+    /// Milliseconds since that leader's election, by its monotonic clock.
     pub mono_ms: u64,
-    /// Wall time for people: milliseconds since the Unix epoch, the lower median of a quorum;
-    /// `None` where no quorum of readings was at hand.
+    /// Wall time in milliseconds since the Unix epoch: the lower median of a quorum's clocks. `None` if no quorum of
+    /// readings was available.
     pub wall_ms: Option<u64>,
 }
 
-/// A command and who sent it.
+/// A command with its sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
     /// The subject that sent it; empty while access control is off.
     pub actor: Box<str>,
     /// Where it came from, such as the client's address; may be empty.
     pub source: Box<str>,
-    /// What is asked.
+    /// The command.
     pub command: Command,
-    /// What let it in; `None` while access control is off, and for what nodes ask by themselves.
+    /// The sender's credential; `None` while access control is off, and for the nodes' own commands.
     #[serde(with = "crate::versioned::v3")]
     pub credential: Option<PresentedCredential>,
 }
 
 impl Envelope {
-    /// A command of a node itself.
+    /// A command that a node issues itself.
     pub fn of_node(command: Command) -> Self {
         Self {
             actor: Box::default(),
@@ -95,70 +95,70 @@ impl Envelope {
     }
 }
 
-/// What can be asked of the state.
+/// A command of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Nothing but the passing of time.
+    /// Only advances the clock.
     Tick,
-    /// The first command of a new cluster: its id, drawn by the node that formed it.
+    /// The first command of a new cluster. It sets the cluster id, which the bootstrapping node generates.
     Form {
         /// 128 random bits.
         cluster_id: u128,
     },
-    /// Switches to the next version of formats and rules; refused unless it is the active one plus 1.
+    /// Activates the next state version, which must be the active one plus 1.
     ActivateVersion {
         /// The version to activate.
         version: u32,
     },
-    /// Makes a tenant.
+    /// Creates a tenant.
     TenantCreate(Box<TenantSpec>),
-    /// Removes an empty tenant.
+    /// Deletes an empty tenant.
     TenantDelete {
         /// Its name.
         tenant: Name,
     },
     /// Edits a tenant.
     TenantEdit(Box<TenantEdit>),
-    /// Makes a root or child pool.
+    /// Creates a root or child pool.
     PoolCreate(Box<PoolSpec>),
-    /// Removes a pool that holds nothing.
+    /// Deletes an empty pool.
     PoolDelete {
         /// Its tenant.
         tenant: Name,
         /// Its name.
         pool: Name,
-        /// Refused unless the pool's own revision is this one.
+        /// If set, the command is rejected unless the pool has this revision.
         if_revision: Option<u64>,
     },
-    /// Removes a pool with what is under it.
+    /// Deletes a pool with its claims and child pools.
     PoolCascade(PoolCascade),
-    /// Edits a pool. Nobody is renumbered.
+    /// Edits a pool. Existing claims keep their addresses.
     PoolEdit(Box<PoolEdit>),
-    /// Edits what a claim says of itself.
+    /// Edits a claim's mutable fields.
     ClaimEdit(Box<ClaimEdit>),
-    /// Takes a block.
+    /// Creates a claim, which allocates a block.
     ClaimCreate(Box<ClaimSpec>),
-    /// Gives a block back.
+    /// Releases a claim.
     ClaimRelease(ClaimRelease),
-    /// Tells that the holder uses its block.
+    /// Confirms that the holder uses its block.
     ClaimConfirm(ClaimConfirm),
-    /// Begins a claim's lease anew, from now.
+    /// Restarts a claim's lease from now.
     ClaimRenew(ClaimRenew),
-    /// Ends the grace of a released block before its time.
+    /// Ends the grace period of a released block early.
     AllocationReclaim(AllocationReclaim),
-    /// Gives back what an owner holds, or some holdings.
+    /// Releases an owner's claims, or a list of allocations.
     OwnerRelease(Box<OwnerRelease>),
-    /// Declares who is there, and gives back what others hold.
+    /// Declares the live holders of a scope, and releases the claims of the others.
     OwnersReconcile(Box<Reconcile>),
-    /// Does what the log's clock says is due: leases that are over, or soon will be, and blocks whose
-    /// grace is over. The earliest first; what is left is done by the next one.
+    /// Processes due leases, expiry warnings and grace periods, the earliest first. The next such command continues
+    /// with the rest.
     Expire {
-        /// At most so many holds, and never more than [`EXPIRE_HOLDS_MAX`].
+        /// Maximum number of allocations to process, capped at [`EXPIRE_HOLDS_MAX`].
         holds_max: u32,
     },
-    /// Moves the log's clock forward, for tests; the state shows it for ever.
+    /// Advances the log clock, for tests. The state permanently records that this happened.
     ClockAdvance {
-        /// By so many milliseconds.
+        /// The amount in milliseconds.
         ms: u64,
     },
     /// Edits the cluster's settings.
@@ -167,43 +167,45 @@ pub enum Command {
     Batch {
         /// The tenant of all operations.
         tenant: Name,
-        /// All or none, as one revision; otherwise each on its own, in order.
+        /// If true, all operations are applied as one revision, or none is. Otherwise each is applied separately, in
+        /// order.
         atomic: bool,
         /// At most [`BATCH_OPERATIONS_MAX`].
         operations: Vec<Operation>,
     },
-    /// A change of something only as it was seen. Since version 2.
+    /// A change that applies only at an expected revision. Added in version 2.
     IfRevision {
-        /// Refused unless the revision of what is changed is this one.
+        /// The command is rejected unless the object has this revision.
         revision: u64,
         /// The change.
         change: Conditional,
     },
-    /// Makes a token or a binding. This and what follows: since version 3.
+    /// Creates a token or a binding. This variant and the following ones were added in version 3.
     CredentialCreate(Box<CredentialSpec>),
     /// Revokes a token, or removes a binding.
     CredentialDelete {
-        /// Which of the two.
+        /// Token or binding.
         kind: CredentialKind,
         /// Its name.
         name: Name,
     },
-    /// Lets in only those who have a pass, from now on. The first one is an administrator's token.
+    /// Enables access control, and creates the first admin token.
     AccessBegin {
-        /// Its hash.
+        /// The token's hash.
         hash: TokenHash,
     },
-    /// Makes another administrator's token, for a cluster in which nobody has one any more.
+    /// Creates another admin token, for a cluster whose admin tokens are all lost.
     AccessRecover {
-        /// Its hash.
+        /// The token's hash.
         hash: TokenHash,
     },
-    /// Notes when passes were last used: their numbers, with wall times.
+    /// Records when credentials were last used.
     CredentialsUsed {
-        /// At most as many as nodes gather.
+        /// Pairs of credential id and wall time. The sending node bounds their number.
         uses: Vec<(u64, u64)>,
     },
-    /// Creates a pool that is in use and that the restored backup lacks. This and what follows: since version 4.
+    /// Creates a pool that is in use and that the restored backup lacks. This variant and the following ones were added
+    /// in version 4.
     PoolRecover(Box<PoolSpec>),
     /// Opens a pool that a restore closed.
     PoolOpen {
@@ -228,7 +230,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// The same, done only where what it changes has that revision. Commands that cannot depend on one stay as they are.
+    /// Makes the command conditional on its object's revision. Commands that do not support this are returned
+    /// unchanged.
     #[must_use]
     pub fn if_revision(self, revision: Option<u64>) -> Self {
         let Some(revision) = revision else {
@@ -245,25 +248,25 @@ impl Command {
     }
 }
 
-/// A change whose own fields have no place for a revision.
+/// A command that has no revision field of its own, for use in [`Command::IfRevision`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conditional {
     /// Edits a tenant.
     TenantEdit(Box<TenantEdit>),
-    /// Removes an empty tenant.
+    /// Deletes an empty tenant.
     TenantDelete(Name),
     /// Edits a claim.
     ClaimEdit(Box<ClaimEdit>),
-    /// Gives a block back.
+    /// Releases a claim.
     ClaimRelease(ClaimRelease),
 }
 
 /// One operation of a batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// Takes a block.
+    /// Creates a claim.
     CreateClaim(Box<ClaimSpec>),
-    /// Gives a block back; one that has already ended counts as done.
+    /// Releases a claim. An allocation that has already ended counts as a success.
     ReleaseClaim(ClaimRelease),
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// An exact number of addresses or blocks, from 0 to 2^128 inclusive.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Count {
-    /// The value below 2^128; 0 where `whole`.
+    /// The value if it is below 2^128; 0 if `whole` is set.
     low: u128,
     /// Exactly 2^128.
     whole: bool,
@@ -46,12 +46,12 @@ impl Count {
         }
     }
 
-    /// The value, where it is below 2^128.
+    /// The value, if it is below 2^128.
     pub const fn as_u128(self) -> Option<u128> {
         if self.whole { None } else { Some(self.low) }
     }
 
-    /// Nothing at all.
+    /// Whether the count is zero.
     pub const fn is_zero(self) -> bool {
         self.low == 0 && !self.whole
     }
@@ -112,7 +112,7 @@ impl Count {
         }
     }
 
-    /// `self` / `whole` in ten-thousandths, rounded down, at most 10,000; 0 where `whole` is 0.
+    /// `self` / `whole` in ten-thousandths, rounded down, at most 10,000; 0 if `whole` is 0.
     pub(crate) fn ratio_e4(self, whole: Self) -> u32 {
         if whole.is_zero() {
             return 0;
@@ -187,13 +187,13 @@ pub(crate) fn plus(sum: Count, part: Count) -> Count {
         .expect("disjoint blocks of a family have at most 2^128 addresses")
 }
 
-/// What remains when a part is taken from a sum that has it.
+/// Subtracts a part from a sum that includes it.
 pub(crate) fn minus(sum: Count, part: Count) -> Count {
     sum.checked_sub(part)
         .expect("what is taken from a sum was counted in it")
 }
 
-/// A number of things in memory.
+/// Converts the length of a collection to `u64`.
 pub(crate) fn count(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }

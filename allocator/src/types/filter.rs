@@ -20,7 +20,7 @@ pub struct TenantFilter {
 /// Which pools to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolFilter {
-    /// Children of this pool of the same tenant; in a list over all tenants, of one of this name.
+    /// Children of this pool of the same tenant. In a list across tenants, children of any pool with this name.
     pub parent: Option<Name>,
     /// Of this routing domain.
     pub space: Option<Name>,
@@ -30,7 +30,7 @@ pub struct PoolFilter {
     pub phase: Option<PoolPhase>,
     /// With this owner.
     pub owner: Option<Owner>,
-    /// With this owner or one whose first segments it is.
+    /// With this owner, or an owner that begins with these segments.
     pub owner_prefix: Option<Owner>,
     /// With a block inside this one.
     pub within: Option<Prefix>,
@@ -43,7 +43,7 @@ pub struct PoolFilter {
 /// Which claims to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimFilter {
-    /// Taken from this pool of the same tenant; in a list over all tenants, from one of this name.
+    /// Allocated from this pool of the same tenant. In a list across tenants, from any pool with this name.
     pub pool: Option<Name>,
     /// For this purpose: `Claim` or `Reservation`.
     pub purpose: Option<Purpose>,
@@ -55,13 +55,13 @@ pub struct ClaimFilter {
     pub phase: Option<Phase>,
     /// With this owner.
     pub owner: Option<Owner>,
-    /// With this owner or one whose first segments it is.
+    /// With this owner, or an owner that begins with these segments.
     pub owner_prefix: Option<Owner>,
     /// Whose block lies inside this one.
     pub within: Option<Prefix>,
     /// Whose block has this address.
     pub contains: Option<Address>,
-    /// Given before this wall time, in milliseconds since the Unix epoch.
+    /// Allocated before this wall time, in milliseconds since the Unix epoch.
     pub allocated_before_ms: Option<u64>,
     /// Whose labels match.
     pub labels: LabelSelector,
@@ -70,55 +70,55 @@ pub struct ClaimFilter {
 /// Which allocations to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocationFilter {
-    /// Held from this pool of the tenant; in a list over all tenants, from one of this name.
+    /// Allocated from this pool of the tenant. In a list across tenants, from any pool with this name.
     pub pool: Option<Name>,
     /// Of this routing domain.
     pub space: Option<Name>,
     /// Of this family.
     pub family: Option<Family>,
-    /// Held for this purpose.
+    /// With this purpose.
     pub purpose: Option<Purpose>,
     /// In this phase.
     pub phase: Option<Phase>,
     /// With this owner.
     pub owner: Option<Owner>,
-    /// With this owner or one whose first segments it is.
+    /// With this owner, or an owner that begins with these segments.
     pub owner_prefix: Option<Owner>,
     /// Whose block lies inside this one.
     pub within: Option<Prefix>,
     /// Whose block has this address.
     pub contains: Option<Address>,
-    /// Given before this wall time, in milliseconds since the Unix epoch.
+    /// Allocated before this wall time, in milliseconds since the Unix epoch.
     pub allocated_before_ms: Option<u64>,
     /// Whose labels match: those of the claim or of the child pool.
     pub labels: LabelSelector,
 }
 
-/// Where an allocation stands in the order of the list: what is held from the tenant's own pools by name
-/// of the pool, then by address; after that what it holds of other tenants' pools, by address.
+/// The pagination key of an allocation. Those in the tenant's own pools come first, by pool name and address; those in
+/// other tenants' pools follow, by address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AllocationKey {
-    /// Held from an own pool.
+    /// An allocation in one of the tenant's own pools.
     Own {
-        /// The pool that it is held from.
+        /// The pool.
         pool: Name,
         /// The block.
         cidr: Prefix,
     },
-    /// Held of another tenant's pool.
+    /// An allocation in another tenant's pool.
     Foreign {
         /// The block.
         cidr: Prefix,
-        /// Tells equal blocks of different tenants apart.
+        /// The record's id, which distinguishes equal blocks in the pools of different tenants.
         allocation: u32,
     },
 }
 
-/// Where something stands in a list over all tenants: by name of the tenant, then as in its own list.
+/// The pagination key of a list across tenants: the tenant's name, then the key in that tenant's list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantKey<K> {
     /// The tenant.
     pub tenant: Name,
-    /// The key in the tenant's list; `None` behind all of it.
+    /// The key in the tenant's list; `None` after its end.
     pub key: Option<K>,
 }

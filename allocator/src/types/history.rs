@@ -13,62 +13,62 @@ use super::name::{Labels, Name, Owner};
 use super::prefix::Prefix;
 use super::view::{Asker, EventId, EventKind, LookupView, Phase, Purpose};
 
-/// Why a holding ended.
+/// Why an allocation ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EndReason {
-    /// The claim gave its block back.
+    /// The claim was released.
     Released,
-    /// Its lease was over.
+    /// Its lease expired.
     Expired,
     /// The child pool that held it was deleted.
     PoolDeleted,
 }
 
-/// How a block that was kept for its holder came to be kept no longer.
+/// How a grace period ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum FreedBy {
-    /// Its grace was over, or an operator did not wait for that: it was free.
+    /// It ran out or an operator ended it, and the block became free.
     Reclaim,
-    /// It went back to its holder, as another holding.
+    /// The previous holder claimed the block again, as a new allocation.
     Return,
 }
 
-/// One holding of a block, by a claim or a child pool.
+/// One past or current allocation of a block to a claim or a child pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldingView {
     /// The block.
     pub cidr: Prefix,
     /// The routing domain.
     pub space: Name,
-    /// Tenant of the pool that it was held from.
+    /// The tenant of its pool.
     pub tenant: Name,
-    /// The pool that it was held from.
+    /// The pool that it was allocated from.
     pub pool: Name,
-    /// By a claim or by a child pool.
+    /// Whether the holder is a claim or a child pool.
     pub purpose: Purpose,
-    /// Its holder, the claim or the child pool: tenant and name.
+    /// The tenant and name of the claim or child pool.
     pub holder: (Name, Name),
-    /// Key of the holder.
+    /// The holder's owner key.
     pub owner: Option<Owner>,
     /// Labels of the holder, as last edited.
     pub labels: Labels,
     /// Description of the holder, as last edited.
     pub description: Box<str>,
-    /// Fences this holding.
+    /// The allocation's generation, a fencing token.
     pub generation: u64,
-    /// Where it is in its life, or how it ended.
+    /// Its current or final phase.
     pub phase: Phase,
     /// When it began.
     pub from_ms: u64,
-    /// Revision at which it began, where the events reach back to that.
+    /// The revision at which it began, if that event is still retained.
     pub from_revision: Option<u64>,
-    /// Who asked for it, where the events reach back to that.
+    /// Who requested it, if that event is still retained.
     pub from_by: Option<Asker>,
-    /// How it ended; `None` while it goes on.
+    /// How it ended; `None` while it is active.
     pub end: Option<HoldingEnd>,
 }
 
-/// How a holding ended.
+/// How an allocation ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldingEnd {
     /// When.
@@ -77,42 +77,42 @@ pub struct HoldingEnd {
     pub revision: u64,
     /// Why.
     pub reason: EndReason,
-    /// The revision since which its block is kept for its holder no longer, where it is not: that of the
-    /// end, where there was no grace.
+    /// The revision at which the block became free or was reallocated; `None` during the grace period. Without a grace
+    /// period it equals `revision`.
     pub gone_revision: Option<u64>,
-    /// By what a grace ended.
+    /// How the grace period ended.
     pub freed: Option<FreedBy>,
-    /// Who asked for the end; nobody, where the log's clock brought it.
+    /// Who requested the end; `None` for an expiry.
     pub by: Option<Asker>,
 }
 
-/// A change, for whoever wants to know who did it.
+/// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeView {
-    /// Where it stands among all events.
+    /// The event's id.
     pub id: EventId,
     /// What happened.
     pub kind: EventKind,
     /// Wall time at which it happened.
     pub at_ms: u64,
-    /// Who asked for it.
+    /// Who requested it.
     pub by: Asker,
-    /// The tenant that it concerns; none where it is about access.
+    /// The affected tenant; `None` for changes to credentials.
     pub tenant: Option<Name>,
-    /// The pool that it concerns, or the token or binding.
+    /// The affected pool, token or binding.
     pub name: Option<Name>,
-    /// The claim that it concerns, with the holding's block.
+    /// The affected claim and its block.
     pub claim: Option<(Name, Prefix)>,
-    /// That holding.
+    /// The generation of that allocation.
     pub generation: Option<u64>,
 }
 
-/// An event with everything that an archive keeps of it.
+/// An event with all the data that an archive stores.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedEvent {
-    /// What happened, and who asked for it.
+    /// What happened, and who requested it.
     pub change: ChangeView,
-    /// The log's clock at the event.
+    /// The log clock at the event.
     pub clock_ms: u64,
     /// The allocation that it concerns. Its phase and end are as of the event.
     pub allocation: Option<HoldingView>,
@@ -125,7 +125,7 @@ pub struct FeedEvent {
 /// How far back the history reaches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reach {
-    /// Every event after this wall time is kept.
+    /// All events after this wall time are retained.
     pub since_ms: u64,
     /// The newest event that was dropped, if any was.
     pub dropped: Option<EventId>,
@@ -133,7 +133,7 @@ pub struct Reach {
     pub shortfall_ms: u64,
 }
 
-/// Which changes to list; what is `None` lets everything pass.
+/// Which changes to list. A field that is `None` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeFilter {
     /// Of this tenant's objects.
@@ -144,10 +144,10 @@ pub struct ChangeFilter {
     pub since_ms: Option<u64>,
 }
 
-/// Which holdings to list; what is `None` lets everything pass.
+/// Which allocations to list. A field that is `None` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryFilter {
-    /// Of this tenant: by it, or from its pools.
+    /// Held by this tenant, or allocated from its pools.
     pub tenant: Option<Name>,
     /// In this routing domain.
     pub space: Option<Name>,
@@ -161,13 +161,13 @@ pub struct HistoryFilter {
     pub owner: Option<Owner>,
 }
 
-/// Where a holding stands in the list: first what has ended, in the order in which the blocks were free
-/// again, then what is held or kept, by tenant, pool and address.
+/// The pagination key of the history. Ended allocations come first, in the order in which their blocks were freed.
+/// Active ones and those in a grace period follow, by tenant, pool and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HistoryKey {
-    /// The number of an ended holding.
+    /// The sequence number of an ended allocation.
     Ended(u64),
-    /// A block that is held from a pool.
+    /// An allocation that is active or in its grace period.
     Held {
         /// The pool's tenant.
         tenant: Name,
@@ -178,7 +178,7 @@ pub enum HistoryKey {
     },
 }
 
-/// A moment in the past.
+/// A point in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Moment {
     /// After this revision.
@@ -187,30 +187,30 @@ pub enum Moment {
     Time(u64),
 }
 
-/// Who had a block at a moment.
+/// The result of a point-in-time lookup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastView {
-    /// The revision at that moment.
+    /// The revision at that time.
     pub revision: u64,
-    /// Who had it.
+    /// The result as of that revision.
     pub lookup: LookupView,
 }
 
-/// Why the past cannot be told.
+/// Why a history query failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PastError {
-    /// It lies before what is kept.
+    /// The requested point is older than the retained history.
     Compacted(Compacted),
-    /// It has not come yet; the present revision.
+    /// The requested point is in the future; the current revision.
     NotReached(u64),
-    /// Something else.
+    /// The query was rejected for another reason.
     Refused(Box<Rejection>),
 }
 
-/// What was asked for lies before the oldest event that is kept.
+/// The requested point is older than the oldest retained event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compacted {
-    /// The oldest revision whose events are all kept.
+    /// The oldest revision whose events are all retained.
     pub oldest: u64,
 }
 

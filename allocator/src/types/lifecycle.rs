@@ -4,59 +4,59 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What becomes of a block that was released.
+/// What happens to a released block.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ReclaimPolicy {
-    /// It is free when its grace is over.
+    /// It is freed when its grace period ends.
     #[default]
     Delete,
-    /// It is kept until an operator reclaims it.
+    /// It stays set aside for its previous holder until an operator reclaims it.
     Retain,
 }
 
-/// What a pool says of the life of its blocks. What is absent has the default that is told.
+/// A pool's settings for leases and grace periods.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolLifecycle {
-    /// For how long a released block is kept for its holder: 0.
+    /// How long a released block is set aside for its previous holder. Default: 0.
     pub grace_seconds: Option<u32>,
-    /// What becomes of it then: `Delete`.
+    /// What happens to a released block. Default: `Delete`.
     pub reclaim_policy: Option<ReclaimPolicy>,
-    /// The longest grace that a claim may state: the pool's own.
+    /// The longest grace period that a claim may request. Default: the pool's own grace period.
     pub max_grace_seconds: Option<u32>,
-    /// A claim may state `Retain`: where that is the pool's own policy.
+    /// Whether a claim may request `Retain`. Default: only if that is the pool's own policy.
     pub allow_retain: Option<bool>,
-    /// The longest lease; a claim that states none gets this one. Absent: leases are not required.
+    /// The longest lease, which is also the lease of a claim that requests none. If absent, leases are optional.
     pub max_ttl_seconds: Option<u32>,
 }
 
-/// What a claim says of the life of its block. What is absent is as the pool says.
+/// A claim's settings for its lease and grace period. Absent fields default to the pool's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimLifecycle {
     /// The length of its lease.
     pub ttl_seconds: Option<u32>,
-    /// For how long its block is kept once it is released.
+    /// The length of its grace period.
     pub grace_seconds: Option<u32>,
-    /// What becomes of its block then.
+    /// What happens to its block after the release.
     pub reclaim_policy: Option<ReclaimPolicy>,
 }
 
 impl PoolLifecycle {
-    /// The grace in force.
+    /// The effective grace period.
     pub fn grace(&self) -> u32 {
         self.grace_seconds.unwrap_or(0)
     }
 
-    /// The policy in force.
+    /// The effective reclaim policy.
     pub fn policy(&self) -> ReclaimPolicy {
         self.reclaim_policy.unwrap_or_default()
     }
 
-    /// The longest grace that a claim may state.
+    /// The longest grace period that a claim may request.
     pub fn grace_max(&self) -> u32 {
         self.max_grace_seconds.unwrap_or_else(|| self.grace())
     }
 
-    /// A claim may state `Retain`.
+    /// Whether a claim may request `Retain`.
     pub fn retain_allowed(&self) -> bool {
         self.allow_retain
             .unwrap_or(self.policy() == ReclaimPolicy::Retain)

@@ -23,18 +23,18 @@ pub struct MemoryUse {
 }
 
 impl MemoryBudget {
-    /// With this many bytes of objects, the alarm is on.
+    /// The size of the objects at which the alarm is raised.
     pub fn objects_bytes_max(self) -> u64 {
         self.bytes.saturating_sub(self.history_bytes_min())
     }
 
-    /// History gets what the objects leave, and always a sixteenth.
+    /// The memory available for history: what the objects leave, but at least a sixteenth of the budget.
     pub fn history_bytes_max(self, used: MemoryUse) -> u64 {
         let left = self.bytes.saturating_sub(used.objects_bytes);
         left.max(self.history_bytes_min())
     }
 
-    /// Whether growth is refused.
+    /// Whether the memory alarm is raised.
     pub fn is_full(self, used: MemoryUse) -> bool {
         used.objects_bytes >= self.objects_bytes_max()
     }

@@ -18,7 +18,7 @@ pub struct Name(Arc<str>);
 
 /// Longest name, in bytes.
 pub const NAME_BYTES_MAX: usize = 253;
-/// What a name may be, for messages.
+/// A description of valid names, for error messages.
 pub const NAME_ALLOWED: &str =
     "1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric";
 
@@ -48,7 +48,7 @@ impl Name {
     }
 }
 
-/// The text is not a [`Name`]; [`NAME_ALLOWED`] says what is.
+/// The text is not a valid [`Name`]; see [`NAME_ALLOWED`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InvalidName;
 
@@ -59,7 +59,7 @@ pub struct Owner(Arc<str>);
 
 /// Longest owner key, in bytes.
 pub const OWNER_BYTES_MAX: usize = 1_024;
-/// What an owner key may be, for messages.
+/// A description of valid owner keys, for error messages.
 pub const OWNER_ALLOWED: &str = "1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty";
 
 impl Owner {
@@ -83,8 +83,8 @@ impl Owner {
         &self.0
     }
 
-    /// Its segments are the first ones of `other`, or all of them: `node-1` covers `node-1/eth0`, and
-    /// never `node-10/eth0`.
+    /// Whether this key equals `other` or is a prefix of it in whole segments: `node-1` covers `node-1/eth0`, but not
+    /// `node-10/eth0`.
     pub fn covers(&self, other: &Self) -> bool {
         other
             .0
@@ -93,11 +93,11 @@ impl Owner {
     }
 }
 
-/// The text is not an [`Owner`]; [`OWNER_ALLOWED`] says what is.
+/// The text is not a valid [`Owner`]; see [`OWNER_ALLOWED`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InvalidOwner;
 
-/// Reads a text without a copy of its own, and parses it.
+/// A serde visitor that parses a string without copying it first.
 struct TextVisitor<T> {
     parse: fn(&str) -> Option<T>,
     allowed: &'static str,
@@ -115,7 +115,7 @@ impl<T> Visitor<'_> for TextVisitor<T> {
     }
 }
 
-/// What both have in common: they are shown and written as their text, and parsed where they are read.
+/// Implements the traits that names and owners share: both are written as strings, and validated when they are read.
 macro_rules! as_text {
     ($type:ident, $allowed:ident, $invalid:ident, $not:literal) => {
         impl TryFrom<Box<str>> for $type {
@@ -169,7 +169,7 @@ as_text!(Owner, OWNER_ALLOWED, InvalidOwner, "not an owner");
 /// values of at most [`LABEL_VALUE_BYTES_MAX`]. The bounds are checked where a document is parsed.
 pub type Labels = BTreeMap<Box<str>, Box<str>>;
 
-/// Most labels (and most annotations) of one object.
+/// Maximum number of labels, and of annotations, per object.
 pub const LABELS_MAX: usize = 64;
 /// Longest label key, in bytes; the shortest is one byte.
 pub const LABEL_KEY_BYTES_MAX: usize = 63;

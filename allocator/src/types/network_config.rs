@@ -17,15 +17,15 @@ use serde::{Deserialize, Serialize};
 use super::name::Labels;
 use super::prefix::{Address, Family, Prefix};
 
-/// Most routes of a pool.
+/// Maximum number of routes per pool.
 pub const ROUTES_MAX: usize = 64;
-/// Most nameservers, most search domains and most options of a pool's resolver.
+/// Maximum number of nameservers, of search domains and of resolver options per pool.
 pub const DNS_ENTRIES_MAX: usize = 16;
 /// Longest domain, in bytes; the shortest is one byte.
 pub const DOMAIN_BYTES_MAX: usize = 253;
 /// Longest option of a resolver, in bytes; the shortest is one byte.
 pub const DNS_OPTION_BYTES_MAX: usize = 255;
-/// Most parameters of a pool. Their keys and values have the bounds of labels.
+/// Maximum number of parameters per pool. Their keys and values have the same limits as labels.
 pub const PARAMETERS_MAX: usize = 16;
 /// The largest MTU: the longest packet (RFC 791 §3.1).
 pub const MTU_MAX: u32 = 65_535;
@@ -42,60 +42,60 @@ pub fn mtu_min(family: Family) -> u32 {
     }
 }
 
-/// What a pool hands to its holders, as stated.
+/// The network configuration that a pool returns with its claims.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkConfig {
-    /// In the order in which a holder adds them; at most [`ROUTES_MAX`].
+    /// The routes, in the order in which a holder adds them; at most [`ROUTES_MAX`].
     pub routes: Option<Arc<[Route]>>,
-    /// The resolver.
+    /// The DNS resolver configuration.
     pub dns: Option<Arc<Dns>>,
-    /// Of the holder's interface, in bytes: from [`mtu_min`] of the pool's family to [`MTU_MAX`].
+    /// The MTU of the holder's interface, in bytes: from [`mtu_min`] of the pool's family to [`MTU_MAX`].
     pub mtu: Option<u32>,
-    /// At most [`PARAMETERS_MAX`].
+    /// Opaque parameters for holders; at most [`PARAMETERS_MAX`].
     pub parameters: Option<Arc<Labels>>,
 }
 
-/// A route that a holder adds. What is absent is left to the holder's system.
+/// A route for the holder to add. Absent fields use the defaults of the holder's operating system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// Where it leads, in either family.
+    /// The destination, of either family.
     pub dst: Prefix,
-    /// The next hop, of the family of `dst`; absent it is the gateway of the block.
+    /// The next hop, of the family of `dst`. Default: the block's gateway.
     pub gw: Option<Address>,
-    /// Along the path, in bytes: as [`NetworkConfig::mtu`], for the family of `dst`.
+    /// The path MTU in bytes, with the limits of [`NetworkConfig::mtu`] for the family of `dst`.
     pub mtu: Option<u32>,
-    /// The maximum segment size to tell, in bytes: 1 to [`ADVMSS_MAX`].
+    /// The advertised maximum segment size, in bytes: 1 to [`ADVMSS_MAX`].
     pub advmss: Option<u32>,
-    /// Among routes to the same place, the lowest first.
+    /// The route's priority; the lowest value wins.
     pub priority: Option<u32>,
     /// The routing table.
     pub table: Option<u32>,
-    /// How far it reaches: 0 (everywhere) to [`SCOPE_MAX`] (nowhere).
+    /// The route's scope: 0 (universe) to [`SCOPE_MAX`] (nowhere).
     pub scope: Option<u32>,
 }
 
 impl Route {
-    /// What no two routes of a pool share: a kernel takes one of them only.
+    /// The key that must be unique among a pool's routes, because the kernel accepts only one route for it.
     pub(crate) fn key(&self) -> (Prefix, Option<u32>, Option<u32>) {
         (self.dst, self.table, self.priority)
     }
 }
 
-/// How a holder resolves names. Each list has at most [`DNS_ENTRIES_MAX`] entries.
+/// A DNS resolver configuration. Each list has at most [`DNS_ENTRIES_MAX`] entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dns {
-    /// Of either family, the first one first.
+    /// Nameservers of either family, in order of preference.
     pub nameservers: Vec<Address>,
-    /// The domain of short names: at most [`DOMAIN_BYTES_MAX`] bytes.
+    /// The local domain: at most [`DOMAIN_BYTES_MAX`] bytes.
     pub domain: Option<Box<str>>,
-    /// Domains in which short names are looked up: at most [`DOMAIN_BYTES_MAX`] bytes each.
+    /// The search domains: at most [`DOMAIN_BYTES_MAX`] bytes each.
     pub search: Vec<Box<str>>,
-    /// `resolv.conf(5)` has them: at most [`DNS_OPTION_BYTES_MAX`] bytes each.
+    /// Options as in `resolv.conf(5)`: at most [`DNS_OPTION_BYTES_MAX`] bytes each.
     pub options: Vec<Box<str>>,
 }
 
 impl NetworkConfig {
-    /// All four are there: nothing is left for the parent to say.
+    /// Whether all four fields are set, so that nothing remains to be inherited.
     pub(crate) fn is_whole(&self) -> bool {
         self.routes.is_some()
             && self.dns.is_some()
@@ -103,7 +103,7 @@ impl NetworkConfig {
             && self.parameters.is_some()
     }
 
-    /// What is absent is as `above` says.
+    /// Fills the absent fields from `above`.
     pub(crate) fn inherit(&mut self, above: &Self) {
         let Self {
             routes,

@@ -9,53 +9,52 @@ use super::name::{Name, Owner};
 use super::pool::PoolRef;
 use super::prefix::{Family, Prefix};
 
-/// Most blocks that one command gives back.
+/// Maximum number of blocks that one command releases.
 pub const RELEASE_BLOCKS_MAX: u32 = 10_000;
 
-/// The release of all that an owner holds, or of some holdings.
+/// A request to release an owner's claims, or a list of allocations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerRelease {
     /// The tenant of the claims.
     pub tenant: Name,
-    /// Which of them.
+    /// The claims to release.
     pub what: OwnerHoldings,
 }
 
-/// Which holdings an owner release ends.
+/// Which allocations an owner release ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OwnerHoldings {
-    /// Those of an owner that were given at or before a revision, so that a late repeat frees nothing
-    /// newer.
+    /// An owner's allocations made at or before a revision, so that a late retry frees nothing newer.
     Owned(OwnedBefore),
-    /// Exactly these. One that has already ended counts as done.
+    /// Exactly these. One that has already ended counts as a success.
     Listed(Vec<HoldingRef>),
 }
 
-/// What an owner was given at or before a revision.
+/// Selects an owner's allocations that were made at or before a revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnedBefore {
-    /// Whose.
+    /// The owner or owners.
     pub owners: OwnerMatch,
-    /// The last revision at which a holding may have been given; not above the state's own.
+    /// Newer allocations are not released. It must not exceed the current revision.
     pub as_of_revision: u64,
-    /// The first so many in order of address, 1 to [`RELEASE_BLOCKS_MAX`]; without it all of them, or
-    /// none where they are more than that.
+    /// Releases at most this many (1 to [`RELEASE_BLOCKS_MAX`]), in address order. Without a limit, releases all of
+    /// them, or none if they exceed that maximum.
     pub limit: Option<u32>,
-    /// Held from these pools, and not from those under them; from any where there is none.
+    /// Only allocations directly in these pools, not in their children. If empty, in any pool.
     pub pools: Vec<PoolRef>,
 }
 
 /// An owner, or all under a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OwnerMatch {
-    /// This one alone.
+    /// Exactly this owner.
     Exact(Owner),
-    /// This one, and all whose first segments it is.
+    /// This owner, and all owners that begin with its segments.
     Prefix(Owner),
 }
 
 impl OwnerMatch {
-    /// The owner is meant.
+    /// Whether the owner matches.
     pub fn matches(&self, owner: &Owner) -> bool {
         match self {
             Self::Exact(exact) => exact == owner,
@@ -64,33 +63,33 @@ impl OwnerMatch {
     }
 }
 
-/// One holding: a block, and the generation that fences it.
+/// Identifies one allocation by its block and generation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HoldingRef {
-    /// Tenant of the pool, where it is another's.
+    /// The pool's tenant, if it is another tenant.
     pub tenant: Option<Name>,
     /// The routing domain.
     pub space: Name,
     /// The block.
     pub cidr: Prefix,
-    /// The holding.
+    /// The generation.
     pub generation: u64,
 }
 
-/// What an owner release came to.
+/// The result of an owner release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerReleased {
-    /// Holdings that it ended.
+    /// The number of allocations released.
     pub released: u64,
-    /// Of listed holdings: those that had ended before.
+    /// The number of listed allocations that had already ended.
     pub already_ended: u64,
-    /// Holdings that are meant and were left for the next step.
+    /// The number of matching allocations that were left for the next request.
     pub remaining: u64,
-    /// The ended ones by pool.
+    /// The released allocations, counted by pool.
     pub pools: Box<[PoolTally]>,
 }
 
-/// How many holdings ended in a pool.
+/// The number of allocations released in one pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolTally {
     /// The pool's tenant.

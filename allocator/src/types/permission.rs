@@ -5,7 +5,7 @@ use super::command::{Command, Conditional};
 use super::name::Name;
 
 impl Command {
-    /// What it is to do this; `None` for what nodes do by themselves, for which nobody shows a pass.
+    /// The permission that the command requires; `None` for the nodes' own commands, which carry no credential.
     pub fn permission(&self) -> Option<Permission> {
         Some(match self {
             Self::Tick
@@ -48,7 +48,7 @@ impl Command {
         })
     }
 
-    /// The tenant in which it does something; `None` where it concerns all.
+    /// The tenant that the command acts on; `None` if it is cluster-wide.
     pub fn tenant(&self) -> Option<&Name> {
         match self {
             Self::Tick

@@ -113,23 +113,23 @@ impl Prefix {
         }
     }
 
-    /// One address only.
+    /// Whether the block is a single address.
     pub fn is_single(self) -> bool {
         self.length() == self.family().bits()
     }
 
-    /// How many addresses it has, all of them counted.
+    /// The number of addresses, including unusable ones.
     pub fn size(self) -> Count {
         Count::power_of_two(self.family().bits().saturating_sub(self.length()))
             .unwrap_or(Count::MAX)
     }
 
-    /// `other` lies in this block or is this block; never across families.
+    /// Whether this block contains or equals `other`. Always false across families.
     pub fn contains(self, other: Self) -> bool {
         self.length() <= other.length() && self.contains_address(other.first())
     }
 
-    /// The address lies in this block; never across families.
+    /// Whether the block contains the address. Always false across families.
     pub fn contains_address(self, address: Address) -> bool {
         // Said with masks: what a claim asks for most often is not worth the four that ipnet makes of it.
         match (self.0, address) {
@@ -143,12 +143,12 @@ impl Prefix {
         }
     }
 
-    /// The two have an address in common: one contains the other.
+    /// Whether the blocks overlap, which means that one contains the other.
     pub fn overlaps(self, other: Self) -> bool {
         self.contains(other) || other.contains(self)
     }
 
-    /// The block of one bit less that contains it; `None` for a whole family.
+    /// The enclosing block whose prefix is one bit shorter; `None` for length 0.
     pub fn parent(self) -> Option<Self> {
         self.0.supernet().map(Self)
     }
@@ -172,7 +172,7 @@ pub fn address_of_number(family: Family, number: u128) -> Option<Address> {
     }
 }
 
-/// The fewest blocks that have just the addresses of these numbers, both ends inclusive: at most two for each bit of an address.
+/// The fewest blocks that exactly cover the inclusive range of address numbers: at most two per address bit.
 pub fn blocks_of(family: Family, first: u128, last: u128) -> Vec<Prefix> {
     let mut blocks = Vec::new();
     let mut next = Some(first);

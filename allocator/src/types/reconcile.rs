@@ -10,96 +10,96 @@ use super::name::{Labels, Name, Owner};
 use super::owners::PoolTally;
 use super::prefix::Prefix;
 
-/// Most live owners or claims in one call; a larger set is divided by scope.
+/// Maximum number of live owners or claims per call. A larger set must be split into several scopes.
 pub const LIVE_MAX: usize = 5_000;
-/// Most suspects that the state remembers, over all tenants.
+/// Maximum number of stored suspects, across all tenants.
 pub const SUSPECTS_MAX: usize = 100_000;
-/// Most scopes that the state remembers, over all tenants.
+/// Maximum number of stored scopes, across all tenants.
 pub const SCOPES_MAX: usize = 100_000;
-/// Most of those of one tenant.
+/// Maximum number of scopes per tenant.
 pub const TENANT_SCOPES_MAX: usize = 10_000;
-/// Most suspects of one tenant.
+/// Maximum number of suspects per tenant.
 pub const TENANT_SUSPECTS_MAX: usize = 50_000;
-/// Most bytes of the labels of a scope.
+/// Maximum size of a scope's labels, in bytes.
 pub const SCOPE_BYTES_MAX: usize = 1_024;
-/// Epochs are below this: 2^53, so that each is a number in JSON.
+/// The exclusive upper bound of epochs: 2^53, so that JSON numbers represent them exactly.
 pub const EPOCH_END: u64 = 1 << 53_u32;
-/// For how long, by the log's clock, a scope is remembered that no call names.
+/// How long an unused scope is remembered, by the log clock.
 pub const SCOPE_IDLE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
-/// Most suspects that an answer shows.
+/// Maximum number of suspects in a result.
 pub const SUSPECTS_SHOWN: usize = 1_000;
 
-/// A live set as declared.
+/// A reconciliation request, which declares a live set.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reconcile {
     /// The tenant of the claims.
     pub tenant: Name,
-    /// What it is about.
+    /// The claims that the request covers.
     pub scope: Scope,
-    /// Who is there.
+    /// The holders that still exist.
     pub live: Live,
-    /// Grows from call to call of one scope. A repeat of the last one changes nothing.
+    /// Must increase with each call for a scope. Repeating the last epoch changes nothing.
     pub epoch: u64,
-    /// For how long, by the log's clock, a holder has to be a suspect before its blocks are released.
+    /// How long a holder must be a suspect before its blocks are released, by the log clock.
     pub grace_seconds: u32,
-    /// In how many calls a holder has to be a suspect before its blocks are released: 1 or 2.
+    /// In how many calls a holder must be a suspect before its blocks are released: 1 or 2.
     pub sightings: u8,
-    /// Rather nothing than more blocks than this.
+    /// Releases nothing if more than this many blocks would be released.
     pub release_at_most: Option<u64>,
-    /// The revision that the caller had seen when it listed its live set: who was given or did
-    /// something later is no suspect.
+    /// The revision that the caller had seen when it listed the live set. A holder with later activity is not a
+    /// suspect.
     pub as_of_revision: Option<u64>,
 }
 
-/// The holders that a live set is about.
+/// The claims that a reconciliation covers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scope {
-    /// The claims of this owner and of all whose first segments it is.
+    /// The claims of this owner, and of all owners that begin with its segments.
     OwnerPrefix(Owner),
     /// The claims that have all these labels; at least one.
     Labels(Labels),
 }
 
-/// Who is there.
+/// The holders that still exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Live {
-    /// These owners, each exactly as its claims state it. Claims without an owner are left alone.
+    /// These owners, matched exactly. Claims without an owner are ignored.
     Owners(Vec<Owner>),
-    /// These claims. An owner is there as long as one of its claims is.
+    /// These claims. An owner is live if any of its claims is listed.
     Claims(Vec<Name>),
 }
 
-/// What a live set came to.
+/// The result of a reconciliation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reconciled {
-    /// The epoch was the last one already: nothing was counted and nothing released.
+    /// Whether the call repeated the last epoch, so that nothing was counted or released.
     pub repeated: bool,
-    /// Who holds something, is not there, and keeps it for now: the first [`SUSPECTS_SHOWN`].
+    /// Holders that are not live but still have their blocks: the first [`SUSPECTS_SHOWN`].
     pub suspects: Vec<SuspectView>,
-    /// How many there are.
+    /// The total number of suspects.
     pub suspects_total: u64,
-    /// What was released, by address.
+    /// The released allocations, by address.
     pub released: Vec<ReleasedHolding>,
-    /// Who is there and holds nothing.
+    /// Live holders that have no allocation.
     pub missing: Vec<Box<str>>,
-    /// The released ones by pool.
+    /// The released allocations, counted by pool.
     pub pools: Box<[PoolTally]>,
 }
 
-/// A holder that is not there, as far as calls have said.
+/// A suspect: a holder that recent live sets did not list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuspectView {
     /// An owner, or a claim that has none.
     pub holder: SuspectHolder,
     /// Blocks that it holds in the scope.
     pub blocks: u64,
-    /// In how many calls it was one.
+    /// The number of calls that found it absent.
     pub sightings: u32,
-    /// Since when, by the log's clock: so many milliseconds ago.
+    /// Milliseconds since it became a suspect, by the log clock.
     pub age_ms: u64,
 }
 
-/// A holder: what has an owner is one with all that the owner holds.
+/// The unit of reconciliation. All claims of one owner count as a single holder.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SuspectHolder {
     /// A claim without an owner.
@@ -117,27 +117,27 @@ impl SuspectHolder {
         }
     }
 
-    /// It is an owner.
+    /// Whether the holder is an owner.
     pub fn is_owner(&self) -> bool {
         matches!(self, Self::Owner(_))
     }
 }
 
-/// A holding that was released.
+/// An allocation that was released.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedHolding {
     /// The claim.
     pub claim: Name,
     /// Its owner.
     pub owner: Option<Owner>,
-    /// The pool that it was held from, by tenant and name.
+    /// The tenant of its pool.
     pub pool_tenant: Name,
-    /// See `pool_tenant`.
+    /// Its pool.
     pub pool: Name,
     /// The routing domain.
     pub space: Name,
     /// The block.
     pub cidr: Prefix,
-    /// The holding.
+    /// Its generation.
     pub generation: u64,
 }

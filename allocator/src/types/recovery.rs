@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::name::Name;
 
-/// Most hosts whose reports a tenant keeps: as many as a Kubernetes cluster can have.
+/// Maximum number of host reports per tenant, which is the maximum size of a Kubernetes cluster.
 pub const REPORTS_MAX: u64 = 5_000;
-/// Most conflict messages that a tenant keeps, over all its hosts. Further conflicts are only counted.
+/// Maximum number of conflict messages per tenant, across its hosts. Further conflicts are only counted.
 pub const CONFLICT_MESSAGES_MAX: usize = 1_000;
 /// Longest conflict message, in bytes.
 pub const CONFLICT_MESSAGE_BYTES_MAX: usize = 256;

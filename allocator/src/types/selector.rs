@@ -11,18 +11,18 @@ use super::prefix::Family;
 /// Requirements on labels, all of which must hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelSelector {
-    /// The requirements; none lets everything pass.
+    /// The requirements. An empty list matches everything.
     pub requirements: Vec<LabelRequirement>,
 }
 
 /// One requirement on labels.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LabelRequirement {
-    /// The label is there with one of the values.
+    /// The label exists and has one of the values.
     In(Box<str>, Vec<Box<str>>),
     /// The label is absent or has none of the values.
     NotIn(Box<str>, Vec<Box<str>>),
-    /// The label is there.
+    /// The label exists.
     Exists(Box<str>),
     /// The label is absent.
     Absent(Box<str>),
@@ -31,16 +31,16 @@ pub enum LabelRequirement {
 /// Which pools may serve a claim: tried by priority, then by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolSelector {
-    /// Of this tenant, as far as they are shared with the claim's; its own where absent.
+    /// The tenant whose shared pools are candidates. Default: the claim's own tenant.
     pub tenant: Option<Name>,
     /// Of this family.
     pub family: Option<Family>,
-    /// Whose labels match; in order, so that equal selectors are equal however they were written.
+    /// The label requirements, sorted so that equivalent selectors compare equal.
     pub labels: LabelSelector,
 }
 
 impl LabelRequirement {
-    /// Bytes of its texts.
+    /// The total size of its strings, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::In(key, values) | Self::NotIn(key, values) => values
@@ -75,12 +75,12 @@ impl LabelSelector {
 }
 
 impl PoolSelector {
-    /// Whether it means a pool of that family with these labels, as far as its tenant is the right one.
+    /// Whether a pool with this family and these labels matches. The tenant is not checked.
     pub(crate) fn matches(&self, family: Family, labels: &Labels) -> bool {
         self.family.is_none_or(|stated| stated == family) && self.labels.matches_labels(labels)
     }
 
-    /// Bytes of its texts.
+    /// The total size of its strings, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         let tenant = self.tenant.as_ref().map_or(0, |name| name.as_str().len());
         let requirements = self.labels.requirements.iter().map(LabelRequirement::bytes);

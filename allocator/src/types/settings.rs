@@ -4,14 +4,14 @@ use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
-/// How far back events reach: whichever bound is passed first.
+/// The limits on event retention. Events are dropped as soon as any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// Oldest event that is kept, in seconds by the log's clock.
+    /// Maximum age of an event, in seconds by the log clock.
     pub events_max_age_seconds: u64,
-    /// Most events that are kept.
+    /// Maximum number of events.
     pub events_max_count: u64,
-    /// Most bytes of events and of the records of ended holdings.
+    /// Maximum size of the events and the records of ended allocations, in bytes.
     pub events_max_bytes: u64,
 }
 
@@ -26,15 +26,15 @@ pub struct SettingsEdit {
     pub events_max_bytes: SettingChange,
 }
 
-/// What becomes of one setting.
+/// A change of one setting.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingChange {
-    /// It stays.
+    /// Leaves it unchanged.
     #[default]
     Keep,
-    /// It is what it was at the beginning.
+    /// Resets it to its default.
     Reset,
-    /// It is this from now on.
+    /// Sets it to this value.
     To(u64),
 }
 
@@ -57,7 +57,7 @@ impl Default for Settings {
 }
 
 impl SettingChange {
-    /// The setting after it.
+    /// The setting's value after this change.
     pub(crate) fn of(self, now: u64, at_first: u64) -> u64 {
         match self {
             Self::Keep => now,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::name::{Labels, Name};
 
-/// A tenant as asked for.
+/// The specification of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantSpec {
     /// Its name.
@@ -15,13 +15,13 @@ pub struct TenantSpec {
     pub labels: Labels,
     /// Its annotations.
     pub annotations: Labels,
-    /// What it is for.
+    /// Its description.
     pub description: Box<str>,
-    /// Its bounds.
+    /// Its quotas.
     pub quota: Quota,
 }
 
-/// Bounds on what a tenant may hold; `None` is without bound.
+/// A tenant's quotas. `None` means unlimited.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     /// Pools.

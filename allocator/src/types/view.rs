@@ -24,7 +24,7 @@ pub(crate) fn prefixes_64(block: Prefix) -> u128 {
         .unwrap_or(1)
 }
 
-/// What a claim adds to its tenant's usage.
+/// The usage that a claim of this block adds to its tenant.
 pub(crate) fn usage_of(block: Prefix) -> Usage {
     let (ipv4_addresses, ipv6_prefixes_64) = match block.family() {
         Family::IPv4 => (
@@ -45,41 +45,41 @@ pub(crate) fn usage_of(block: Prefix) -> Usage {
     }
 }
 
-/// Why a block is held.
+/// The purpose of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Purpose {
-    /// By a claim.
+    /// It belongs to a claim.
     Claim,
-    /// By a child pool.
+    /// It belongs to a child pool.
     Child,
-    /// Withheld from allocation.
+    /// It is reserved, so that nothing else gets the block.
     Reservation,
 }
 
-/// Where a holding is in its life.
+/// The lifecycle phase of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Phase {
-    /// Given, not confirmed.
+    /// Allocated, but not confirmed.
     Allocated,
-    /// Given and confirmed.
+    /// Allocated and confirmed.
     InUse,
-    /// Given back; kept for its holder until the grace is over.
+    /// Released, and set aside for its previous holder until the grace period ends.
     Released,
 }
 
 /// Whether a pool can serve claims.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PoolPhase {
-    /// It can.
+    /// It accepts claims.
     Ready,
-    /// It hands out nothing new.
+    /// It accepts no new allocations.
     Draining,
-    /// No block of its default length is free (where it has none: no address).
+    /// No block of its default length is free or, if it has no default, no address.
     Exhausted,
 }
 
 impl PoolPhase {
-    /// By since when it drains and is exhausted.
+    /// The phase of a pool with these timestamps for draining and exhaustion.
     pub fn of(draining_since_ms: Option<u64>, exhausted_since_ms: Option<u64>) -> Self {
         match (draining_since_ms, exhausted_since_ms) {
             (Some(_), _) => Self::Draining,
@@ -102,19 +102,19 @@ impl fmt::Display for PoolPhase {
 /// A tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantView {
-    /// As asked for.
+    /// Its specification.
     pub spec: TenantSpec,
-    /// What it holds, in the units of its quota.
+    /// Its usage, in the units of its quota.
     pub usage: Usage,
-    /// Revision at which it was made or last edited.
+    /// The revision at which it was created or last edited.
     pub revision: u64,
-    /// When it was made.
+    /// When it was created.
     pub created_at_ms: u64,
     /// When it was last edited.
     pub updated_at_ms: u64,
 }
 
-/// What a tenant holds, in the units of its quota.
+/// A tenant's usage, in the units of its quota.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// Pools.
@@ -130,60 +130,58 @@ pub struct Usage {
 /// A pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolView {
-    /// As asked for.
+    /// Its specification.
     pub spec: PoolSpec,
     /// The routing domain in which it lies.
     pub space: Name,
-    /// The blocks that it has.
+    /// Its CIDRs.
     pub cidrs: Vec<PoolCidrView>,
     /// Their family.
     pub family: Family,
-    /// Bounds and default as they are in force.
+    /// The effective minimum prefix length.
     pub min_prefix_length: u8,
-    /// See `min_prefix_length`.
+    /// The effective maximum prefix length.
     pub max_prefix_length: u8,
-    /// `None` where a claim must name its length.
+    /// The effective default prefix length; `None` if a claim must specify one.
     pub default_prefix_length: Option<u8>,
-    /// What its holders get: its own, and the rest as the pools above say.
+    /// The effective network configuration, including the inherited parts.
     pub network_config: NetworkConfig,
-    /// In addresses.
+    /// Its capacity in addresses.
     pub capacity: Capacity,
-    /// In blocks of the default length.
+    /// Its capacity in blocks of the default length.
     pub blocks: Option<Blocks>,
     /// (allocated + released) / (total − reserved) in ten-thousandths, rounded down.
     pub utilization_e4: u32,
     /// 1 − largest free block / free, in ten-thousandths, rounded down.
     pub fragmentation_e4: u32,
-    /// `None` when nothing is free.
+    /// The prefix length of the largest free block; `None` if nothing is free.
     pub largest_free_prefix_length: Option<u8>,
-    /// Since when no block of the default length (where there is none: no address) has been free;
-    /// `None` while one is.
+    /// Since when the pool has been exhausted; `None` if it is not.
     pub exhausted_since_ms: Option<u64>,
-    /// Since when nothing new is handed out; `None` while it is.
+    /// Since when the pool has been draining; `None` if it is not.
     pub draining_since_ms: Option<u64>,
     /// Since when the pool is closed after a restore; `None` while it is open.
     #[serde(with = "crate::versioned::v4")]
     pub closed_since_ms: Option<u64>,
-    /// Holders (claims and child pools) that the pool's present policy would not have allowed: of a
-    /// length outside of its bounds, or where it withholds.
+    /// The number of claims and child pools that violate the pool's current prefix length limits or exclusions.
     pub out_of_policy: u64,
-    /// Since when there are such; `None` while there are none.
+    /// Since when there have been such violations; `None` if there are none.
     pub out_of_policy_since_ms: Option<u64>,
     /// Child pools.
     pub children: u64,
     /// Claims by phase.
     pub claims: ClaimCounts,
-    /// Revision at which it was made or last edited.
+    /// The revision at which it was created or last edited.
     pub revision: u64,
-    /// Revision of the last change of what it holds.
+    /// The revision of the last change to its allocations.
     pub content_revision: u64,
-    /// When it was made.
+    /// When it was created.
     pub created_at_ms: u64,
     /// When it was last edited.
     pub updated_at_ms: u64,
 }
 
-/// One block of a pool with what its holders configure.
+/// One CIDR of a pool, with the subnet and gateway for its holders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolCidrView {
     /// The block.
@@ -192,7 +190,7 @@ pub struct PoolCidrView {
     pub subnet: Prefix,
     /// The gateway, resolved.
     pub gateway: Option<Address>,
-    /// The pool's rule would choose another one by now: an edit moves none.
+    /// Whether the gateway differs from the one that the pool's rule would choose now, because edits do not move it.
     #[serde(with = "crate::versioned::v2")]
     pub gateway_stays: bool,
 }
@@ -206,9 +204,9 @@ pub struct Capacity {
     pub allocated: Count,
     /// The part of `allocated` that is in use.
     pub in_use: Count,
-    /// Within their grace.
+    /// In a grace period.
     pub released: Count,
-    /// Withheld.
+    /// Reserved.
     pub reserved: Count,
     /// Free.
     pub available: Count,
@@ -221,7 +219,7 @@ pub struct Blocks {
     pub prefix_length: u8,
     /// How many there are in all.
     pub total: Count,
-    /// How many more claims of that length succeed now.
+    /// How many more claims of that length would succeed.
     pub available: Count,
 }
 
@@ -232,20 +230,20 @@ pub struct ClaimCounts {
     pub allocated: u64,
     /// The part of `allocated` that is in use.
     pub in_use: u64,
-    /// Within their grace.
+    /// In a grace period.
     pub released: u64,
 }
 
-/// A claim, or one holding of it that has ended.
+/// A claim, or one of its ended allocations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimView {
-    /// As asked for.
+    /// Its specification.
     pub spec: ClaimSpec,
-    /// The pool that it was taken from, by tenant and name.
+    /// The tenant of its pool.
     pub pool_tenant: Name,
-    /// See `pool_tenant`.
+    /// The pool that it was allocated from.
     pub pool: Name,
-    /// Where it is in its life.
+    /// Its lifecycle phase.
     pub phase: Phase,
     /// The block.
     pub block: Prefix,
@@ -253,91 +251,89 @@ pub struct ClaimView {
     pub subnet: Prefix,
     /// The gateway that the holder configures.
     pub gateway: Option<Address>,
-    /// What else the holder gets, as the pool and those above it say now; nothing for a holding that
-    /// has ended.
+    /// The current effective network configuration of its pool; empty for an ended allocation.
     pub network_config: NetworkConfig,
-    /// Fences this holding.
+    /// The allocation's generation, a fencing token.
     pub generation: u64,
-    /// The same block came back to the same holder.
+    /// Whether the holder got its previous block back during the grace period.
     pub returned: bool,
-    /// When this generation was given.
+    /// When this generation was allocated.
     pub allocated_at_ms: u64,
-    /// When the block was given first, before it came back to its holder.
+    /// When the holder first got the block, before any release and return.
     pub first_allocated_at_ms: u64,
-    /// When it was given back last, for a block that came back to its holder.
+    /// When a returned block was last released.
     pub previously_released_at_ms: Option<u64>,
     /// When its use was confirmed.
     pub in_use_at_ms: Option<u64>,
-    /// When its lease ends, at the earliest; `None` without a lease.
+    /// The earliest time at which its lease expires; `None` without a lease.
     pub expires_at_ms: Option<u64>,
-    /// Since when its end has been announced.
+    /// When its lease was announced as expiring soon.
     pub expiring_since_ms: Option<u64>,
-    /// When it was given back, for a holding that has ended.
+    /// When it was released, for an ended allocation.
     pub released_at_ms: Option<u64>,
-    /// Until when the block is kept for the holder that left, at the least: until it was given back,
-    /// where there is no grace. `None` for what is held, for what is kept until an operator reclaims
-    /// it, and for what is kept no longer.
+    /// The earliest end of the grace period, or the release time if there is none. `None` if the claim is active, has
+    /// the `Retain` policy, or its grace period has ended.
     pub reclaim_at_ms: Option<u64>,
     /// Revision of its last change.
     pub revision: u64,
 }
 
-/// The system's record that a block is held.
+/// An allocation: the record that a block belongs to a claim, a child pool or a reservation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocationView {
     /// The block.
     pub cidr: Prefix,
     /// The routing domain.
     pub space: Name,
-    /// Tenant of the pool that it is held from.
+    /// The tenant of its pool.
     pub tenant: Name,
-    /// The pool that it is held from.
+    /// The pool that it is allocated from.
     pub pool: Name,
-    /// Why it is held.
+    /// Its purpose.
     pub purpose: Purpose,
     /// The claim, for purpose `Claim`: tenant and name.
     pub claim: Option<(Name, Name)>,
     /// The child pool, for purpose `Child`: tenant and name.
     pub child: Option<(Name, Name)>,
-    /// Why, for purpose `Reservation`, where a reason was stated.
+    /// The reason for a `Reservation`, if one was given.
     pub reason: Option<String>,
-    /// Key of the holder.
+    /// The holder's owner key.
     pub owner: Option<Owner>,
-    /// Where it is in its life.
+    /// Its lifecycle phase.
     pub phase: Phase,
-    /// Fences this holding.
+    /// Its generation, a fencing token.
     pub generation: u64,
-    /// When it was given.
+    /// When it was allocated.
     pub allocated_at_ms: u64,
-    /// When its lease ends, at the earliest; `None` without a lease.
+    /// The earliest time at which its lease expires; `None` without a lease.
     pub expires_at_ms: Option<u64>,
-    /// When it was given back, where it is kept for the holder that left.
+    /// When it was released, if it is in its grace period.
     pub released_at_ms: Option<u64>,
-    /// Until when it is kept, at the least; `None` where an operator has to reclaim it.
+    /// The earliest end of its grace period; `None` if an operator must reclaim it.
     pub reclaim_at_ms: Option<u64>,
     /// Revision of its last change.
     pub revision: u64,
 }
 
 impl AllocationView {
-    /// The tenant of its claim or child pool; `None` for what its pool withholds.
+    /// The tenant of its claim or child pool; `None` for a pool's own reservation.
     pub fn holder_tenant(&self) -> Option<&Name> {
         let holder = self.claim.as_ref().or(self.child.as_ref());
         holder.map(|(tenant, _)| tenant)
     }
 }
 
-/// What a full pool will have again.
+/// The space that a full pool will regain by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ComingFree {
-    /// Blocks that are kept for holders that left.
+    /// The number of blocks in a grace period.
     pub kept: u64,
-    /// When the next block is free that is large enough, by wall time; `None` where no end of one is known.
+    /// The wall time at which the next large enough block becomes free; `None` if no such time is known.
     pub at_ms: Option<u64>,
 }
 
 impl ComingFree {
-    /// The same of two pools, of which either will do.
+    /// Combines the figures of two pools, either of which can serve the claim.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -347,25 +343,25 @@ impl ComingFree {
     }
 }
 
-/// Who has an address or block, at present.
+/// The result of looking up an address or block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LookupView {
-    /// What was asked.
+    /// The address or block that was looked up.
     pub query: Prefix,
     /// The pools that contain it, the root first.
     pub pools: Vec<(Name, Name)>,
     /// The allocation that contains it in the innermost pool, if any; for a child pool's own block,
     /// that of the child.
     pub allocation: Option<AllocationView>,
-    /// No allocation contains it, but there is at least one inside it.
+    /// Whether no allocation contains it, but at least one lies inside it.
     pub held_in_part: bool,
-    /// The claim that holds it, if any; what is kept for a claim that is gone has none.
+    /// The claim that holds it, if any. A block in its grace period has none.
     pub claim: Option<Box<ClaimView>>,
-    /// Who asked for that holding, where the events reach back to it.
+    /// Who requested that allocation, if the event is still retained.
     pub by: Option<Asker>,
 }
 
-/// Who asked for a change, and from where.
+/// Who requested a change, and from which address.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Asker {
     /// The subject; empty while access control is off.
@@ -381,26 +377,26 @@ pub struct TreeNode {
     pub tenant: Name,
     /// The pool.
     pub name: Name,
-    /// Its blocks.
+    /// Its CIDRs.
     pub cidrs: Vec<Prefix>,
-    /// Its addresses.
+    /// Its capacity in addresses.
     pub capacity: Capacity,
     /// See [`PoolView::utilization_e4`].
     pub utilization_e4: u32,
-    /// Addresses that claims really hold, in it and below it.
+    /// The addresses allocated to claims, in this pool and its descendants.
     pub held_below: Count,
     /// Its labels.
     pub labels: Labels,
     /// How many child pools it has.
     pub children_total: u64,
-    /// Its child pools, by address; fewer than `children_total` where the tree would be too large.
+    /// Its child pools, by address; fewer than `children_total` if the tree was truncated.
     pub children: Vec<TreeNode>,
 }
 
-/// What happened at one revision, in the order of [`EventId`].
+/// An event. Events are ordered by [`EventId`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventView {
-    /// Where it stands among all events.
+    /// Its id.
     pub id: EventId,
     /// What happened.
     pub kind: EventKind,
@@ -410,85 +406,85 @@ pub struct EventView {
     pub tenant: Name,
     /// The pool that it concerns.
     pub pool: Option<Name>,
-    /// The holding that it concerns.
+    /// The generation of the affected allocation.
     pub generation: Option<u64>,
-    /// That holding: as it is, or as it last was.
+    /// That allocation, in its current or final state.
     pub claim: Option<Box<ClaimView>>,
-    /// The subject that asked for it; empty while access control is off.
+    /// The subject that requested it; empty while access control is off.
     pub actor: Box<str>,
     /// Where the request came from; may be empty.
     pub source: Box<str>,
 }
 
-/// When a version of the state was switched on.
+/// When a state version was activated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Activated {
-    /// The revision of the switch: it counts for what came after.
+    /// The revision of the activation. The version applies to later commands.
     pub revision: u64,
     /// Wall time.
     pub at_ms: u64,
 }
 
-/// The place of an event: written `revision.ordinal`.
+/// The id of an event, written `revision.ordinal`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EventId {
     /// The revision that it belongs to.
     pub revision: u64,
-    /// Its place among the events of that revision, from 0.
+    /// Its index among the events of that revision, from 0.
     pub ordinal: u32,
 }
 
-/// What an event tells.
+/// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EventKind {
-    /// A tenant was made.
+    /// A tenant was created.
     TenantCreated,
-    /// A tenant was removed.
+    /// A tenant was deleted.
     TenantDeleted,
-    /// A pool was made.
+    /// A pool was created.
     PoolCreated,
-    /// A pool was removed.
+    /// A pool was deleted.
     PoolDeleted,
-    /// A block was given to a claim.
+    /// A block was allocated to a claim.
     Allocated,
-    /// The holder of a block said that it uses it.
+    /// The holder confirmed that it uses its block.
     Confirmed,
-    /// A lease began anew.
+    /// A lease was renewed.
     Renewed,
-    /// A lease is about to end.
+    /// A lease is about to expire.
     Expiring,
-    /// A lease was over: the claim's block was given back.
+    /// A lease expired, which released the claim.
     Expired,
-    /// A claim gave its block back.
+    /// A claim was released.
     Released,
     /// A tenant was edited.
     TenantChanged,
     /// A pool was edited.
     PoolChanged,
-    /// What a claim says of itself was edited.
+    /// A claim was edited.
     ClaimChanged,
-    /// A block that was kept for its holder went back to it.
+    /// The previous holder claimed a block again during its grace period.
     Returned,
-    /// A block that was kept for its holder is free again.
+    /// A grace period ended, and the block is free.
     Reclaimed,
-    /// A token was made.
+    /// A token was created.
     TokenCreated,
     /// A token was revoked.
     TokenRevoked,
-    /// A binding was made.
+    /// A binding was created.
     BindingCreated,
     /// A binding was removed.
     BindingDeleted,
 }
 
-/// The layout of a pool as runs by address, as far as one answer goes.
+/// One page of a pool's layout, as address ranges in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MapView {
-    /// The length of a cell: what is smaller is not told apart.
+    /// The prefix length of a cell, which is the resolution of the map.
     pub prefix_length: u8,
     /// The runs, without gaps inside a CIDR.
     pub runs: Vec<MapRun>,
-    /// Where the next answer begins; `None` at the end.
+    /// The first address of the next page; `None` at the end.
     pub next: Option<Address>,
 }
 
@@ -501,7 +497,7 @@ pub struct MapRun {
     pub last: Address,
     /// What it is.
     pub kind: MapKind,
-    /// How many holds it is made of; of what is free or mixed none are counted.
+    /// The number of allocations in it; 0 for a free or mixed run.
     pub allocations: u64,
 }
 
@@ -512,12 +508,11 @@ pub enum MapKind {
     Free,
     /// Held by claims, in this phase.
     Claims(Phase),
-    /// Withheld.
+    /// Reserved.
     Reserved,
     /// A child pool's block: tenant and name.
     Child(Name, Name),
-    /// Cells of which only a part is held; the length of the largest free block in any of them, if
-    /// something is free.
+    /// Partly allocated cells, with the prefix length of the largest free block in any of them.
     Mixed(Option<u8>),
 }
 
@@ -526,6 +521,6 @@ pub enum MapKind {
 pub struct Page<T, K> {
     /// The items, in the order of their keys.
     pub items: Vec<T>,
-    /// The key to go on after; `None` at the end.
+    /// The continuation key for the next page; `None` at the end.
     pub next: Option<K>,
 }

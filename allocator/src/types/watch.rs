@@ -12,7 +12,7 @@ use super::view::{ClaimView, EventId, EventKind, Phase, PoolView, TenantView};
 /// What kind of object an event concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum WatchedKind {
-    /// A claim, or a holding of it.
+    /// A claim, or one of its allocations.
     Claim,
     /// A pool.
     Pool,
@@ -21,7 +21,7 @@ pub enum WatchedKind {
 }
 
 impl EventKind {
-    /// What kind of object it concerns; `None` for access, which only an audit tells of.
+    /// The kind of object that the event affects; `None` for credential events, which appear only in the audit log.
     pub fn concerns(self) -> Option<WatchedKind> {
         Some(match self {
             Self::TenantCreated | Self::TenantDeleted | Self::TenantChanged => WatchedKind::Tenant,
@@ -43,28 +43,28 @@ impl EventKind {
     }
 }
 
-/// Which events to tell; what is `None` or empty lets everything pass.
+/// Which events a watch delivers. A field that is `None` or empty matches everything.
 ///
-/// Owner and labels are those that are known when the event is read: as last edited. Of a pool or
-/// tenant that is gone they are not known; its deletion is told all the same, its other events are not.
+/// Owner and labels are matched as they are when the event is read. They are unknown for a deleted pool or tenant, so
+/// its deletion is delivered regardless, and its other events are not.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventFilter {
     /// Of this tenant's objects.
     pub tenant: Option<Name>,
     /// Of objects of this kind.
     pub kind: Option<WatchedKind>,
-    /// Of this pool of the object's tenant, and of what is held from it.
+    /// Of this pool of the object's tenant, and of its allocations.
     pub pool: Option<Name>,
-    /// Of what this owner holds.
+    /// Of this owner's objects.
     pub owner: Option<Owner>,
-    /// Of what has labels that match.
+    /// Of objects whose labels match.
     pub labels: LabelSelector,
 }
 
-/// An event with what it concerns.
+/// An event with the object that it affects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchedEvent {
-    /// Where it stands among all events.
+    /// Its id.
     pub id: EventId,
     /// What happened.
     pub kind: EventKind,
@@ -72,38 +72,38 @@ pub struct WatchedEvent {
     pub at_ms: u64,
     /// The tenant whose object it concerns.
     pub tenant: Name,
-    /// The pool that it concerns, or that the holding is from.
+    /// The affected pool, or the pool of the affected allocation.
     pub pool: Option<Name>,
-    /// What it concerns.
+    /// The affected object.
     pub object: WatchedObject,
 }
 
-/// What an event concerns.
+/// The object that an event affects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchedObject {
-    /// The holding of a claim: phase and times as they were, labels as last edited.
+    /// A claim, with its phase and times as of the event, and its latest labels.
     Claim(Box<ClaimView>),
-    /// The pool as it is.
+    /// The pool in its current state.
     Pool(Box<PoolView>),
-    /// The tenant as it is.
+    /// The tenant in its current state.
     Tenant(Box<TenantView>),
-    /// A pool or tenant that is gone.
+    /// A pool or tenant that was deleted.
     Gone,
 }
 
-/// Events that follow a place.
+/// One page of a watch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WatchPage {
-    /// Those that pass the filter, in order.
+    /// The events that match the filter, in order.
     pub items: Vec<WatchedEvent>,
-    /// All events up to here, this one included, were looked at.
+    /// The last event that was examined, from which the next page continues.
     pub reached: EventId,
-    /// There is none behind it at present.
+    /// Whether there are currently no later events.
     pub is_end: bool,
 }
 
 impl EventId {
-    /// Behind all events of a revision, and before those of the next one.
+    /// The position after all events of a revision, and before those of the next.
     pub fn end_of(revision: u64) -> Self {
         Self {
             revision,
@@ -113,7 +113,7 @@ impl EventId {
 }
 
 impl EventFilter {
-    /// Whether an event is to be told.
+    /// Whether the event matches the filter.
     pub fn passes(&self, event: &WatchedEvent) -> bool {
         self.tenant
             .as_ref()
@@ -125,12 +125,12 @@ impl EventFilter {
             && (self.passes_all_holders() || self.passes_object(event))
     }
 
-    /// Owner and labels keep nothing out.
+    /// Whether the filter has no conditions on owner or labels.
     pub(crate) fn passes_all_holders(&self) -> bool {
         self.owner.is_none() && self.labels.requirements.is_empty()
     }
 
-    /// Whether what has that owner and those labels is to be told.
+    /// Whether an object with this owner and these labels matches the filter.
     pub(crate) fn passes_holder<'a>(
         &self,
         owner: Option<&Owner>,
@@ -159,7 +159,7 @@ impl EventFilter {
 }
 
 impl WatchedEvent {
-    /// It concerns the pool of that name, or a claim from it, of the event's own tenant.
+    /// Whether the event affects the pool of that name in the event's own tenant, or a claim from it.
     fn is_of_pool(&self, pool: &Name) -> bool {
         let own = match &self.object {
             WatchedObject::Claim(claim) => claim.pool_tenant == self.tenant,
@@ -170,7 +170,7 @@ impl WatchedEvent {
 }
 
 impl ClaimView {
-    /// The holding as far as it had come with an event of it: what happened to it later is not told.
+    /// The allocation as of one of its events, without later changes.
     pub(crate) fn told_by(mut self, id: EventId, kind: EventKind, was_in_use: bool) -> Self {
         let ended = matches!(
             kind,

@@ -29,17 +29,17 @@ use serde::ser::{Serialize, Serializer};
 pub use read::{Reading, Seed};
 pub use write::{Writing, Written};
 
-/// What stands in the place of a field, told by the name of a newtype: serde has no other way to say it.
+/// The marker of a versioned field. It is encoded in a newtype's name, since serde has no other channel for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Mark {
     /// The first version that has the field.
     pub(crate) since: u8,
-    /// It has another value than its default.
+    /// Whether the field has a non-default value.
     pub(crate) is_stated: bool,
 }
 
 impl Mark {
-    /// The mark that a newtype's name is; no other newtype begins with `+` or `-`.
+    /// Parses a newtype's name as a marker. No other newtype begins with `+` or `-`.
     pub(crate) fn of(name: &str) -> Option<Self> {
         match name.as_bytes() {
             [sign @ (b'+' | b'-'), digit] => Some(Self {
@@ -51,7 +51,7 @@ impl Mark {
     }
 }
 
-/// Names of a version's marks: of a field that is stated, and of one that is not.
+/// The marker names of a version, for a field that is set and one that is not.
 struct Names(&'static str, &'static str);
 
 macro_rules! versions {
@@ -115,7 +115,7 @@ where
     deserializer.deserialize_newtype_struct(names.0, Field(PhantomData))
 }
 
-/// Reads a field, or gives the default where there is none.
+/// Reads a field, or uses its default if it is absent.
 struct Field<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de> + Default> Visitor<'de> for Field<T> {

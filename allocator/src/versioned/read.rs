@@ -11,15 +11,15 @@ use serde::de::{
 
 use super::Mark;
 
-/// A deserializer that gives the default for the fields which came after its version. It wraps visitors and whatever they
-/// are handed in the same way.
+/// A deserializer that uses defaults for the fields added after its version. It wraps visitors and their arguments in
+/// the same way.
 #[derive(Debug, Clone, Copy)]
 pub struct Reading<D> {
     inner: D,
     version: u8,
 }
 
-/// Reads a value as a version has it.
+/// Reads a value in a given version.
 #[derive(Debug, Clone, Copy)]
 pub struct Seed<T> {
     version: u8,
@@ -27,7 +27,7 @@ pub struct Seed<T> {
 }
 
 impl<T> Seed<T> {
-    /// For a form of this version.
+    /// Reads data of this version.
     pub fn new(version: u8) -> Self {
         Self {
             version,

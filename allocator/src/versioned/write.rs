@@ -15,14 +15,15 @@ pub struct Writing<'n, S> {
     needed: &'n Cell<u8>,
 }
 
-/// A value to be written as a version has it. Where that cannot be, writing fails, and `needed` is the first version that can.
+/// A value to be written in a given version. If that is impossible, writing fails and `needed` is the first version
+/// that works.
 #[derive(Debug, Clone, Copy)]
 pub struct Written<'a, 'n, T: ?Sized> {
     /// What is written.
     pub value: &'a T,
     /// The version.
     pub version: u8,
-    /// Raised to the version of whatever is stated.
+    /// Raised to the version of each field that is set.
     pub needed: &'n Cell<u8>,
 }
 

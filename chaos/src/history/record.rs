@@ -3,10 +3,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One line: when, by the clock of whoever recorded it, and what.
+/// One line of a history, with its time on the recorder's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// Microseconds since the run began, of a clock that never goes back.
+    /// Microseconds since the start of the run, by a monotonic clock.
     pub at_us: u64,
     /// What happened.
     #[serde(flatten)]
@@ -21,86 +21,86 @@ pub enum What {
     Run {
         /// Version of this format: 1.
         format: u32,
-        /// What the clients and the faults were drawn from.
+        /// The seed of the workload and the faults.
         seed: u64,
         /// The nodes.
         nodes: Vec<u64>,
-        /// The pools, all of one tenant and made before the first operation.
+        /// The pools, which belong to one tenant and exist before the first operation.
         pools: Vec<PoolFact>,
     },
-    /// A client asks. Each id is invoked once, and is answered at most once.
+    /// A client sends a request. Each id is invoked once, and completes at most once.
     Invoke {
-        /// Joins a question to its answer.
+        /// Pairs a request with its response.
         id: u64,
-        /// The client; it asks one thing at a time.
+        /// The client, which has one request in flight at a time.
         client: u64,
-        /// The node that it asks.
+        /// The node that receives the request.
         node: u64,
-        /// What it asks for.
+        /// The operation.
         op: Op,
     },
-    /// It was answered by the state machine: done, seen or refused.
+    /// The state machine answered, with a result or a rejection.
     Ok {
-        /// The question.
+        /// The request's id.
         id: u64,
-        /// The answer.
+        /// The response.
         reply: Reply,
     },
-    /// It was not done, and never will be.
+    /// The operation definitely had no effect.
     Fail {
-        /// The question.
+        /// The request's id.
         id: u64,
-        /// The code of the problem, or what the connection said.
+        /// The API's error code, or the connection error.
         code: String,
     },
-    /// It may have been done, or may be yet, or never. A question without any answer means the same.
+    /// The operation may have taken effect, or may do so later. A request without any response means the same.
     Unknown {
-        /// The question.
+        /// The request's id.
         id: u64,
-        /// The code of the problem, or what the connection said.
+        /// The API's error code, or the connection error.
         code: String,
     },
-    /// Something is broken, or whole again.
+    /// A fault starts or ends.
     Fault {
         /// What kind of fault.
         kind: String,
-        /// The nodes that it is done to.
+        /// The affected nodes.
         nodes: Vec<u64>,
         /// Whether it begins, ends, or does both at once.
         stage: Stage,
     },
-    /// A node leads, as it was seen from outside.
+    /// A node was observed to be the leader.
     Leader {
         /// The node.
         node: u64,
         /// The term in which it leads.
         term: u64,
     },
-    /// A watch begins or goes on: it is owed every event after this revision.
+    /// A watch starts or resumes, and must receive every event after this revision.
     Watching {
-        /// The watch; it may move to another node, under the same number.
+        /// The watch's id, which stays the same if it moves to another node.
         watch: u64,
-        /// The node that tells.
+        /// The node that serves it.
         node: u64,
         /// The last revision that the watcher has seen.
         from_revision: u64,
     },
-    /// A watch was told of one change.
+    /// A watch received an event.
     Watched {
         /// The watch.
         watch: u64,
         /// The revision of the change.
         revision: u64,
-        /// Its place among the changes of that revision, from 0.
+        /// Its index among the changes of that revision, from 0.
         ordinal: u64,
-        /// The change; absent for a bookmark, which says only that nothing is owed up to this revision.
+        /// The change; absent for a bookmark, which only says that all events up to this revision were delivered.
         change: Option<Change>,
     },
     /// At the end: the digest of a node's state at a revision.
     Digest {
         /// The node.
         node: u64,
-        /// The revision that was asked for.
+        /// The requested revision.
         revision: u64,
         /// The first log index at which the state had it.
         index: u64,
@@ -118,35 +118,35 @@ pub enum What {
     },
 }
 
-/// A pool, as far as a checker must know it.
+/// The properties of a pool that the checkers need.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolFact {
     /// Its name.
     pub name: String,
-    /// Its space.
+    /// Its CIDRs.
     pub cidrs: Vec<String>,
-    /// The length of the blocks that are claimed from it where a claim names no CIDR.
+    /// The prefix length for claims that name no CIDR.
     pub prefix_length: u8,
-    /// For how long a released block goes to nobody but the name (or owner) that had it.
+    /// The grace period, during which a released block can go only to its previous name or owner.
     pub grace_ms: u64,
 }
 
-/// A held block.
+/// An allocated block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
     /// The claim.
     pub name: String,
     /// The block, a CIDR.
     pub block: String,
-    /// The number that fences the holding.
+    /// The allocation's generation.
     pub generation: u64,
 }
 
-/// What a client asks for.
+/// A client's operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum Op {
-    /// A block for a name, or the one that it has. All claims of one name ask for the same.
+    /// Claims a block for a name, or returns its existing one. All claims of one name are identical.
     Claim {
         /// The name.
         name: String,
@@ -155,39 +155,39 @@ pub enum Op {
         /// Exactly this block.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cidr: Option<String>,
-        /// The lease; none where absent.
+        /// The length of the lease, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         ttl_ms: Option<u64>,
     },
-    /// The end of a holding.
+    /// Releases an allocation.
     Release {
         /// The name.
         name: String,
-        /// Which holding.
+        /// The allocation's generation.
         generation: u64,
     },
-    /// The lease begins anew.
+    /// Renews a lease.
     Renew {
         /// The name.
         name: String,
-        /// Which holding.
+        /// The allocation's generation.
         generation: u64,
-        /// The lease from now on.
+        /// The new length of the lease.
         ttl_ms: u64,
     },
-    /// Claims and releases, all or none.
+    /// An atomic batch of claims and releases.
     Batch {
         /// In order.
         operations: Vec<Op>,
     },
-    /// What a name holds.
+    /// Reads a claim by name.
     Get {
         /// The name.
         name: String,
         /// How fresh the answer must be.
         consistency: Consistency,
     },
-    /// Who holds a block.
+    /// Looks up the holder of a block.
     Lookup {
         /// The block, a CIDR.
         block: String,
@@ -200,40 +200,40 @@ pub enum Op {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "read", rename_all = "snake_case")]
 pub enum Consistency {
-    /// It sees all that was answered before it was asked.
+    /// It sees every operation that completed before it began.
     Linearizable,
-    /// It shows a state of at least this revision.
+    /// It returns a state with at least this revision.
     Local {
-        /// The revision; any state will do where it is 0.
+        /// The minimum revision; 0 accepts any state.
         min_revision: u64,
     },
 }
 
-/// What the state machine answered. Each but those inside a batch has the revision of the state that it shows.
+/// The state machine's response. Except inside a batch, each has the revision of the state that it reflects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "was", rename_all = "snake_case")]
 pub enum Reply {
-    /// A claim holds this block, since just now or from before.
+    /// The claim has this block, newly or from before.
     Holds {
         /// The block.
         block: String,
-        /// The holding.
+        /// The allocation's generation.
         generation: u64,
-        /// It was given just now.
+        /// Whether this request allocated it.
         new: bool,
         /// The state's revision.
         revision: u64,
     },
-    /// That holding is over, by this request or before it.
+    /// The allocation has ended, through this request or earlier.
     Released {
-        /// The holding.
+        /// The allocation's generation.
         generation: u64,
         /// The state's revision.
         revision: u64,
     },
-    /// The lease began anew.
+    /// The lease was renewed.
     Renewed {
-        /// The holding.
+        /// The allocation's generation.
         generation: u64,
         /// The state's revision.
         revision: u64,
@@ -245,11 +245,11 @@ pub enum Reply {
         /// The state's revision.
         revision: u64,
     },
-    /// A name holds this.
+    /// The claim exists.
     Found {
         /// The block.
         block: String,
-        /// The holding.
+        /// The allocation's generation.
         generation: u64,
         /// The state's revision.
         revision: u64,
@@ -258,19 +258,19 @@ pub enum Reply {
     HeldBy {
         /// The name.
         name: String,
-        /// The holding.
+        /// The allocation's generation.
         generation: u64,
         /// The state's revision.
         revision: u64,
     },
-    /// The name holds nothing, or nobody holds the block.
+    /// The claim does not exist, or the block has no holder.
     Nothing {
         /// The state's revision.
         revision: u64,
     },
-    /// Refused, and nothing changed. In a batch: the batch was.
+    /// The operation, or its whole batch, was rejected and changed nothing.
     Refused {
-        /// The code of the problem (SPEC's table of errors).
+        /// The API's error code, as listed in `docs/errors.md`.
         code: String,
         /// The state's revision.
         revision: u64,
@@ -297,25 +297,25 @@ impl Reply {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stage {
-    /// From now on.
+    /// The fault starts.
     Begins,
-    /// Until now.
+    /// The fault ends.
     Ends,
-    /// At this instant: a kill, a step of a clock.
+    /// The fault is instantaneous, such as a kill or a clock jump.
     Happens,
 }
 
-/// A change of who holds what, as a watch tells it.
+/// A change to an allocation, as a watch reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// `allocated`, `returned`, `released`, `renewed`, `expiring`, `reclaimed`, … (SPEC §4).
+    /// The event's type in the API: `allocated`, `returned`, `released`, `renewed`, `expiring`, `reclaimed` and so on.
     pub kind: String,
     /// The block.
     pub block: String,
-    /// The claim's name, where it has one.
+    /// The claim's name, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The holding.
+    /// The allocation's generation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }

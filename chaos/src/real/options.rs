@@ -8,31 +8,31 @@ use clap::{Args, ValueEnum};
 
 use super::faults::Kind;
 
-/// What a run is told; a part of the command line.
+/// Options of a fault test on real nodes
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Options {
-    /// For how long there are faults and load, such as 60s or 10m; healing and judging come on top
+    /// How long faults and load last, such as 60s or 10m; recovery and checking take additional time
     #[arg(long, value_parser = duration)]
     pub duration: Duration,
-    /// How many nodes: 3 or 5
+    /// Number of nodes: 3 or 5
     #[arg(long, default_value_t = 3, value_parser = nodes)]
     pub nodes: u64,
-    /// What faults and clients draw from; at random where none is given
+    /// Seed for the faults and the workload [default: random]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Only these faults, divided by commas
+    /// Inject only these faults, separated by commas
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Kind>,
-    /// Where the history goes, as JSON lines
+    /// Write the history to this file, as JSON lines
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
-    /// Where the report goes as a page, with a timeline
+    /// Write an HTML report with a timeline to this file
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 }
 
 impl Options {
-    /// The words that give the same run again.
+    /// The command-line arguments that reproduce this run.
     pub(super) fn words(&self) -> Vec<OsString> {
         let mut words: Vec<OsString> = vec![
             "run".into(),
@@ -57,7 +57,7 @@ impl Options {
         words
     }
 
-    /// The kinds of faults that may come.
+    /// The kinds of faults that are enabled.
     pub(super) fn kinds(&self) -> Vec<Kind> {
         if self.faults.is_empty() {
             Kind::value_variants().to_vec()
@@ -80,7 +80,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     seconds.map(Duration::from_secs).ok_or_else(allowed)
 }
 
-/// Clusters whose majorities differ in shape.
+/// Parses the number of nodes. Three and five have differently shaped majorities.
 fn nodes(text: &str) -> Result<u64, String> {
     match text {
         "3" => Ok(3),

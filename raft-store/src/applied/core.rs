@@ -20,7 +20,7 @@ use crate::failure::{Failures, StoreFailure};
 use crate::observer::LockUse;
 use crate::types::{Applied, LogEntry, LogId, Membership, StoredMembership};
 
-/// An entry that cannot be applied. It is never skipped: to go on would be to diverge.
+/// An entry that cannot be applied. It is never skipped, because the node would diverge.
 #[derive(Debug, Error)]
 #[error("entry {index} cannot be applied")]
 pub(crate) struct ApplyError {
@@ -36,15 +36,15 @@ pub(crate) struct ApplyRequest {
     pub(crate) done: oneshot::Sender<Result<Vec<Applied>, ApplyError>>,
 }
 
-/// Applies what comes, a slice at a time.
+/// Applies incoming entries, one slice of commands at a time.
 pub(crate) struct ApplyCore {
     inbox: Inbox<ApplyRequest>,
     applied: Arc<AppliedState>,
     failures: Failures,
-    /// Rung when a checkpoint is due by the bytes applied.
+    /// Wakes the checkpointer when enough bytes have been applied.
     checkpoint: Bell,
     checkpoint_bytes: u64,
-    /// What has been applied since the checkpointer was last woken.
+    /// The bytes applied since the checkpointer was last woken.
     bytes_since_ring: u64,
     work: Option<Work>,
 }
@@ -64,7 +64,7 @@ pub(super) struct OpenEntry {
     answers: Vec<Answer>,
 }
 
-/// An entry as it is to be applied.
+/// A decoded entry.
 pub(super) enum Step {
     Commands(OpenEntry),
     Membership(LogId, Membership),
@@ -100,7 +100,7 @@ impl ApplyCore {
         })
     }
 
-    /// Applies one slice of the open entry. When the entry has ended, the revision after it.
+    /// Applies one slice of the current entry. Returns the resulting revision once the entry is complete.
     fn slice(&mut self, open: &mut OpenEntry) -> Option<u64> {
         let asked = self.applied.env.monotonic();
         let mut inner = self.applied.inner.write();
@@ -245,7 +245,7 @@ pub(super) fn decode(entry: LogEntry) -> Result<Step, ApplyError> {
     }
 }
 
-/// Where an entry stands, as the state wants to know it.
+/// Converts a log id to the allocator's position type.
 pub(super) fn position(id: LogId) -> Position {
     Position {
         term: id.leader_id.term,

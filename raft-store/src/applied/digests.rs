@@ -18,31 +18,30 @@ pub struct DigestMark {
     pub digest: u128,
 }
 
-/// The answer to a question for a digest.
+/// The result of looking up the digest at a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DigestAnswer {
-    /// At the end of the first entry after which the revision is at least the one asked for.
+    /// The digest after the first entry that reached the requested revision.
     At(DigestMark),
     /// That revision has not been reached.
     NotYet,
     /// The entry is older than those that are remembered.
     Gone {
-        /// The lowest revision that can be asked for.
+        /// The lowest revision that is still available.
         oldest: u64,
     },
 }
 
-/// The last entries' digests, oldest first; revisions never fall.
+/// The digests after recent entries, oldest first. Revisions never decrease.
 #[derive(Debug)]
 pub(super) struct DigestRing {
     marks: VecDeque<DigestMark>,
-    /// The revision before the first mark: at or below it nothing is known.
+    /// The revision before the first mark. No digest is known at or below it.
     floor: u64,
 }
 
 impl DigestRing {
-    /// A ring that knows nothing up to `revision`, except where it was first reached if `mark`
-    /// says so.
+    /// An empty ring that starts at `revision`. `mark`, if given, is the entry that first reached it.
     pub(super) fn starting(revision: u64, mark: Option<DigestMark>) -> Self {
         match mark {
             Some(mark) if mark.revision == revision && revision > 0 => Self {
@@ -83,7 +82,7 @@ impl DigestRing {
             .map_or(DigestAnswer::NotYet, |mark| DigestAnswer::At(*mark))
     }
 
-    /// The digest at the end of an entry; `None` where that is to come, or not known any more.
+    /// The digest after an entry; `None` if that entry is not applied yet or is too old.
     pub(super) fn after_entry(&self, index: u64) -> Option<u128> {
         let place = self.marks.binary_search_by_key(&index, |mark| mark.index);
         self.marks.get(place.ok()?).map(|mark| mark.digest)

@@ -31,7 +31,7 @@ use crate::observer::{LockUse, StoreObserver};
 use crate::types::{LogId, StoredMembership};
 use digests::DigestRing;
 
-/// Most commands that are applied under one hold of the lock.
+/// Maximum number of commands applied per acquisition of the lock.
 pub(crate) const SLICE_COMMANDS: usize = 256;
 
 /// How far this node has applied the log.
@@ -43,7 +43,7 @@ pub struct AppliedAt {
     pub revision: u64,
 }
 
-/// The state with all that belongs to one point of the log.
+/// A state with its log position and membership.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     /// The state.
@@ -68,14 +68,14 @@ impl Loaded {
     }
 }
 
-/// A cut of the state with all that belongs to its point of the log.
+/// A snapshot of the state with its log position and membership.
 #[derive(Debug)]
 pub(crate) struct StateSnapshot {
     pub(crate) cut: Snapshot,
     pub(crate) last: Option<LogId>,
     pub(crate) membership: StoredMembership,
     pub(crate) mark: Option<DigestMark>,
-    /// Bytes of the log that had been applied at the cut, counted from the start of the process.
+    /// The bytes of log applied between the start of the process and the snapshot.
     pub(crate) applied_bytes: u64,
 }
 
@@ -85,7 +85,7 @@ type SnapshotReceiver = Box<dyn FnOnce(StateSnapshot) + Send + Sync>;
 pub struct AppliedState {
     inner: RwLock<Inner>,
     at: watch::Sender<AppliedAt>,
-    /// The state's version, for who need not know it to the command.
+    /// The state's version, for readers that need no lock and tolerate a slight delay.
     version: AtomicU32,
     /// Access control is on.
     is_closed: AtomicBool,
@@ -103,9 +103,9 @@ struct Inner {
     last: Option<LogId>,
     membership: StoredMembership,
     digests: DigestRing,
-    /// An entry has begun and not ended.
+    /// Whether an entry is partly applied.
     mid_entry: bool,
-    /// A command has begun and not ended: seen by others only after a panic in the middle of it.
+    /// Whether a command is partly applied. Other threads see this only after a panic.
     mid_command: bool,
     cuts_wanted: Vec<SnapshotReceiver>,
 }
@@ -149,10 +149,10 @@ impl AppliedState {
         })
     }
 
-    /// Looks at the state. Keep it short: applying waits meanwhile.
+    /// Runs a closure under the read lock. Keep it short, because it blocks applying.
     ///
     /// # Panics
-    /// Applying has panicked in the middle of a command; the process is on its way down.
+    /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn read<R>(&self, look: impl FnOnce(&State) -> R) -> R {
         let inner = self.inner.read();
         let since = self.env.monotonic();
@@ -163,17 +163,17 @@ impl AppliedState {
         seen
     }
 
-    /// Tells the time since `since`, and gives the time that it is.
+    /// Reports the time elapsed since `since` to the observer, and returns the current time.
     fn lock_used(&self, what: LockUse, since: Duration) -> Duration {
         let now = self.env.monotonic();
         self.observer.lock_used(what, now.saturating_sub(since));
         now
     }
 
-    /// The answer that a command would get now; nothing changes.
+    /// The result that a command would have now. Changes nothing.
     ///
     /// # Panics
-    /// Applying has panicked in the middle of a command; the process is on its way down.
+    /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn dry_run(&self, envelope: &Envelope) -> Answer {
         self.try_out(|state| state.dry_run(envelope))
     }
@@ -181,7 +181,7 @@ impl AppliedState {
     /// Runs a trial that leaves the state as it was.
     ///
     /// # Panics
-    /// Applying has panicked in the middle of a command; the process is on its way down.
+    /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn try_out<R>(&self, trial: impl FnOnce(&mut State) -> R) -> R {
         let mut inner = self.inner.write();
         inner.assert_whole();
@@ -191,11 +191,11 @@ impl AppliedState {
         answer
     }
 
-    /// A consistent cut of the state as it is between two commands, for an audit that must not
-    /// hold up the state. Dropping it ends the copying that it causes.
+    /// A consistent snapshot between two commands, for checks that must not block the state. Drop it to end its
+    /// copy-on-write overhead.
     ///
     /// # Panics
-    /// Applying has panicked in the middle of a command; the process is on its way down.
+    /// If applying panicked in the middle of a command. The process is then shutting down.
     pub fn cut(&self) -> Snapshot {
         let mut inner = self.inner.write();
         inner.assert_whole();
@@ -212,7 +212,7 @@ impl AppliedState {
         proposer == 0 || proposer == id.leader_id.node_id
     }
 
-    /// Follows how far the log has been applied.
+    /// Subscribes to the applied position.
     pub fn watch(&self) -> watch::Receiver<AppliedAt> {
         self.at.subscribe()
     }
@@ -222,17 +222,17 @@ impl AppliedState {
         *self.at.borrow()
     }
 
-    /// The version of the state that is active here; it only grows.
+    /// The active state version on this node, which never decreases.
     pub fn version(&self) -> u32 {
         self.version.load(Ordering::Acquire)
     }
 
-    /// Access control is on here; it is never turned off.
+    /// Whether access control is enabled on this node. It is never disabled again.
     pub fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// As long as this stays, nobody may do less here than before.
+    /// A value that changes whenever a privilege may have been lost on this node.
     pub fn access_epoch(&self) -> (u64, u64) {
         (self.replaced(), self.access_lost.load(Ordering::Acquire))
     }
@@ -261,12 +261,12 @@ impl AppliedState {
         self.inner.read().digests.at(revision)
     }
 
-    /// The digest at the end of an entry; `None` where that is to come, or not known any more.
+    /// The digest after an entry; `None` if that entry is not applied yet or is too old.
     pub fn digest_after_entry(&self, index: u64) -> Option<u128> {
         self.inner.read().digests.after_entry(index)
     }
 
-    /// How often a snapshot from another node has taken this state's place since the start of the process.
+    /// How often another node's snapshot has replaced the state since the process started.
     pub fn replaced(&self) -> u64 {
         self.replaced.load(Ordering::Relaxed)
     }
@@ -282,7 +282,7 @@ impl AppliedState {
         (inner.last, inner.membership.clone())
     }
 
-    /// Takes a cut at the next end of an entry: now, when no entry is being applied.
+    /// Takes a snapshot at the end of the current entry, or immediately if none is being applied.
     pub(crate) fn cut_at_boundary(
         &self,
         receive: impl FnOnce(StateSnapshot) + Send + Sync + 'static,
@@ -297,7 +297,7 @@ impl AppliedState {
         }
     }
 
-    /// Puts another state in the place of this one: a snapshot's.
+    /// Replaces the state with one loaded from a snapshot.
     pub(crate) fn replace(&self, loaded: Loaded) {
         let inner = self.inner.write();
         assert!(
@@ -307,7 +307,7 @@ impl AppliedState {
         self.replace_in(inner, Replay::new(loaded));
     }
 
-    /// Puts a state that was made anew in the place of this one, if it stands at the same entry; else it comes back.
+    /// Replaces the state with a rebuilt one if both are at the same entry. Otherwise returns the rebuilt one.
     pub(crate) fn replace_equal(&self, replay: Replay) -> Option<Replay> {
         let inner = self.inner.write();
         if inner.mid_entry || inner.last != replay.last() {
@@ -351,7 +351,7 @@ impl AppliedState {
         }
     }
 
-    /// Ends an entry: all that is known at its end is kept and published.
+    /// Finishes an entry: records and publishes its position and digest.
     fn entry_ended(&self, inner: &mut RwLockWriteGuard<'_, Inner>, id: LogId, bytes: u64) -> u64 {
         inner.mid_entry = false;
         inner.last = Some(id);

@@ -5,7 +5,7 @@ use super::core::{ApplyError, Step, decode, position};
 use super::digests::{DigestMark, DigestRing};
 use crate::types::{LogEntry, LogId, StoredMembership};
 
-/// See the module.
+/// A second state that is catching up with the live one.
 #[derive(Debug)]
 pub(crate) struct Replay {
     pub(super) loaded: Loaded,
@@ -13,7 +13,7 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// Begins with a state that was read.
+    /// Starts from a loaded state.
     pub(crate) fn new(loaded: Loaded) -> Self {
         let digests = DigestRing::starting(loaded.state.revision(), loaded.mark);
         Self { loaded, digests }

@@ -27,13 +27,13 @@ use crate::wal::LogShared;
 /// When checkpoints are taken, and how fast the background writes.
 #[derive(Debug, Clone, Copy)]
 pub struct BackgroundOptions {
-    /// A checkpoint is due after so many bytes of log,
+    /// The bytes of log after which a checkpoint is due.
     pub checkpoint_bytes: u64,
-    /// or after so much time in which anything was applied.
+    /// The time after which a checkpoint is due, if anything was applied.
     pub checkpoint_interval: Duration,
-    /// Bytes a second that checkpoints and snapshots may write at most. Most are small enough to be written more gently.
+    /// The maximum write rate of checkpoints and snapshots. Most are small enough to be written more slowly.
     pub bytes_per_second: u64,
-    /// Bytes of log that are kept behind what is durable elsewhere.
+    /// The bytes of log retained before the purge point.
     pub log_kept: u64,
     /// Bytes of checkpoints that sled may keep in memory, roughly.
     pub checkpoint_memory_bytes: u64,
@@ -51,22 +51,22 @@ impl Default for BackgroundOptions {
     }
 }
 
-/// Bytes a second that claims hardly notice,
+/// A write rate, in bytes per second, that hardly affects claims.
 const GENTLE: u64 = 8 << 20;
-/// and in how long all is written at the latest, if it takes more than that.
+/// A job too large for that rate is spread over this many seconds.
 const SPREAD_SECONDS: u64 = 30;
 
-/// When a checkpoint is tried again for which there was no room.
+/// The delay before retrying a checkpoint that lacked disk space.
 const ROOM_RETRY: Duration = Duration::from_secs(10);
 
-/// sled writes its own pages again, each with many rows: some three times what it is given, by the disk's own count
-/// during one checkpoint.
+/// sled's write amplification, measured at the disk during one checkpoint. It rewrites its own pages, each with many
+/// rows.
 const SLED_WRITES: u64 = 3;
 
-/// What the background is asked for.
+/// A request to the background worker.
 pub(crate) enum BackgroundRequest {
-    /// Write a snapshot of the state as it is when its turn comes. A cut that waited for that would have every page kept
-    /// twice that changes meanwhile.
+    /// Write a snapshot file. The state is captured only when the job starts, since a queued in-memory snapshot would
+    /// keep a second copy of every page that changes.
     Snapshot { done: BuildDone },
     /// Check a snapshot that came from another node, and make it durable.
     Receive {
@@ -74,27 +74,27 @@ pub(crate) enum BackgroundRequest {
         file: SnapshotFile,
         done: oneshot::Sender<Result<SnapshotFile, SnapshotError>>,
     },
-    /// Put a received snapshot in the place of the state.
+    /// Replace the state with a received snapshot.
     Install {
         meta: SnapshotMeta,
         file: SnapshotFile,
         done: oneshot::Sender<Result<(), SnapshotError>>,
     },
-    /// Make the state anew of another node's snapshot and the log.
+    /// Rebuild the state from another node's snapshot and the local log.
     Rebuild {
         meta: SnapshotMeta,
         file: SnapshotFile,
         done: oneshot::Sender<Result<(), SnapshotError>>,
     },
-    /// Make the digest anew of all records, and say whether it is the one that is kept.
+    /// Recompute the digest from all records, and report whether it matches.
     Recount { done: oneshot::Sender<bool> },
-    /// Take a checkpoint now, and say when it is durable.
+    /// Take a checkpoint now, and report when it is durable.
     Checkpoint { done: oneshot::Sender<()> },
-    /// Read the newest snapshot again and say whether it is sound.
+    /// Verify the newest snapshot file again, and report whether it is valid.
     Recheck { done: oneshot::Sender<bool> },
 }
 
-/// What the background works with.
+/// The dependencies of the background worker.
 pub(crate) struct BackgroundParts {
     pub(crate) env: Arc<dyn Env>,
     pub(crate) options: BackgroundOptions,
@@ -111,19 +111,19 @@ pub(crate) struct BackgroundParts {
 
 pub(crate) struct Background {
     parts: BackgroundParts,
-    /// What somebody waits for, beside checkpoints.
+    /// Queued jobs, other than checkpoints, that a caller is waiting for.
     waiting: VecDeque<Job>,
     job: Option<Job>,
-    /// Those who wait for a checkpoint that is begun after they asked.
+    /// The callers waiting for a checkpoint that starts after their request.
     forced: Vec<oneshot::Sender<()>>,
-    /// Where the next cut arrives.
+    /// Receives the next in-memory snapshot.
     cut: Arc<Mutex<Option<StateSnapshot>>>,
     cut_asked: bool,
     last_cut: Option<LastSnapshot>,
-    /// Snapshots that are to be built, and where the cut for the first arrives.
+    /// The snapshot files that are waiting to be built.
     wanted: VecDeque<Wanted>,
     wanted_cut: Arc<Mutex<Option<StateSnapshot>>>,
-    /// Not before then, to keep the rate.
+    /// The earliest time of the next step, which enforces the rate limit.
     not_before: Duration,
     /// How long the steps of the running checkpoint took; its waits do not count.
     worked: Duration,
@@ -165,7 +165,7 @@ impl Background {
         }
     }
 
-    /// Somebody waits, so that the rate does not matter. A snapshot that is to be built has time.
+    /// Whether a caller is waiting, which lifts the rate limit. Building a snapshot is never urgent.
     fn urgent(&self) -> bool {
         let awaited = match &self.job {
             Some(Job::Checkpoint(_, forced)) => !forced.is_empty(),
@@ -181,7 +181,7 @@ impl Background {
         awaited || !self.forced.is_empty() || !self.waiting.is_empty()
     }
 
-    /// Bytes of log since the last cut.
+    /// The bytes of log applied since the last checkpoint was captured.
     fn since_cut(&self) -> u64 {
         let before = self.last_cut.as_ref().map_or(0, |cut| cut.applied_bytes);
         self.parts.applied.applied_bytes() - before
@@ -226,7 +226,7 @@ impl Background {
         }
     }
 
-    /// Begins what is next: what somebody waits for, a snapshot that is wanted, or a checkpoint when it is due.
+    /// Starts the next job: a queued request, a wanted snapshot, or a due checkpoint.
     fn begin(&mut self, now: Duration) -> Next {
         self.job = self.waiting.pop_front();
         if self.job.is_some() {
@@ -278,7 +278,7 @@ impl Background {
         Next::Again
     }
 
-    /// How long until a checkpoint is due, or until it is worth looking again.
+    /// The time until a checkpoint is due, or until the next check.
     fn due_in(&mut self, now: Duration) -> Duration {
         if !self.forced.is_empty() {
             return Duration::ZERO;
@@ -373,14 +373,14 @@ impl Background {
         Next::Again
     }
 
-    /// Tells whether a copy of the state waits for room.
+    /// Reports whether a checkpoint or snapshot is waiting for disk space.
     fn room_told(&self) {
         let durable = &self.parts.durable;
         let waits = durable.lacks_room() || durable.snapshot_lacks_room();
         self.parts.observer.checkpoints_wait(waits);
     }
 
-    /// Goes on without a checkpoint for which there is no room, and tries another one later.
+    /// Abandons a checkpoint that lacks disk space, and schedules a retry.
     fn give_up(&mut self, job: CheckpointJob, now: Duration) -> Next {
         if !self.parts.durable.lacks_room() {
             tracing::error!(
@@ -400,7 +400,7 @@ impl Background {
         Next::Again
     }
 
-    /// Looks whether the records in memory are those that were written there.
+    /// Recomputes the digest to detect memory corruption.
     fn recount(&self, done: oneshot::Sender<bool>) -> Next {
         let cut = self.parts.applied.cut();
         // Who asked may be gone; it asks again.
@@ -408,8 +408,8 @@ impl Background {
         Next::Again
     }
 
-    /// Waits after so many bytes of a job that has so many in all. Where the next checkpoint is due already, what is written
-    /// in a second must keep up with the log, which is kept until then.
+    /// Applies the rate limit after writing `bytes` of a job of `in_all` bytes. If the next checkpoint is already due,
+    /// the rate must keep up with the log, which cannot be purged until then.
     fn pace(&mut self, bytes: u64, in_all: u64, now: Duration) {
         let options = self.parts.options;
         let gently = if self.since_cut() < options.checkpoint_bytes {
@@ -445,7 +445,7 @@ impl Core for Background {
     }
 }
 
-/// An error with what caused it, for a message that stands alone.
+/// Formats an error with its chain of causes.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

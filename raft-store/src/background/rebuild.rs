@@ -13,9 +13,9 @@ use crate::env::Next;
 use crate::snapshot::{Naming, SnapshotError, SnapshotFile};
 use crate::types::SnapshotMeta;
 
-/// Most bytes of entries that are read at once.
+/// Maximum bytes of entries per read.
 const READ_BYTES: u64 = 1 << 20;
-/// How often it is looked whether this node has come as far as the snapshot.
+/// The polling interval while this node has not yet reached the snapshot's entry.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 pub(super) struct RebuildJob {
@@ -26,11 +26,11 @@ pub(super) struct RebuildJob {
 }
 
 pub(super) enum RebuildStage {
-    /// The file is to be read,
+    /// First, read the file.
     Read,
-    /// then to take the place of the snapshot that was built here,
+    /// Then replace the local snapshot with it.
     Name(Replay, Naming),
-    /// then the log is applied to its state until that is as far as the other.
+    /// Then replay the log until the new state has caught up with the live one.
     Replay(Replay),
 }
 
@@ -54,7 +54,7 @@ impl Background {
         }
     }
 
-    /// Does the next piece; `None` when the state has been replaced.
+    /// Performs the next step; `None` once the state has been replaced.
     fn rebuild_stage(&mut self, job: &mut RebuildJob) -> Result<Option<Next>, SnapshotError> {
         match std::mem::replace(&mut job.stage, RebuildStage::Read) {
             RebuildStage::Read => {

@@ -19,8 +19,7 @@ use crate::types::{Snapshot, SnapshotMeta};
 
 /// How much of a snapshot is written at once.
 const SNAPSHOT_BATCH: usize = 1 << 20;
-/// Pause after the first failed attempt to build a snapshot, doubled after each further one up to
-/// the second.
+/// The initial and maximum delay between attempts to build a snapshot. The delay doubles after each failure.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 
 pub(super) type BuildDone = oneshot::Sender<Result<Snapshot, SnapshotError>>;
@@ -40,11 +39,11 @@ enum SnapshotStage {
     Naming(Naming),
 }
 
-/// A snapshot that is to be built, of the state as it is by then.
+/// A pending request to build a snapshot.
 pub(super) struct Wanted {
-    /// Not before then: an attempt has failed.
+    /// The earliest time of the next attempt, after a failure.
     at: Duration,
-    /// Its cut has been asked for.
+    /// Whether the in-memory snapshot has been requested.
     asked: bool,
     /// How long to wait before the next attempt, should this one fail.
     pause: Duration,
@@ -192,7 +191,7 @@ impl Background {
         }
     }
 
-    /// A snapshot that could not be built harms nothing: the log is kept, and it is tried again.
+    /// Schedules a retry. A failed build is harmless, since the log is kept.
     fn build_failed(
         &mut self,
         error: &SnapshotError,
@@ -221,7 +220,8 @@ impl Background {
         Next::Again
     }
 
-    /// Begins the first that is wanted when its time and its cut have come; otherwise the time until then.
+    /// Starts the first pending build if it is due and its in-memory snapshot is ready. Otherwise returns the time to
+    /// wait.
     pub(super) fn begin_snapshot(&mut self, now: Duration) -> Result<Next, Option<Duration>> {
         let cut = self.wanted_cut.lock().take();
         if let Some(cut) = cut
@@ -248,7 +248,7 @@ impl Background {
         Ok(Next::Wait(None))
     }
 
-    /// Puts a snapshot on the list of those wanted. One whose last attempt failed is tried again at once: this one would wait for it.
+    /// Queues a snapshot build. A failed earlier build is retried at once, since this one would wait behind it.
     pub(super) fn want_snapshot(&mut self, done: BuildDone) {
         if let Some(first) = self.wanted.front_mut() {
             first.at = Duration::ZERO;
@@ -261,8 +261,8 @@ impl Background {
         });
     }
 
-    /// Four steps: check, sync, name, make the name durable. What does not check is the sender's
-    /// affair, and leaves nothing here.
+    /// Four steps: verify, sync, rename, sync the directory. An invalid file is the sender's error, and leaves nothing
+    /// behind.
     pub(super) fn step_receive(&mut self, mut job: Box<ReceiveJob>) -> Next {
         let stepped = match &mut job.naming {
             None => self
@@ -294,7 +294,7 @@ impl Background {
         Next::Again
     }
 
-    /// Reads and checks; then makes durable what is not yet; then swaps.
+    /// Loads and verifies the snapshot, makes it durable if necessary, then swaps the state.
     pub(super) fn step_install(&mut self, mut job: Box<InstallJob>) -> Next {
         let Some(loaded) = job.loaded.take() else {
             return match self.checked(&mut job.file, &job.meta) {
@@ -331,7 +331,7 @@ impl Background {
         Next::Again
     }
 
-    /// Another state is in the place of the one before, whose cuts are of no use; those of this one are wanted soon.
+    /// Discards the in-memory snapshots of the replaced state, and schedules a checkpoint of the new one.
     pub(super) fn state_replaced(&mut self) {
         self.parts.checkpointer.state_replaced();
         self.cut_asked = false;
@@ -347,7 +347,7 @@ impl Background {
         });
     }
 
-    /// Reads a received file, checks it and that it is what was announced.
+    /// Loads a received file, and verifies its contents and its announced metadata.
     pub(super) fn checked(
         &self,
         file: &mut SnapshotFile,
@@ -367,7 +367,7 @@ impl Background {
         Ok(loaded)
     }
 
-    /// Openraft counts on what it hands over for installation: without it this node cannot go on.
+    /// Fails the store, since openraft cannot continue without the snapshot that it is installing.
     fn install_failed(
         &mut self,
         error: SnapshotError,
@@ -380,7 +380,7 @@ impl Background {
         Next::Stop
     }
 
-    /// Reads the newest snapshot again, which a receiver has refused. Whether it is sound.
+    /// Verifies the newest snapshot again after a receiver rejected it, and reports whether it is valid.
     pub(super) fn recheck(&self, done: oneshot::Sender<bool>) -> Next {
         let sound = self.parts.snapshots.recheck();
         if !sound {

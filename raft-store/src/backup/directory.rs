@@ -23,13 +23,13 @@ use crate::types::StorageError;
 /// How many entries are applied at once.
 const ENTRIES: u64 = 256;
 
-/// Why a directory cannot be looked at.
+/// Why a data directory cannot be inspected.
 #[derive(Debug, Error)]
 pub enum DirectoryError {
-    /// It is nobody's.
+    /// It belongs to no node.
     #[error("{0} is no data directory of ipamd; name the one that --data-dir had")]
     Nobodys(String),
-    /// Whose it is cannot be told.
+    /// Its identity cannot be read.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// A node could not start with it either.
@@ -43,30 +43,30 @@ pub enum DirectoryError {
     State(#[source] LoadError),
 }
 
-/// How far a log goes.
+/// The end of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
-    /// The last entry of which this node knew that a quorum has it.
+    /// The last entry that this node knew to be committed.
     pub committed: u64,
     /// The last entry.
     pub last: u64,
 }
 
-/// A directory as it was found.
+/// The contents of a stopped node's data directory.
 #[derive(Debug)]
 pub struct Found {
-    /// Whose it is.
+    /// Its identity.
     pub identity: Identity,
     /// Its state, with the whole log applied.
     pub backup: Backup,
-    /// How far the log goes.
+    /// The end of its log.
     pub log: LogEnd,
-    /// Why the copy of the state was not used, and snapshot and log alone were.
+    /// Why the checkpoint was not used, if the state came from snapshot and log alone.
     pub copy_damaged: Option<String>,
 }
 
 impl Backup {
-    /// Checks the snapshot files of a data directory, and a restored backup that waits in it. Changes nothing.
+    /// Verifies the snapshot files of a data directory, and any staged backup in it. Changes nothing.
     ///
     /// # Errors
     /// The first file that is damaged or cannot be read.
@@ -80,7 +80,7 @@ impl Backup {
         paths.try_for_each(|path| Self::read(fs, &path).map(drop))
     }
 
-    /// The state that the directory of a stopped node has. Entries are in it that no quorum may have had.
+    /// Loads the state of a stopped node. It includes entries that may never have been committed.
     ///
     /// # Errors
     /// The directory is in use, or a node could not start with it.
@@ -136,7 +136,7 @@ impl Backup {
     }
 }
 
-/// A checkpoint that is read and never written: what is applied here may never have been committed.
+/// A read-only checkpoint store, since the entries applied here may never have been committed.
 #[derive(Debug)]
 struct Untouched {
     backend: SledBackend,

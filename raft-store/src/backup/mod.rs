@@ -29,7 +29,7 @@ pub(crate) use self::pending_restore::FILE as WAITING;
 pub use self::pending_restore::PendingRestore;
 pub use self::stream::BackupStream;
 
-/// A state, and where in a log it stood.
+/// A state with its log position.
 #[derive(Debug)]
 pub struct Backup {
     loaded: Loaded,
@@ -57,7 +57,7 @@ impl Backup {
         &self.loaded.state
     }
 
-    /// The state, to be changed before it goes elsewhere.
+    /// The state, for modification before a restore.
     pub fn state_mut(&mut self) -> &mut State {
         // What was said of the state before no longer holds.
         self.loaded.mark = None;
@@ -69,13 +69,13 @@ impl Backup {
         self.loaded.last.map_or(0, |last| last.index)
     }
 
-    /// The ids of the members that it was of.
+    /// The ids of the original cluster's members.
     pub fn members(&self) -> Vec<u64> {
         let nodes = self.loaded.membership.nodes();
         nodes.map(|(id, _)| *id).collect()
     }
 
-    /// The same for a cluster of these members, all of whom vote.
+    /// Replaces the membership with these members, all of them voters.
     #[must_use]
     fn of_members(mut self, members: std::collections::BTreeMap<u64, Member>) -> Self {
         // Lower than what any leader writes.
@@ -88,7 +88,7 @@ impl Backup {
         self
     }
 
-    /// Writes it into an empty file and makes that durable. What it covers.
+    /// Writes the backup to an empty file, syncs it, and returns its metadata.
     ///
     /// # Errors
     /// Those of the operating system.

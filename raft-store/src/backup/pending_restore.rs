@@ -16,7 +16,7 @@ use crate::types::{Member, SnapshotMeta};
 pub(crate) const FILE: &str = "restored";
 const TEMPORARY: &str = "restored.tmp";
 
-/// See the module.
+/// A backup that is staged in a data directory.
 #[derive(Clone, Debug)]
 pub struct PendingRestore {
     fs: Arc<dyn Fs>,
@@ -24,7 +24,7 @@ pub struct PendingRestore {
 }
 
 impl PendingRestore {
-    /// What waits in a directory.
+    /// Finds the staged backup in a directory, if any.
     pub(crate) fn find(fs: &Arc<dyn Fs>, dir: &Path) -> io::Result<Option<Self>> {
         let path = dir.join(FILE);
         let found = fs.exists(&path)?;
@@ -34,7 +34,7 @@ impl PendingRestore {
         }))
     }
 
-    /// Makes a snapshot of it for a cluster of these members. To be installed, and durable already.
+    /// Converts it into a durable snapshot for a cluster of these members, ready to be installed.
     ///
     /// # Errors
     /// It cannot be read or written.
@@ -58,7 +58,7 @@ impl PendingRestore {
         Ok((meta, file))
     }
 
-    /// The cluster has formed with it.
+    /// Removes the staged backup once the cluster has been bootstrapped from it.
     pub fn done(&self) {
         if let Err(error) = self.fs.remove(&self.path) {
             tracing::warn!(%error, path = %self.path.display(), "the file can be removed: its state is in the cluster");
@@ -67,7 +67,7 @@ impl PendingRestore {
 }
 
 impl Backup {
-    /// Puts it into a directory that belongs to no cluster yet.
+    /// Stages the backup in a directory that belongs to no cluster yet.
     ///
     /// # Errors
     /// The directory is in use, or has data.

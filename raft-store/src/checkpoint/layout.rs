@@ -13,24 +13,24 @@ use serde::{Deserialize, Serialize};
 use crate::applied::DigestMark;
 use crate::codec::{LogIdRecord, Record, StoredMembershipRecord};
 
-/// Most bytes of a value, so that a node of sled's tree stays small.
+/// Maximum size of a value, which keeps the nodes of sled's tree small.
 pub(super) const PART_SIZE: u32 = 32 << 10;
 
-/// The row that names the cut that counts.
+/// The key of the row that names the current checkpoint.
 pub(super) const CURRENT: &[u8] = b"c";
 
-/// The cut that counts.
+/// The description of the current checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CurrentRecord {
-    /// The data directory.
+    /// The data directory's instance id.
     pub(super) instance: u128,
-    /// Number of the cut.
+    /// The checkpoint's number.
     pub(super) cut: u64,
     /// Size of the encoded manifest.
     pub(super) manifest_size: u64,
     /// Its checksum.
     pub(super) manifest_checksum: u32,
-    /// The last entry in the cut.
+    /// The last entry in the checkpoint.
     pub(super) last: Option<LogIdRecord>,
     /// The membership at that entry.
     pub(super) membership: StoredMembershipRecord,
@@ -45,7 +45,7 @@ impl Record for CurrentRecord {
     const SIZE_MAX: usize = 2 << 20;
 }
 
-/// All pages of a cut.
+/// The list of all pages in a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ManifestRecord {
     /// In order of their keys.
@@ -60,7 +60,7 @@ impl Record for ManifestRecord {
 /// A page as it was last written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PageVersion {
-    /// The cut in which it was written.
+    /// The checkpoint that wrote it.
     pub(super) cut: u64,
     /// Its encoded size.
     pub(super) size: u32,
@@ -74,7 +74,7 @@ impl PageVersion {
     }
 }
 
-/// What a key stands for.
+/// A parsed key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Key {
     Current,

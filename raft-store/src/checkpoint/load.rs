@@ -11,22 +11,22 @@ use crate::applied::Loaded;
 use crate::codec::{self, Record};
 use crate::snapshot::format::PageRecord;
 
-/// What a store holds.
+/// The contents of a checkpoint store.
 #[derive(Debug)]
 pub(crate) struct LoadedCheckpoint {
     /// The state, if a checkpoint was ever completed.
     pub(crate) loaded: Option<Loaded>,
-    /// The pages of the cut that counts.
+    /// The pages of the current checkpoint.
     pub(super) manifest: BTreeMap<PageKey, PageVersion>,
-    /// The rows of the list of those pages.
+    /// The keys of the manifest's rows.
     pub(super) manifest_rows: Vec<Vec<u8>>,
-    /// The highest number of a cut that any row bears.
+    /// The highest checkpoint number in any row.
     pub(super) cut: u64,
-    /// Rows of cuts that were never switched to, or no longer count.
+    /// The rows of incomplete or obsolete checkpoints.
     pub(super) orphans: Vec<Vec<u8>>,
 }
 
-/// Reads everything, checks it, and makes a state of it.
+/// Reads and verifies all rows, and builds the state.
 pub(crate) fn load(
     store: &mut dyn AppliedStore,
     instance: u128,
@@ -68,7 +68,7 @@ fn page(
     Ok((key, record.page))
 }
 
-/// What the rows say.
+/// The state of a scan over the rows.
 #[derive(Default)]
 struct Reading {
     current: Option<CurrentRecord>,
@@ -76,7 +76,7 @@ struct Reading {
     manifest_rows: Vec<Vec<u8>>,
     manifest: Option<BTreeMap<PageKey, PageVersion>>,
     pages: Vec<(PageKey, Page)>,
-    /// The parts of a page that have come.
+    /// The parts read so far of the current page.
     open: Vec<u8>,
     cut: u64,
     orphans: Vec<Vec<u8>>,

@@ -50,7 +50,7 @@ impl MemoryBackend {
         })))
     }
 
-    /// A copy of this store as it is, which goes its own way from here on.
+    /// An independent copy of this store.
     #[must_use]
     pub fn fork(&self, seed: u64) -> Self {
         let copy = Memory {
@@ -60,7 +60,7 @@ impl MemoryBackend {
         Self(Arc::new(Mutex::new(copy)))
     }
 
-    /// The power goes: of the batches that were not synced only the first so many stay.
+    /// Simulates a power loss, which keeps only a prefix of the unsynced batches.
     pub fn crash(&self) {
         let mut memory = self.0.lock();
         memory.generation += 1;
@@ -74,8 +74,7 @@ impl MemoryBackend {
         memory.current = memory.durable.clone();
     }
 
-    /// Damages one byte at rest: of the value of row number `row`, counted round, at `offset`,
-    /// counted round, too. False when there is no row.
+    /// Corrupts one byte of a stored value. `row` and `offset` wrap around. Returns false if there is no row.
     pub fn damage(&self, row: usize, offset: usize, mask: u8) -> bool {
         let mut memory = self.0.lock();
         let rows = memory.durable.len();
@@ -88,7 +87,7 @@ impl MemoryBackend {
         true
     }
 
-    /// Removes one row at rest, counted round. False when there is none.
+    /// Removes one stored row; the index wraps around. Returns false if there is none.
     pub fn lose(&self, row: usize) -> bool {
         let mut memory = self.0.lock();
         let rows = memory.durable.len();
@@ -100,7 +99,7 @@ impl MemoryBackend {
         true
     }
 
-    /// Sets how many bytes there is room for; what is written takes of them.
+    /// Sets the free space in bytes, which writes then consume.
     pub fn set_room(&self, bytes: u64) {
         self.0.lock().room = bytes;
     }

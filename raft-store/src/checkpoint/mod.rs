@@ -29,14 +29,14 @@ pub use self::sled_store::SledBackend;
 pub(crate) use self::writer::{CheckpointJob, Checkpointer, Progress};
 use crate::codec::DecodeError;
 
-/// Checkpoints are written only where there is more room than this. A store that has met a full disk cannot be written any
-/// more, and the log needs some of the room, too.
+/// The free space required to write a checkpoint. A store that has hit a full disk becomes unwritable, and the log
+/// needs space too.
 pub const ROOM_MIN: u64 = 32 << 20;
 
-/// A change of one row: its key, and its new value or `None` where it goes.
+/// A change of one row: its key, and its new value or `None` to delete it.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 
-/// Sees the rows of a store, one by one.
+/// A callback that visits the rows of a store.
 pub type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) + 'a;
 
 /// An ordered key-value store in which checkpoints are kept.
@@ -47,7 +47,7 @@ pub trait AppliedStore: Send + fmt::Debug {
     /// A row cannot be read.
     fn scan(&mut self, visit: &mut RowVisitor<'_>) -> io::Result<()>;
 
-    /// Changes rows: after a crash all of them or none.
+    /// Writes a batch of changes atomically.
     ///
     /// # Errors
     /// The store can no longer be written.
@@ -59,14 +59,14 @@ pub trait AppliedStore: Send + fmt::Debug {
     /// The store can no longer be trusted.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// The store's contents have been read and are good.
+    /// Records that the store's contents have been read and verified.
     ///
     /// # Errors
     /// That could not be noted.
     fn confirm(&mut self) -> io::Result<()>;
 
-    /// A checkpoint was completed: notes it durably, if that was not done before. From now on a store
-    /// without one is damaged, and what was moved aside before may go.
+    /// Durably records that a checkpoint was completed. From then on a store without one is corrupt, and stores that
+    /// were moved aside may be deleted.
     ///
     /// # Errors
     /// That could not be noted.
@@ -75,37 +75,37 @@ pub trait AppliedStore: Send + fmt::Debug {
     /// Whether a checkpoint was ever completed.
     fn was_completed(&self) -> bool;
 
-    /// How many bytes there is room for.
+    /// The free space in bytes.
     ///
     /// # Errors
-    /// The system does not say.
+    /// The operating system does not report it.
     fn room(&self) -> io::Result<u64> {
         Ok(u64::MAX)
     }
 }
 
-/// Where an [`AppliedStore`] comes from: sled in production, memory that crashes in the simulation.
+/// Opens an [`AppliedStore`]: sled in production, and memory in the simulation.
 pub trait AppliedBackend: Send + Sync + fmt::Debug {
-    /// Opens the store, made if absent.
+    /// Opens the store, creating it if necessary.
     ///
     /// # Errors
-    /// It cannot be opened; [`AppliedBackend::move_aside`] makes room for a new one.
+    /// It cannot be opened. After [`AppliedBackend::move_aside`], a new one can be created.
     fn open(&self) -> io::Result<Box<dyn AppliedStore>>;
 
-    /// Moves the store's files out of the way, under a name that tells the reason (one short word).
+    /// Moves the store's files aside, under a name that includes the reason (one short word).
     ///
     /// # Errors
     /// They cannot be moved.
     fn move_aside(&self, reason: &str) -> io::Result<()>;
 }
 
-/// Why the rows of a store are not a state.
+/// Why a checkpoint cannot be loaded.
 #[derive(Debug, Error)]
 pub enum CheckpointError {
     /// The store failed.
     #[error("the applied store cannot be read")]
     Store(#[source] io::Error),
-    /// A row that must be there is not, or is not what was written.
+    /// A required row is missing or corrupt.
     #[error("the applied store is damaged: {problem}")]
     Damaged {
         /// What is wrong.
@@ -120,7 +120,7 @@ pub enum CheckpointError {
         /// That data directory.
         found: u128,
     },
-    /// The pages are not a state.
+    /// The pages cannot be loaded as a state.
     #[error("the pages of the applied store are not a state")]
     State(#[source] LoadError),
 }

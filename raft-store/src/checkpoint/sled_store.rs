@@ -23,9 +23,9 @@ use crate::open::is_of_the_system;
 
 /// sled's page cache; the state is served from our own memory.
 const CACHE_SIZE: u64 = 32 << 20;
-/// Stands in the directory while it is being opened.
+/// The marker file that exists while the database is being opened.
 const MARKER: &str = "opening";
-/// Stands in the directory once a checkpoint was completed in it.
+/// The marker file that exists once a checkpoint was completed.
 const COMPLETED: &str = "completed";
 /// How many directories that were moved aside are kept.
 const ASIDE_MAX: usize = 2;
@@ -38,7 +38,7 @@ pub struct SledBackend {
 }
 
 impl SledBackend {
-    /// The database in `dir`, made if absent.
+    /// The database in `dir`, which is created if necessary.
     pub fn new(dir: PathBuf) -> Self {
         Self {
             dir,
@@ -46,7 +46,7 @@ impl SledBackend {
         }
     }
 
-    /// The same database, keeping about so many bytes in memory.
+    /// Limits the database to about this many bytes of memory.
     #[must_use]
     pub fn with_memory(self, memory_bytes: u64) -> Self {
         Self {
@@ -175,10 +175,10 @@ struct SledStore {
     /// sled's own file, for the sync that it does not do.
     file: File,
     dir: PathBuf,
-    /// Its files of large nodes that are synced; they do not change.
+    /// The blob files that are already synced. They are immutable.
     blobs: BTreeSet<OsString>,
     sweeper: Sweeper,
-    /// A checkpoint was completed, and this is noted.
+    /// Whether the marker of a completed checkpoint exists.
     completed: bool,
 }
 
@@ -277,7 +277,8 @@ impl AppliedStore for SledStore {
 }
 
 impl Drop for SledStore {
-    /// sled panics where it cannot sync its last. Then it is never let go: the process ends soon, since its storage fails.
+    /// sled panics if its final sync fails. The database is then leaked, since a storage failure stops the process
+    /// anyway.
     fn drop(&mut self) {
         if self.sync().is_err() {
             std::mem::forget(self.db.clone());
@@ -285,7 +286,7 @@ impl Drop for SledStore {
     }
 }
 
-/// sled panics on some of the damage that it meets; here that is an error like any other.
+/// Converts the panics that sled raises on some corruption into errors.
 fn guarded<R>(act: impl FnOnce() -> R) -> io::Result<R> {
     catch_unwind(AssertUnwindSafe(act)).map_err(|_| io::Error::other("sled panicked"))
 }

@@ -20,31 +20,31 @@ const BATCH_SIZE: usize = 1 << 20;
 /// or this many rows: sled's batches slow down with their number.
 const BATCH_ROWS: usize = 200;
 
-/// The store, and what is in it.
+/// Writes checkpoints, and tracks the store's contents.
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
     store: Box<dyn AppliedStore>,
     instance: u128,
-    /// The pages of the cut that counts, or that will count after the running job.
+    /// The pages of the current checkpoint, or of the one that the running job is writing.
     manifest: BTreeMap<PageKey, PageVersion>,
-    /// The number of the last cut that was begun.
+    /// The number of the last checkpoint that was started.
     cut: u64,
-    /// The manifest rows of the cut that counts.
+    /// The manifest rows of the current checkpoint.
     manifest_rows: Vec<Vec<u8>>,
-    /// The epoch of the state in memory that the manifest stands for; `None` after the state was
-    /// replaced, when all pages have to be written.
+    /// The state's epoch that the manifest corresponds to; `None` after the state was replaced, when all pages must be
+    /// written.
     epoch: Option<u64>,
-    /// Rows that no longer count.
+    /// Obsolete rows to delete.
     garbage: Vec<Vec<u8>>,
 }
 
-/// A checkpoint on its way.
+/// A checkpoint in progress.
 #[derive(Debug)]
 pub(crate) struct CheckpointJob {
     stage: Stage,
     epoch: u64,
     current: CurrentRecord,
-    /// Encoded manifest rows, when their time has come.
+    /// The encoded manifest rows, once the pages are written.
     rows: vec::IntoIter<RowChange>,
     manifest_rows: Vec<Vec<u8>>,
     pub(crate) last: Option<LogId>,
@@ -63,19 +63,19 @@ enum Stage {
     Done,
 }
 
-/// What a step of a job came to.
+/// The result of one step of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// So many bytes were written.
+    /// This many bytes were written.
     Wrote(u64),
-    /// The cut counts from now on.
+    /// The checkpoint became the current one.
     Switched,
     /// Nothing is left to do.
     Done,
 }
 
 impl CheckpointJob {
-    /// Bytes of all its pages, reckoned from those that are written.
+    /// The total size of its pages, estimated from those already written.
     pub(crate) fn reckoned(&self) -> u64 {
         let left = match &self.stage {
             Stage::Pages(changes) => changes.len(),
@@ -86,8 +86,7 @@ impl CheckpointJob {
 }
 
 impl Checkpointer {
-    /// A checkpointer that goes on from what was loaded. `used` tells whether the state in memory is
-    /// the one that was loaded from here.
+    /// Continues from a loaded checkpoint. `used` says whether the in-memory state came from it.
     pub(crate) fn new(
         store: Box<dyn AppliedStore>,
         instance: u128,
@@ -118,7 +117,7 @@ impl Checkpointer {
         self.epoch = None;
     }
 
-    /// Begins a checkpoint of a cut.
+    /// Starts a checkpoint of an in-memory snapshot.
     pub(crate) fn begin(&mut self, cut: StateSnapshot, now: Duration) -> CheckpointJob {
         self.cut += 1;
         let changes: Vec<PageChange> = if let Some(epoch) = self.epoch {
@@ -160,24 +159,24 @@ impl Checkpointer {
         }
     }
 
-    /// Whether a job should go no further for want of room.
+    /// Whether a job must stop for lack of disk space.
     pub(crate) fn lacks_room(&self, job: &CheckpointJob) -> bool {
         let writes = matches!(job.stage, Stage::Pages(_) | Stage::Manifest | Stage::Switch);
         writes && !self.has_room()
     }
 
-    /// Where the system does not say, the next write does.
+    /// Whether there is enough disk space. If that is unknown, the next write will show it.
     fn has_room(&self) -> bool {
         self.store.room().map_or(true, |room| room >= ROOM_MIN)
     }
 
-    /// Gives up a job that has not switched. The next one writes again what this one did: its pages are still newer than the
-    /// epoch of the cut that counts.
+    /// Abandons a job that has not become current. The next job rewrites its pages, since they are still newer than the
+    /// current checkpoint's epoch.
     pub(crate) fn give_up(&mut self, job: CheckpointJob) {
         self.garbage.extend(job.manifest_rows);
     }
 
-    /// Does the next piece of a job.
+    /// Performs the next step of a job.
     pub(crate) fn step(&mut self, job: &mut CheckpointJob) -> io::Result<Progress> {
         match &mut job.stage {
             Stage::Pages(changes) => {
@@ -314,7 +313,7 @@ impl Checkpointer {
         Ok((batch, size, pages))
     }
 
-    /// The rows of a page that no longer counts once the job is done.
+    /// Schedules a page's old rows for deletion after the job.
     fn discard(&mut self, key: PageKey, version: Option<PageVersion>) {
         if let Some(version) = version {
             let row = |part| {
@@ -354,7 +353,7 @@ impl Checkpointer {
     }
 }
 
-/// Where a checkpoint says that it ends: where it does, but for the planted bug.
+/// The last log id to record in a checkpoint, which is `last` unless the planted bug is enabled.
 fn split(last: LogId) -> LogId {
     let back = u64::from(planted(Bug::CheckpointSplit));
     LogId {

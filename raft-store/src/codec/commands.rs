@@ -13,20 +13,20 @@ use super::{
     DecodeError, EncodeError, FORMAT, PREFIX, Record, append, append_least, decode_payload, within,
 };
 
-/// A command in the form that it has inside of an entry. It travels so from the node that took it in to the
-/// leader, and from there into the log.
+/// A command in the encoding that it has in a log entry. It stays encoded from the receiving node through the leader
+/// into the log.
 ///
-/// One of a version that this program knows decodes: where it was read from a peer's message, that was tried. In the log, one
-/// that does not would stop every node.
+/// If this binary knows its version, it is guaranteed to decode: commands from peers are checked on arrival, because an
+/// undecodable command in the log would stop every node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Unchecked")]
 pub struct EncodedCommand {
-    /// The first version of an entry that has a place for all of it.
+    /// The oldest entry version that can represent it.
     version: u8,
     bytes: Bytes,
 }
 
-/// A command as it stands in a message.
+/// A command from a peer's message, before validation.
 #[derive(Deserialize)]
 struct Unchecked {
     version: u8,
@@ -61,12 +61,12 @@ impl EncodedCommand {
         })
     }
 
-    /// The version of the state that has to be active before it may stand in the log.
+    /// The state version that must be active before it may be appended to the log.
     pub fn version(&self) -> u32 {
         self.version.into()
     }
 
-    /// Whether this program has entries of its version. It may come from a node with a newer one.
+    /// Whether this binary knows its version. It may come from a newer node.
     pub fn is_known(&self) -> bool {
         (1..=Entry::VERSION).contains(&self.version)
     }
@@ -102,7 +102,7 @@ impl EncodedCommand {
     }
 }
 
-/// The bytes of an entry with these commands: those that [`super::encode`] gives for the decoded form.
+/// Encodes an entry from these commands, with the same result as [`super::encode`] for the decoded form.
 pub(crate) fn join(stamp: &Stamp, commands: &[EncodedCommand]) -> Result<Vec<u8>, EncodeError> {
     let size: usize = commands.iter().map(EncodedCommand::size).sum();
     within::<Entry>(size)?;

@@ -37,17 +37,18 @@ pub const FORMAT: u8 = 1;
 /// Bytes before the payload.
 const PREFIX: usize = 2;
 
-/// Most memory that the collections of one record may claim while it is decoded.
+/// Maximum memory that a record's collections may allocate during decoding.
 const CLAIM_MAX: usize = 64 << 20;
 
 /// A top-level document with a schema version.
 pub trait Record: Serialize + DeserializeOwned {
     /// The newest version that can be written and read.
     const VERSION: u8;
-    /// Most bytes of its encoded form, prefix included.
+    /// Maximum encoded size, including the prefix.
     const SIZE_MAX: usize;
 
-    /// The first version that has all that it consists of; what its marked fields need is found out by writing it.
+    /// The oldest version that has all of its variants. The version that its marked fields need is determined while
+    /// encoding.
     fn since(&self) -> u8 {
         1
     }
@@ -67,7 +68,7 @@ pub enum EncodeError {
     /// The encoder refused it.
     #[error("the record cannot be encoded")]
     Encoder(#[source] bincode::error::EncodeError),
-    /// A command that was encoded before is damaged.
+    /// A previously encoded command is corrupt.
     #[error("a command of the entry cannot be read")]
     Command(#[source] DecodeError),
 }
@@ -75,16 +76,16 @@ pub enum EncodeError {
 /// Why bytes could not be decoded.
 #[derive(Debug, Error)]
 pub enum DecodeError {
-    /// There are fewer bytes than a prefix takes.
+    /// The input is shorter than the prefix.
     #[error("the record is cut short")]
     Short,
-    /// The encoding is not one that this program knows.
+    /// This binary does not know the format.
     #[error("the record's format is {found}; this program knows {FORMAT}")]
     Format {
         /// The format byte.
         found: u8,
     },
-    /// The schema is newer than this program.
+    /// The schema is newer than this binary.
     #[error("the record's schema version is {found}; this program knows up to {known}")]
     Version {
         /// The version byte.
@@ -100,13 +101,13 @@ pub enum DecodeError {
         /// The bound.
         max: usize,
     },
-    /// Something follows the record.
+    /// There are trailing bytes after the record.
     #[error("{left} bytes are left over after the record")]
     Trailing {
         /// How many.
         left: usize,
     },
-    /// The payload is not what its version says.
+    /// The payload does not match its version's schema.
     #[error("the record's contents are damaged")]
     Decoder(#[source] bincode::error::DecodeError),
 }
@@ -143,13 +144,13 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
     result
 }
 
-/// Appends what is encoded of a value, without a prefix.
+/// Appends an encoded value without a prefix.
 fn append(value: &impl Serialize, bytes: &mut Vec<u8>) -> Result<(), EncodeError> {
     bincode::serde::encode_into_writer(value, Appending(bytes), bincode::config::standard())
         .map_err(EncodeError::Encoder)
 }
 
-/// The same in the first version from `since` on that has a place for all that is stated; which one.
+/// Appends a value in the oldest version, from `since` on, that can represent it. Returns that version.
 fn append_least(value: &impl Serialize, since: u8, bytes: &mut Vec<u8>) -> Result<u8, EncodeError> {
     let start = bytes.len();
     let needed = Cell::new(since);
@@ -178,7 +179,7 @@ fn within<T: Record>(size: usize) -> Result<(), EncodeError> {
     })
 }
 
-/// Where bincode writes to. Most of what it writes is one byte at a time, for which the way through `std::io::Write` is long.
+/// The sink for bincode. It mostly writes single bytes, for which `std::io::Write` is slow.
 struct Appending<'a>(&'a mut Vec<u8>);
 
 impl Writer for Appending<'_> {
@@ -216,7 +217,7 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode_payload(payload, prefix[1], T::VERSION)
 }
 
-/// Decodes what takes all of `payload`, whose size the caller has bounded; `newest` is the newest version of its kind.
+/// Decodes all of `payload`, whose size the caller has limited. `newest` is the newest version of this record type.
 fn decode_payload<T: DeserializeOwned>(
     payload: &[u8],
     version: u8,

@@ -13,7 +13,7 @@ use crate::types::{
     LogEntry, LogId, Member, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
 };
 
-/// What consists of the state's own types has the version of the state.
+/// The schema version of records that contain the allocator's types, which equals the state version.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "a constant, and the assertion says that it fits"
@@ -23,7 +23,7 @@ pub const STATE_VERSION: u8 = {
     allocator::rules::NEWEST as u8
 };
 
-/// Most bytes of an encoded entry: one command of 1.25 MiB with what surrounds it.
+/// Maximum size of an encoded entry: one command of 1.25 MiB plus overhead.
 const ENTRY_SIZE_MAX: usize = 2 << 20;
 
 impl Record for allocator::command::Entry {
@@ -35,7 +35,7 @@ impl Record for allocator::command::Entry {
     }
 }
 
-/// The first version of an entry that has a command.
+/// The oldest entry version that has this command.
 pub(super) fn since(envelope: &Envelope) -> u8 {
     // No version that this program can be asked to write is above its newest.
     u8::try_from(envelope.command.since())
@@ -78,7 +78,7 @@ impl From<LogIdRecord> for LogId {
 pub struct VoteRecord {
     /// The term.
     pub term: u64,
-    /// For whom.
+    /// The candidate.
     pub node: u64,
     /// Whether a quorum has granted it.
     pub committed: bool,
@@ -122,7 +122,7 @@ pub struct EntryRecord {
 pub enum PayloadRecord {
     /// Nothing: a new leader's first entry.
     Blank,
-    /// Commands, encoded by themselves.
+    /// Commands, encoded separately.
     Normal(Bytes),
     /// A change of membership.
     Membership(MembershipRecord),
@@ -258,7 +258,7 @@ impl From<StoredMembershipRecord> for StoredMembership {
     }
 }
 
-/// What a snapshot covers.
+/// A snapshot's metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMetaRecord {
     /// The last entry in it.

@@ -16,23 +16,23 @@ use tokio::sync::{Notify, oneshot};
 pub trait Core: Send + 'static {
     /// Does one bounded piece of work.
     ///
-    /// A piece of work ends where a crash makes a difference: a core that writes and then syncs
-    /// does so in two steps, so that the simulation can crash between them.
+    /// A step ends wherever a crash would matter. A core writes and syncs in separate steps, so that the simulation can
+    /// crash between them.
     fn step(&mut self) -> Next;
 }
 
-/// What a core wants after a step.
+/// When a core wants its next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
     /// Another step at once.
     Again,
-    /// A step when the bell rings or, with a duration, at the latest after it.
+    /// When the bell rings, or after the timeout if one is given.
     Wait(Option<Duration>),
     /// No further step.
     Stop,
 }
 
-/// Wakes a core. A ring while the core works is kept until it waits.
+/// Wakes a core. A ring during a step is remembered until the core next waits.
 #[derive(Clone, Default)]
 pub struct Bell(Arc<BellInner>);
 
@@ -44,7 +44,7 @@ struct BellInner {
 }
 
 impl Bell {
-    /// A bell that nobody waits for yet.
+    /// A new bell.
     pub fn new() -> Self {
         Self::default()
     }
@@ -94,8 +94,7 @@ impl fmt::Debug for Bell {
     }
 }
 
-/// Makes the two ends of a core's inbox. The bell rings at each post, and when the last poster
-/// is gone.
+/// Creates both ends of a core's inbox. The bell rings for each message, and when the last sender is dropped.
 pub fn inbox<T>(bell: Bell) -> (Post<T>, Inbox<T>) {
     let queue = Arc::new(Queue {
         items: Mutex::new(Some(VecDeque::new())),
@@ -125,16 +124,16 @@ impl<T> Drop for Poster<T> {
 pub struct Post<T>(Arc<Poster<T>>);
 
 impl<T> Post<T> {
-    /// Adds a message in order of call and rings the bell. When the core is gone the message is
-    /// dropped, and with it whatever would have carried the answer.
+    /// Queues a message and rings the bell. If the core is gone, the message is dropped together with its reply
+    /// channel.
     ///
-    /// Bounded by its users: each awaits the answer to its message, or is itself bounded.
+    /// The queue is bounded by its users: each awaits its reply or has its own limit.
     pub fn send(&self, message: T) {
         self.leave(message);
         self.0.0.bell.ring();
     }
 
-    /// Adds a message that the core finds when it wakes for something else.
+    /// Queues a message without waking the core.
     pub fn leave(&self, message: T) {
         if let Some(items) = &mut *self.0.0.items.lock() {
             items.push_back(message);
@@ -158,7 +157,7 @@ impl<T> fmt::Debug for Post<T> {
 pub struct Inbox<T>(Arc<Queue<T>>);
 
 impl<T> Inbox<T> {
-    /// All messages that have come, in order.
+    /// Takes all queued messages, in order.
     pub fn take(&self) -> VecDeque<T> {
         self.0
             .items
@@ -178,7 +177,7 @@ impl<T> Inbox<T> {
         self.0.items.lock().as_ref().is_none_or(VecDeque::is_empty)
     }
 
-    /// Whether all posters are gone. Messages may still wait.
+    /// Whether all senders are gone. Messages may still be queued.
     pub fn is_closed(&self) -> bool {
         self.0.closed.load(Ordering::Acquire)
     }
@@ -198,7 +197,7 @@ impl<T> fmt::Debug for Inbox<T> {
     }
 }
 
-/// Tells when a core has stopped.
+/// A handle for waiting until a core has stopped.
 #[derive(Debug)]
 pub struct CoreHandle {
     name: &'static str,

@@ -11,14 +11,14 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
-/// Offsets and sizes are multiples of this, which nearly all disks take.
+/// The alignment of offsets and sizes, which nearly all disks accept.
 const SECTOR: u64 = 512;
-/// Memory that is written from begins at a multiple of this.
+/// The alignment of the source buffer.
 const ALIGNMENT: usize = 4_096;
-/// Larger writes go through the cache, so that the memory they are copied to stays small: 512 KiB.
+/// Larger writes use the page cache, so that the aligned buffer stays small.
 const SIZE_MAX: usize = 512 << 10;
 
-/// The second way to write to a file.
+/// The direct I/O state of a file.
 #[derive(Debug, Default)]
 pub(super) enum DirectIo {
     #[default]
@@ -27,12 +27,12 @@ pub(super) enum DirectIo {
         file: File,
         buffer: Vec<u8>,
     },
-    /// The file system or the disk does not take such writes.
+    /// The file system or the disk does not support direct writes.
     Refused,
 }
 
 impl DirectIo {
-    /// Writes all of `bytes`; false where that cannot be done in this way, and `file` is to be written to as ever.
+    /// Writes all of `bytes` directly. Returns false if that is impossible, and the caller must use a buffered write.
     pub(super) fn write(&mut self, file: &File, offset: u64, bytes: &[u8]) -> io::Result<bool> {
         let is_of_sectors =
             offset.is_multiple_of(SECTOR) && (bytes.len() as u64).is_multiple_of(SECTOR);
@@ -58,7 +58,7 @@ impl DirectIo {
     }
 }
 
-/// The same file once more: the flag belongs to what was opened, and reads of the first are not aligned.
+/// Opens the file a second time, since `O_DIRECT` applies per open file and reads are not aligned.
 fn open(file: &File) -> io::Result<File> {
     let flags = i32::try_from(OFlags::DIRECT.bits()).map_err(io::Error::other)?;
     File::options()
@@ -67,7 +67,7 @@ fn open(file: &File) -> io::Result<File> {
         .open(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }
 
-/// `bytes`, copied to where a disk can take them from.
+/// Copies `bytes` into aligned memory.
 fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
     let room = bytes.len() + ALIGNMENT;
     if buffer.len() < room {

@@ -5,30 +5,30 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A file system. Errors are those of the operating system; `NotFound` is told apart from
-/// everything else, since a missing file and an unreadable one are different things.
+/// A file system. Errors are those of the operating system. Callers distinguish `NotFound`, since a missing file is not
+/// an unreadable one.
 pub trait Fs: Send + Sync + fmt::Debug + 'static {
-    /// Makes a new, empty file for reading and writing. An existing file is `AlreadyExists`.
+    /// Creates an empty file for reading and writing, or fails with `AlreadyExists`.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Opens an existing file for reading alone.
+    /// Opens an existing file read-only.
     fn open_to_read(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         self.open(path)
     }
 
-    /// Makes a directory and those above it; existing ones are left alone.
+    /// Creates a directory and its parents, if they do not exist.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
 
     /// Names of the entries of a directory, sorted.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Whether there is something at a path.
+    /// Whether the path exists.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
-    /// Moves a file or directory within its file system, over what is there.
+    /// Renames a file or directory within its file system, replacing the destination.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
@@ -40,11 +40,11 @@ pub trait Fs: Send + Sync + fmt::Debug + 'static {
     /// Makes the entries of a directory durable: creations, renames and removals in it.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// How many bytes there is room for beside what a directory has.
+    /// The free space, in bytes, on the directory's file system.
     fn room(&self, dir: &Path) -> io::Result<u64>;
 
-    /// Takes the lock that the file at `path` stands for, made if absent, until the result is
-    /// dropped. `WouldBlock` when another process has it.
+    /// Locks the file at `path`, creating it if necessary, until the result is dropped. Fails with `WouldBlock` if
+    /// another process has the lock.
     fn lock(&self, path: &Path) -> io::Result<DirectoryLock>;
 }
 
@@ -56,7 +56,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     /// Writes all of `bytes`.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Writes all of `bytes`, which are synced at once and seldom read: past the system's cache, where it lets them.
+    /// Writes all of `bytes`, bypassing the page cache if possible. For data that is synced at once and rarely read.
     fn write_log_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.write_at(offset, bytes)
     }
@@ -64,13 +64,13 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     /// Reserves space and makes the file at least `size` bytes long; new bytes read as zero.
     fn allocate(&self, size: u64) -> io::Result<()>;
 
-    /// Cuts or extends the file; new bytes read as zero.
+    /// Truncates or extends the file; new bytes read as zero.
     fn set_len(&self, size: u64) -> io::Result<()>;
 
     /// Size in bytes.
     fn size(&self) -> io::Result<u64>;
 
-    /// Tells the system that what was read so far need not stay in its cache.
+    /// Advises the kernel to drop the file's data from the page cache.
     fn forget(&self) {}
 
     /// Makes what was written durable, with the metadata that is needed to read it back
@@ -97,7 +97,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     }
 }
 
-/// Writes a whole file so that after a crash there is the old one or the new one, never a mixture.
+/// Replaces a file atomically: after a crash it has either the old or the new contents.
 ///
 /// # Errors
 /// Those of the operating system; the old file is then still there.

@@ -27,7 +27,7 @@ pub use self::fs::{DirectoryLock, File, Fs, write_durably};
 pub use self::real::RealEnv;
 pub(crate) use self::real::room;
 
-/// The world: clocks, randomness, files, and the running of cores.
+/// The environment: clocks, randomness, files and the execution of cores.
 pub trait Env: Send + Sync + fmt::Debug + 'static {
     /// Time since some fixed moment of this process; never goes backwards.
     fn monotonic(&self) -> Duration;

@@ -12,7 +12,7 @@ use rand_core::{OsRng, RngCore};
 use super::direct_io::DirectIo;
 use super::{Bell, Core, CoreHandle, DirectoryLock, Env, File, Fs, Next};
 
-/// The machine.
+/// The real operating system.
 #[derive(Debug)]
 pub struct RealEnv {
     started: Instant,
@@ -20,7 +20,7 @@ pub struct RealEnv {
 }
 
 impl RealEnv {
-    /// The machine, its monotonic time counted from now.
+    /// An environment whose monotonic time starts now.
     #[expect(
         clippy::disallowed_methods,
         reason = "this is the clock that all others are told to use"
@@ -88,13 +88,13 @@ impl Env for RealEnv {
     }
 }
 
-/// How many bytes there is room for on the disk of a directory.
+/// The free space, in bytes, on a directory's file system.
 pub(crate) fn room(dir: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(dir)?;
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// The machine's file system.
+/// The real file system.
 #[derive(Debug)]
 struct RealFs;
 
@@ -174,7 +174,7 @@ impl Fs for RealFs {
     }
 }
 
-/// A file of the machine.
+/// A real file.
 #[derive(Debug)]
 struct RealFile {
     file: std::fs::File,

@@ -12,14 +12,14 @@ use super::{SnapshotError, SnapshotFile};
 use crate::env::{Env, Fs};
 use crate::types::{LogId, Snapshot, SnapshotMeta};
 
-/// Ending of what is not complete.
+/// The suffix of incomplete files.
 const TEMPORARY: &str = ".tmp";
-/// Ending of what did not check.
+/// The suffix of files that failed verification.
 const ASIDE: &str = ".damaged";
-/// Files that did not check are kept up to this number.
+/// Maximum number of such files that are kept.
 const ASIDE_MAX: usize = 2;
 
-/// The snapshot that counts.
+/// The current snapshot.
 #[derive(Debug, Clone)]
 pub(crate) struct Current {
     pub(crate) meta: SnapshotMeta,
@@ -31,15 +31,15 @@ pub(crate) struct Current {
     pub(crate) damaged: bool,
 }
 
-/// How far a file is on its way to count.
+/// The next step in making a file the current snapshot.
 #[derive(Debug, Default)]
 pub(crate) enum Naming {
-    /// Its bytes are to be made durable,
+    /// First, sync its contents.
     #[default]
     Sync,
-    /// then it is to be given its name,
+    /// Then rename it.
     Name,
-    /// and then the name is to be made durable.
+    /// Then sync the directory.
     SyncName(Current),
 }
 
@@ -52,8 +52,8 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Opens the directory, made if absent: the newest snapshot that checks counts, others are
-    /// removed, what is damaged is moved aside.
+    /// Opens the directory, creating it if necessary. The newest valid snapshot becomes current, other valid ones are
+    /// removed, and corrupt ones are moved aside.
     pub(crate) fn open(env: &Arc<dyn Env>, dir: PathBuf) -> Result<Self, SnapshotError> {
         let fs = env.fs();
         let listed = fs
@@ -88,12 +88,12 @@ impl Snapshots {
         Ok(opened)
     }
 
-    /// The snapshot that counts.
+    /// The current snapshot.
     pub(crate) fn current(&self) -> Option<Current> {
         self.current.lock().clone()
     }
 
-    /// The snapshot that counts, as openraft wants it.
+    /// The current snapshot, as openraft's type.
     pub(crate) fn current_for_raft(&self) -> Option<Snapshot> {
         self.current().map(|current| Snapshot {
             meta: current.meta,
@@ -101,12 +101,12 @@ impl Snapshots {
         })
     }
 
-    /// How many bytes there is room for.
+    /// The free space in bytes.
     pub(crate) fn room(&self) -> io::Result<u64> {
         self.fs.room(&self.dir)
     }
 
-    /// A new file that has no name yet: for a snapshot that is built or received.
+    /// Creates a temporary file for a snapshot that is being built or received.
     pub(crate) fn create(&self) -> io::Result<SnapshotFile> {
         let path = self
             .dir
@@ -159,8 +159,8 @@ impl Snapshots {
         copy().map_err(io_error("copying", foreign.path()))
     }
 
-    /// Does the next step of making a whole file count: sync it, give it its name, make the name
-    /// durable. In the end what counts: this one, or the one that is newer and stays.
+    /// Performs the next step of committing a complete file: sync, rename, sync the directory. Finally returns the
+    /// current snapshot, which is this file or a newer one.
     pub(crate) fn step(
         &self,
         naming: &mut Naming,
@@ -200,8 +200,8 @@ impl Snapshots {
         }
     }
 
-    /// The snapshot that counts, if it is sound and does not give way to another: it covers more, or
-    /// it was received and the other was built of no more.
+    /// The current snapshot, if it is valid and takes precedence over the given one: it covers more, or it was received
+    /// and the other was built locally and covers no more.
     fn stays_before(&self, meta: &SnapshotMeta, received: bool) -> Option<Current> {
         let current = self.current.lock();
         let stays = |current: &&Current| {
@@ -237,8 +237,7 @@ impl Snapshots {
         })
     }
 
-    /// Reads the snapshot that counts once more; whether it is sound. One that is not is replaced by
-    /// the next, whatever that covers, and no longer explains anything.
+    /// Verifies the current snapshot again, and returns whether it is valid. If not, it is marked as damaged.
     pub(crate) fn recheck(&self) -> bool {
         let Some(current) = self.current() else {
             return true;
@@ -251,14 +250,15 @@ impl Snapshots {
         false
     }
 
-    /// The snapshot that counts gives way to the next one, whatever that covers, and no longer explains anything.
+    /// Marks the current snapshot as damaged. Any later snapshot replaces it, and it no longer justifies a state ahead
+    /// of the log.
     pub(crate) fn distrust_current(&self) {
         if let Some(current) = &mut *self.current.lock() {
             current.damaged = true;
         }
     }
 
-    /// The current snapshot turned out to be damaged: it no longer counts.
+    /// Discards the current snapshot because it is corrupt.
     pub(crate) fn reject_current(&self) -> Result<(), SnapshotError> {
         match self.current.lock().take() {
             Some(current) => self.move_aside(current.file.path()),
@@ -323,7 +323,7 @@ impl fmt::Debug for Snapshots {
     }
 }
 
-/// Whether a name is that of a received snapshot; `None` where it is no snapshot's.
+/// Whether the file name is that of a received snapshot; `None` if it is not a snapshot's name.
 fn is_received(name: &str) -> Option<bool> {
     if name.ends_with(".received.snapshot") {
         Some(true)

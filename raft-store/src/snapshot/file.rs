@@ -11,15 +11,15 @@ use super::format::verify;
 use crate::env::{File, Fs};
 use crate::types::SnapshotMeta;
 
-/// A snapshot's file: complete, where it was served; in the making, where it is received.
+/// A snapshot file: complete on the sender, and temporary on the receiver.
 ///
-/// The handle stays readable when a newer snapshot replaces this one. A file that is received and
-/// never installed is removed with its last handle.
+/// The handle stays readable when a newer snapshot replaces this one. A received file that is never installed is
+/// removed with its last handle.
 #[derive(Debug, Clone)]
 pub struct SnapshotFile {
     path: PathBuf,
     file: Arc<dyn File>,
-    /// Removes the file, unless it was given its name before.
+    /// Removes the file on drop, unless it has been renamed.
     temporary: Option<Arc<Temporary>>,
 }
 
@@ -33,7 +33,7 @@ impl SnapshotFile {
         }
     }
 
-    /// A file in the making.
+    /// A temporary file that is still being written.
     pub(super) fn temporary(path: PathBuf, file: Arc<dyn File>, fs: Arc<dyn Fs>) -> Self {
         let temporary = Temporary {
             fs,
@@ -71,7 +71,7 @@ impl SnapshotFile {
         self.file.write_at(offset, bytes)
     }
 
-    /// Reads the whole file and checks it, without making a state of it.
+    /// Verifies the whole file without building a state.
     ///
     /// # Errors
     /// It cannot be read, or is not a whole snapshot.
@@ -92,12 +92,12 @@ impl SnapshotFile {
         Arc::clone(&self.file)
     }
 
-    /// Whether the file has its name.
+    /// Whether the file has its final name.
     pub(crate) fn is_complete(&self) -> bool {
         self.temporary.is_none()
     }
 
-    /// The file has its name now: it stays.
+    /// Keeps the file, now that it has its final name.
     pub(super) fn keep(&self) {
         if let Some(temporary) = &self.temporary {
             temporary.kept.store(true, Ordering::Relaxed);

@@ -29,12 +29,12 @@ const COMPRESSED: [(&[u8], &str, &str); 6] = [
     (b"\x04\x22\x4d\x18", "lz4", "lz4 -d"),
     (b"PK\x03\x04", "zip", "unzip"),
 ];
-/// Stands in the place of a page's size after the last page.
+/// The end marker, which replaces a page size after the last page.
 const END: u32 = u32::MAX;
 /// How much is read at once.
 const READ: usize = 1 << 20;
 
-/// What a snapshot says of itself.
+/// A snapshot's header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HeaderRecord {
     pub(super) meta: SnapshotMetaRecord,
@@ -49,7 +49,7 @@ impl Record for HeaderRecord {
     const SIZE_MAX: usize = 2 << 20;
 }
 
-/// One page with its key, as it stands in snapshots and checkpoints.
+/// One page with its key, as stored in snapshots and checkpoints.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct PageRecord {
     pub(crate) key: PageKey,
@@ -69,7 +69,7 @@ impl Record for PageRecord {
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotEncoder {
     pages: u64,
-    /// Of the bytes that were taken.
+    /// The checksum of the bytes taken so far.
     checksum: u32,
     buffer: Vec<u8>,
 }
@@ -156,12 +156,12 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    /// Adds a page; it is on its way to the file after the next [`SnapshotWriter::flush`].
+    /// Adds a page, which the next [`SnapshotWriter::flush`] writes.
     pub(crate) fn page(&mut self, key: PageKey, page: Page) -> io::Result<()> {
         self.encoder.page(key, page)
     }
 
-    /// Bytes that the file will have when so many more pages are in it, if they are like those before them.
+    /// The estimated file size after `more` further pages of average size.
     pub(crate) fn reckoned(&self, more: usize) -> u64 {
         reckoned(
             self.offset + self.waiting() as u64,
@@ -180,14 +180,14 @@ impl SnapshotWriter {
         self.encoder.waiting()
     }
 
-    /// Writes what waits, and has it on the disk: if the whole file waited for the sync at its end, those of the log would
-    /// wait for it, and with them every write.
+    /// Writes and syncs the buffered bytes. One large sync at the end would delay the log's syncs, and thus every
+    /// write.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         let bytes = self.encoder.take();
         self.write(&bytes)
     }
 
-    /// Writes the end. The file is for the caller to sync.
+    /// Writes the trailer. The caller must sync the file.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         let bytes = self.encoder.finish();
         self.write(&bytes)
@@ -201,12 +201,12 @@ impl SnapshotWriter {
     }
 }
 
-/// Bytes of so many pages, and so many more that are like them.
+/// Extrapolates the size of `pages` pages to include `more` further ones.
 pub(crate) fn reckoned(bytes: u64, pages: u64, more: usize) -> u64 {
     bytes + bytes / pages.max(1) * more as u64
 }
 
-/// Reads a file in order, and its checksum with it.
+/// Reads a file sequentially, and computes its checksum.
 struct Reading<'a> {
     file: &'a dyn File,
     path: &'a Path,
@@ -332,7 +332,7 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Reads a whole file and checks it, without making a state of it.
+/// Verifies a whole file without building a state.
 pub(super) fn verify(snapshot: &SnapshotFile) -> Result<HeaderRecord, SnapshotError> {
     let mut reading = Reading::new(snapshot);
     let header = reading.header()?;
@@ -343,7 +343,7 @@ pub(super) fn verify(snapshot: &SnapshotFile) -> Result<HeaderRecord, SnapshotEr
     Ok(header)
 }
 
-/// Reads a whole file, checks it and makes a state of it.
+/// Verifies a whole file and builds the state from it.
 pub(crate) fn load(snapshot: &SnapshotFile) -> Result<(SnapshotMeta, Loaded), SnapshotError> {
     let mut reading = Reading::new(snapshot);
     let HeaderRecord { meta, mark, digest } = reading.header()?;

@@ -36,21 +36,21 @@ pub enum SnapshotError {
         action: &'static str,
         /// On what.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// The disk is too full for it. What was written of it is gone.
+    /// There is not enough disk space. The partial file was removed.
     #[error("the snapshot {} takes {bytes} bytes more, and {room} are free", path.display())]
     NoRoom {
         /// The file.
         path: PathBuf,
-        /// What it still takes.
+        /// The bytes still needed.
         bytes: u64,
-        /// What there is room for.
+        /// The free space.
         room: u64,
     },
-    /// The file is not a whole snapshot.
+    /// The file is truncated or corrupt.
     #[error("the snapshot {} is damaged: {problem}", path.display())]
     Damaged {
         /// The file.
@@ -77,7 +77,7 @@ pub enum SnapshotError {
         #[source]
         source: DecodeError,
     },
-    /// The pages are not a state.
+    /// The pages cannot be loaded as a state.
     #[error("the pages of the snapshot {} are not a state", path.display())]
     State {
         /// The file.
@@ -96,7 +96,7 @@ pub enum SnapshotError {
         /// What was announced.
         announced: String,
     },
-    /// The log does not go on where the snapshot ends.
+    /// The log does not continue from the end of the snapshot.
     #[error("the log after the snapshot cannot be applied")]
     Log(#[source] AnyError),
     /// The store is stopping, or has failed.

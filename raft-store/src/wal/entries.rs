@@ -14,7 +14,7 @@ use super::format::Position;
 use crate::env::File;
 use crate::types::{LogEntry, LogId, Vote};
 
-/// What an entry takes in memory beside its payload.
+/// An entry's memory overhead in addition to its payload.
 const ENTRY_OVERHEAD: usize = 128;
 
 /// Where an entry's record is.
@@ -27,20 +27,20 @@ pub(super) struct Location {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slot {
     pub(super) id: LogId,
-    /// `None` until the writer has put it somewhere.
+    /// `None` until the writer has written it.
     pub(super) location: Option<Location>,
-    /// Bytes of this entry and all before it, as entries are counted.
+    /// The cumulative size of this entry and all before it.
     pub(super) end_bytes: u64,
 }
 
-/// The log as it is seen from outside, what is not yet written included.
+/// The logical contents of the log, including entries that are not written yet.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     slots: VecDeque<Slot>,
     cache: VecDeque<LogEntry>,
     cache_bytes: usize,
     cache_size: usize,
-    /// `end_bytes` of the last entry that there ever was before the first slot.
+    /// `end_bytes` of the entry before the first slot.
     start_bytes: u64,
     pub(super) purged: Option<LogId>,
     pub(super) vote: Option<Vote>,
@@ -49,7 +49,7 @@ pub(super) struct Entries {
     pub(super) segments: BTreeMap<u64, Arc<dyn File>>,
 }
 
-/// An entry that was asked for.
+/// A requested entry, in memory or on disk.
 #[derive(Debug)]
 pub(super) enum Found {
     Cached(LogEntry),
@@ -60,7 +60,7 @@ pub(super) enum Found {
     },
 }
 
-/// Bytes by which an entry counts.
+/// The size that is counted for an entry.
 pub(super) fn weight(entry: &LogEntry) -> usize {
     ENTRY_OVERHEAD
         + match &entry.payload {
@@ -77,7 +77,7 @@ impl Entries {
         }
     }
 
-    /// The last entry, or the last purged one where there is none.
+    /// The last entry or, if there is none, the last purged one.
     pub(super) fn last(&self) -> Option<LogId> {
         self.slots.back().map(|slot| slot.id).or(self.purged)
     }
@@ -129,7 +129,7 @@ impl Entries {
         }
     }
 
-    /// Notes where the entry `id` was written, if it is still wanted.
+    /// Records where the entry `id` was written, if it is still in the log.
     pub(super) fn written(&mut self, id: LogId, location: Location) {
         let position = self.slots.partition_point(|slot| slot.id.index < id.index);
         if let Some(slot) = self.slots.get_mut(position)
@@ -156,8 +156,7 @@ impl Entries {
         }
     }
 
-    /// The entries of the indexes from `start`, inclusive, to `end`, exclusive, as far as they
-    /// are there; at most so many that their weights stay within `limit`, but at least one.
+    /// The existing entries in `start..end`, up to a total size of `limit`, but at least one.
     pub(super) fn find(&self, start: u64, end: u64, limit: u64) -> Vec<Found> {
         let from = self.slots.partition_point(|slot| slot.id.index < start);
         let before = if from == 0 {
@@ -198,7 +197,7 @@ impl Entries {
             .filter(|id| id.index == index)
     }
 
-    /// Bytes of the entries after `id`; of all where `None`.
+    /// The size of the entries after `id`, or of all entries for `None`.
     pub(super) fn bytes_after(&self, id: Option<LogId>) -> u64 {
         let index = id.map_or(0, |id| id.index + 1);
         let position = self.slots.partition_point(|slot| slot.id.index < index);
@@ -210,8 +209,7 @@ impl Entries {
         self.end_bytes() - before
     }
 
-    /// The last entry such that the entries after it, up to and including `upto`, weigh at least
-    /// `keep`.
+    /// The last entry after which at least `keep` bytes remain, up to and including `upto`.
     pub(super) fn keeping(&self, upto: LogId, keep: u64) -> Option<LogId> {
         let end = self
             .slots

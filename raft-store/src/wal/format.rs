@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Owner;
 use crate::codec::{LogIdRecord, Record, VoteRecord};
 
-/// Groups begin at multiples of this: what a disk writes as a whole.
+/// The alignment of groups, which is the unit that a disk writes atomically.
 pub(super) const BLOCK: u64 = 512;
 /// The same, as a size in memory.
 const BLOCK_SIZE: usize = 512;
@@ -30,7 +30,7 @@ pub(super) const GROUP_BODY_MAX: usize = 4 << 20;
 const SEGMENT_MAGIC: [u8; 8] = *b"IPAMwal\x01";
 const GROUP_MAGIC: [u8; 8] = *b"IPAMgrp\x01";
 
-/// A place in the log.
+/// A position in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     /// The segment's number.
@@ -62,15 +62,15 @@ impl Position {
     }
 }
 
-/// What a segment says of itself.
+/// A segment's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     pub(super) version: u16,
     pub(super) segment: u64,
     pub(super) owner: Owner,
-    /// Where the groups of the segment before end; all of it was synced before this one began.
+    /// The end of the previous segment's groups, which were all synced before this segment began.
     pub(super) previous_end: u64,
-    /// Bytes that the file was given before anything was written to it; it never has fewer.
+    /// The preallocated size of the file, which never shrinks.
     pub(super) capacity: u64,
 }
 
@@ -93,7 +93,7 @@ impl SegmentHeader {
         bytes
     }
 
-    /// The header of segment `number`, if the bytes are one.
+    /// Decodes the header of segment `number`; `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8], number: u64) -> Option<Self> {
         let bytes = bytes.get(..BLOCK_SIZE)?;
         let sum = Position {
@@ -116,10 +116,10 @@ impl SegmentHeader {
     }
 }
 
-/// What a group says of itself.
+/// A group's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct GroupHeader {
-    /// Everything before this place was on disk when the group was written.
+    /// Everything before this position was synced when the group was written.
     pub(super) synced_to: Position,
     /// Bytes of the records.
     pub(super) body_size: u32,
@@ -129,7 +129,7 @@ pub(super) struct GroupHeader {
 }
 
 impl GroupHeader {
-    /// The header of the group at `at`, if the bytes are one.
+    /// Decodes the header of the group at `at`; `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8], at: Position) -> Option<Self> {
         let bytes = bytes.get(..GROUP_HEADER)?;
         if bytes[..8] != GROUP_MAGIC {
@@ -154,7 +154,7 @@ impl GroupHeader {
         group_size(self.body_size as usize)
     }
 
-    /// Whether `group`, all of its bytes, is what was written at `at`.
+    /// Whether the whole `group` matches its checksum for position `at`.
     pub(super) fn body_sound(&self, group: &[u8], at: Position) -> bool {
         at.checksum([&group[GROUP_HEADER..], &[]]) == self.body_checksum
             || planted(Bug::BadChecksumAccepted)
@@ -166,7 +166,7 @@ pub(super) fn group_size(body: usize) -> u64 {
     ((GROUP_HEADER + body) as u64).next_multiple_of(BLOCK)
 }
 
-/// A group in the making: records first, their place last.
+/// Builds a group. Records are added first, and its position is assigned last.
 #[derive(Debug)]
 pub(super) struct GroupBuilder {
     /// Header, records with zero checksums, and later the padding.
@@ -182,8 +182,7 @@ impl GroupBuilder {
         }
     }
 
-    /// Adds a record whose payload `encode` appends, and tells where the record begins, counted
-    /// from the beginning of the group, and its size.
+    /// Adds a record whose payload `encode` appends. Returns the record's offset in the group and its size.
     pub(super) fn add<E>(
         &mut self,
         kind: Kind,
@@ -214,7 +213,7 @@ impl GroupBuilder {
         group_size(self.body_size())
     }
 
-    /// Gives the group its place, appending it to `target`.
+    /// Assigns the group its position, and appends it to `target`.
     pub(super) fn seal(mut self, at: Position, synced_to: Position, target: &mut Vec<u8>) {
         let body_size = self.body_size();
         let mut offset = GROUP_HEADER;
@@ -257,11 +256,11 @@ pub(super) fn record_decode(bytes: &[u8], at: Position) -> Option<(u8, &[u8])> {
     sound.then(|| (record[8], &record[RECORD_HEADER..]))
 }
 
-/// What a record is.
+/// The kind of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Kind {
-    /// What is still needed from earlier segments; the first record of each.
+    /// The metadata that is still needed from earlier segments; the first record of each segment.
     Head = 1,
     /// An entry.
     Entry = 2,
@@ -269,7 +268,7 @@ pub(super) enum Kind {
     Vote = 3,
     /// The last committed id.
     Committed = 4,
-    /// Entries from an id on are gone.
+    /// Entries from an id on are removed.
     Truncate = 5,
     /// Entries up to an id are no longer needed.
     Purge = 6,
@@ -290,7 +289,7 @@ impl Kind {
     }
 }
 
-/// What is still needed from earlier segments.
+/// The metadata that is still needed from earlier segments.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HeadRecord {
     /// The vote.

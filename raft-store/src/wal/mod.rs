@@ -47,14 +47,14 @@ use crate::codec::DecodeError;
 use crate::env::Fs;
 use crate::types::LogId;
 
-/// How the log behaves.
+/// The configuration of the log.
 #[derive(Debug, Clone, Copy)]
 pub struct WalOptions {
     /// Size of a segment file in bytes.
     pub segment_size: u64,
     /// Bytes of recent entries that are kept in memory.
     pub cache_size: usize,
-    /// Quiet time after which the log is given a proven end.
+    /// The idle time after which an empty group is written to mark the log as synced.
     pub idle: Duration,
     /// Time after which a sync counts as hanging.
     pub sync_timeout: Duration,
@@ -71,7 +71,7 @@ impl Default for WalOptions {
     }
 }
 
-/// To whom a log belongs; a segment of another directory is not mistaken for one of this.
+/// The log's owner, recorded in each segment to detect segments from another directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Owner {
     pub(crate) node: u64,
@@ -117,11 +117,11 @@ pub enum WalError {
         action: &'static str,
         /// On what.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// Bytes that were durable are bad.
+    /// Synced data is corrupt.
     #[error(
         "the log {} is damaged at segment {:016x}, offset {}: {problem}; \
          it was known to be on disk up to segment {:016x}, offset {}, \
@@ -138,7 +138,7 @@ pub enum WalError {
         /// Up to where the log was synced.
         synced_to: Position,
     },
-    /// A segment between others is not there.
+    /// A segment in the middle of the log is missing.
     #[error("the log {} lacks segment {missing:016x}", dir.display())]
     SegmentMissing {
         /// The log's directory.
@@ -175,7 +175,7 @@ pub enum WalError {
         #[source]
         source: DecodeError,
     },
-    /// A record that was written whole has a kind that this program does not know.
+    /// A complete record has a kind that this binary does not know.
     #[error("the log {} has a record of unknown kind {kind} at segment {:016x}, offset {}", dir.display(), at.segment, at.offset)]
     RecordKind {
         /// The log's directory.
@@ -195,7 +195,7 @@ pub enum WalError {
         /// The last purged entry.
         purged: Option<LogId>,
     },
-    /// Neither slot of the file of votes can be read.
+    /// Neither slot of the vote file can be read.
     #[error("neither copy of the vote in {} can be read", path.display())]
     VoteDamaged {
         /// The file.

@@ -18,16 +18,16 @@ use crate::env::{Core, File, Inbox, Next};
 /// Pause after a failure.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What the keeper is asked for.
+/// A request to the segment worker.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum SegmentRequest {
-    /// Make segment number so-and-so.
+    /// Preallocate this segment.
     Prepare(u64),
-    /// Delete it. Sent in order of number.
+    /// Delete this segment. Sent in ascending order.
     Delete(u64),
 }
 
-/// The segment that was made ahead, if it is ready.
+/// The preallocated segment, if it is ready.
 #[derive(Debug)]
 pub(super) struct Prepared {
     place: WalLocation,
@@ -56,13 +56,13 @@ impl Prepared {
         }
     }
 
-    /// Why the next segment cannot be made, while that is so.
+    /// Why the next segment currently cannot be created.
     pub(super) fn trouble(&self) -> Option<String> {
         self.trouble.lock().clone()
     }
 
-    /// The file of segment `number`, at least `size` bytes long, with its name durable. Waits for
-    /// the keeper when it is just making it.
+    /// The file of segment `number`, at least `size` bytes long and with a durable name. Waits if the worker is
+    /// creating it.
     pub(super) fn take(&self, number: u64, size: u64) -> io::Result<(Arc<dyn File>, u64)> {
         let mut state = self.state.lock();
         let size = size.max(self.size);
@@ -80,8 +80,8 @@ impl Prepared {
         Ok((file, size))
     }
 
-    /// Makes the segment, unless it has been made. False where it is better made later: the last room is left to checkpoints,
-    /// after which segments are deleted. If the writer needs it before, it makes it itself.
+    /// Preallocates the segment if necessary. Returns false to postpone it when disk space is short, since checkpoints
+    /// need that space before segments can be deleted. The writer creates the segment itself if it needs it sooner.
     fn prepare(&self, number: u64) -> io::Result<bool> {
         let mut state = self.state.lock();
         if number <= state.taken || state.ready.is_some() {
@@ -130,12 +130,12 @@ impl Prepared {
     }
 }
 
-/// Runs the keeper's requests.
+/// The worker that preallocates and deletes segments.
 pub(super) struct SegmentFiles {
     inbox: Inbox<SegmentRequest>,
     prepared: Arc<Prepared>,
     prepare: Option<u64>,
-    /// In order of number; none is deleted while one before it is there.
+    /// In ascending order. A segment is deleted only after all earlier ones.
     delete: VecDeque<u64>,
 }
 
@@ -149,7 +149,7 @@ impl SegmentFiles {
         }
     }
 
-    /// Makes the segment that is wanted; false when it is to be tried again.
+    /// Preallocates the wanted segment. Returns false if it must be retried.
     fn try_prepare(&mut self) -> bool {
         let Some(number) = self.prepare else {
             return true;
@@ -176,7 +176,7 @@ impl SegmentFiles {
         }
     }
 
-    /// Deletes what is to be deleted, as far as it goes; false when that failed.
+    /// Deletes the queued segments. Returns false after a failure.
     fn try_delete(&mut self) -> bool {
         while let Some(number) = self.delete.front() {
             if let Err(error) = self.prepared.delete(*number) {

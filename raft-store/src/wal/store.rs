@@ -30,8 +30,8 @@ use crate::env::{Bell, Core, CoreHandle, Env, File, Post, inbox};
 use crate::failure::{FailureGuard, Failures};
 use crate::types::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 
-/// Most bytes of entries that replication reads at once: a message has to reach the follower and
-/// its disk within a heartbeat.
+/// Maximum bytes of entries that replication reads at once. A message must reach the follower's disk within a
+/// heartbeat.
 const REPLICATION_READ_MAX: u64 = 1 << 20;
 
 /// The log: openraft's `RaftLogStorage`.
@@ -42,8 +42,8 @@ pub struct LogStore {
     synced: Synced,
 }
 
-/// Reads entries of the log, while others write. What has left the memory is read from disk on the
-/// caller's thread, a mebibyte at most at a time for replication.
+/// Reads log entries concurrently with writes. Uncached entries are read from disk on the caller's thread, at most 1
+/// MiB at a time for replication.
 #[derive(Debug, Clone)]
 pub struct LogReader {
     shared: Arc<Shared>,
@@ -58,7 +58,7 @@ pub(crate) struct Shared {
     prepared: Arc<Prepared>,
 }
 
-/// The log's running parts.
+/// The log's workers.
 #[derive(Debug)]
 pub(crate) struct LogCores(pub(crate) Vec<CoreHandle>);
 
@@ -179,7 +179,7 @@ impl Shared {
         Some((last, all.saturating_sub(entries.bytes_after(Some(last)))))
     }
 
-    /// Why the next segment cannot be made, while that is so.
+    /// Why the next segment currently cannot be created.
     pub(crate) fn trouble(&self) -> Option<String> {
         self.prepared.trouble()
     }
@@ -189,7 +189,7 @@ impl Shared {
         self.entries.lock().count()
     }
 
-    /// What replication sends at once: entries from `start` on, or none where that one is not there.
+    /// The entries for one replication message, from `start` on; empty if that entry is missing.
     fn read_from(&self, start: u64, end: u64) -> Result<Vec<LogEntry>, StorageError> {
         let mut entries = self.read(start, end, REPLICATION_READ_MAX)?;
         if entries
@@ -257,12 +257,12 @@ impl LogStore {
         }
     }
 
-    /// How far it is on disk.
+    /// A handle that shows how far the log is synced.
     pub fn synced(&self) -> Synced {
         self.synced.clone()
     }
 
-    /// Appends entries and does not say when they are on disk: see [`Synced`].
+    /// Appends entries without waiting for their sync: see [`Synced`].
     ///
     /// # Errors
     /// The store has failed, or they do not follow the last entry.
@@ -305,8 +305,8 @@ impl LogStore {
         Arc::clone(&self.shared)
     }
 
-    /// Makes the log begin after `id`, the last entry of an installed snapshot, without the entries
-    /// that it had: they are in the snapshot, or contradict it.
+    /// Resets the log to start after `id`, the last entry of an installed snapshot. Its old entries are either in the
+    /// snapshot or conflict with it.
     pub(crate) fn begin_after(&self, id: LogId) {
         let mut entries = self.shared.entries.lock();
         if let Some(first) = entries.first() {
@@ -436,8 +436,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Openraft purges up to the end of a snapshot that is still being installed: what is purged
-    /// before it is durable elsewhere would be lost in a crash, so the purge waits for that.
+    /// openraft purges up to the end of a snapshot that is still being installed. The purge waits until those entries
+    /// are durable elsewhere, or a crash would lose them.
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let Shared {
             durable, failures, ..

@@ -9,7 +9,7 @@ use super::watchdog::SyncClock;
 use crate::env::Env;
 use crate::types::LogId;
 
-/// How far a log is on its own disk; clones are the same.
+/// How far the local log is synced. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Synced {
     env: Arc<dyn Env>,
@@ -30,14 +30,13 @@ impl Synced {
         }
     }
 
-    /// Waits until the entry `id` of this leadership, and with it all before it, is on disk; false where it will never
-    /// be, since the log has stopped.
+    /// Waits until this leadership's entry `id`, and all before it, are synced. Returns false if the log stops first.
     pub async fn reaches(&self, id: LogId) -> bool {
         let mut last = self.last.clone();
         last.wait_for(|last| *last >= Some(id)).await.is_ok()
     }
 
-    /// For how long the write or the sync that is under way has lasted.
+    /// How long the current write or sync has been running.
     pub fn under_way(&self) -> Duration {
         let begun = self.clock.since();
         begun.map_or(Duration::ZERO, |begun| {

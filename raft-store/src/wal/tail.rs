@@ -23,7 +23,7 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// A log whose end was found on opening: all before it is on disk.
+    /// The tail of a recovered log, which is synced up to `end`.
     pub(super) fn new(file: Arc<dyn File>, end: Position, capacity: u64) -> Self {
         Self {
             file,
@@ -34,14 +34,14 @@ impl Tail {
         }
     }
 
-    /// The file is a new one, of which nothing was written.
+    /// Switches to a new, unwritten file.
     pub(super) fn begin(&mut self, file: Arc<dyn File>, capacity: u64) {
         self.file = file;
         self.capacity = capacity;
         self.written = 0;
     }
 
-    /// Adds zeros to what is to be written at `offset`, where it goes beyond what was written.
+    /// Pads a write at `offset` with zeros, if it extends beyond the part of the file written so far.
     pub(super) fn go_ahead(&mut self, offset: u64, bytes: &mut Vec<u8>) {
         let size = bytes.len() as u64;
         let end = offset + size;
@@ -53,8 +53,8 @@ impl Tail {
     }
 }
 
-/// Up to where a write of `size` bytes that ends at `end` goes on. A large one ends there: it would be twice as
-/// large, and its sync costs more by itself than by what the file system notes.
+/// The end of the padding for a write of `size` bytes that ends at `end`. A large write gets none: padding would double
+/// it, and its own sync costs more than the metadata update.
 fn ahead(end: u64, size: u64, capacity: u64) -> u64 {
     if size > AHEAD / 4 {
         return end;

@@ -13,7 +13,7 @@ use crate::codec::{self, Record, VoteRecord};
 use crate::env::File;
 use crate::types::Vote;
 
-/// Distance of the slots: in different blocks of any disk.
+/// The distance between the slots, which puts them in different blocks of any disk.
 const SLOT_SIZE: usize = 4_096;
 const MAGIC: [u8; 8] = *b"IPAMvot\x01";
 /// Bytes before the record: magic, checksum, size.
@@ -23,7 +23,7 @@ const SLOT_HEADER: usize = 16;
 struct SlotRecord {
     sequence: u64,
     vote: Option<VoteRecord>,
-    /// All of the log before this place was on disk.
+    /// The log was synced up to this position.
     synced_segment: u64,
     synced_offset: u64,
 }
@@ -39,13 +39,12 @@ pub(super) struct VoteFile {
     file: Arc<dyn File>,
     sequence: u64,
     pub(super) vote: Option<Vote>,
-    /// All of the log before this place is on disk.
+    /// The log is synced up to this position.
     pub(super) synced_to: Position,
 }
 
 impl VoteFile {
-    /// Makes the file, with no vote in it, and with all the space that it will ever need. The
-    /// directory is for the caller to sync.
+    /// Creates the file at its full size, without a vote. The caller must sync the directory.
     pub(super) fn create(place: &WalLocation) -> Result<(), WalError> {
         let path = place.vote();
         let file = place
@@ -67,7 +66,7 @@ impl VoteFile {
             .map_err(io_error("writing", &path))
     }
 
-    /// Opens the file and reads the newer slot that is whole.
+    /// Opens the file and reads the newest valid slot.
     pub(super) fn open(place: &WalLocation) -> Result<Self, WalError> {
         let path = place.vote();
         let file = place.fs.open(&path).map_err(io_error("opening", &path))?;
@@ -100,8 +99,8 @@ impl VoteFile {
         })
     }
 
-    /// Writes both slots anew, one after the other, and makes them durable: what was read need not be
-    /// on disk, and one of them may be damaged.
+    /// Rewrites and syncs both slots in turn, since the data that was read may not be on disk, and one slot may be
+    /// corrupt.
     pub(super) fn mend(&mut self, vote: Option<Vote>, synced_to: Position) -> std::io::Result<()> {
         for _ in 0..2 {
             self.write(vote, synced_to)?;

@@ -8,21 +8,21 @@ use std::time::Duration;
 use crate::env::{Core, Env, Inbox, Next};
 use crate::failure::{Failures, StoreFailure};
 
-/// How often it looks.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// When the writer's sync began, for others to see.
+/// The start time of the writer's current sync.
 #[derive(Debug, Default)]
 pub(super) struct SyncClock(AtomicU64);
 
 impl SyncClock {
-    /// 0 stands for "none", so that a sync at the very first microsecond counts as one later.
+    /// 0 means no sync, so a sync that starts in the very first microsecond is recorded as one later.
     pub(super) fn begin(&self, now: Duration) {
         let micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX).max(1);
         self.0.store(micros, Ordering::Relaxed);
     }
 
-    /// When the sync that has come back began, if there was one.
+    /// Clears the start time, and returns it if there was one.
     pub(super) fn end(&self) -> Option<Duration> {
         moment(self.0.swap(0, Ordering::Relaxed))
     }
@@ -36,7 +36,7 @@ fn moment(micros: u64) -> Option<Duration> {
     (micros > 0).then(|| Duration::from_micros(micros))
 }
 
-/// Looks at the clock of the current sync once a second.
+/// Checks the duration of the current sync once a second.
 pub(super) struct Watchdog {
     env: Arc<dyn Env>,
     /// Closed when the writer is gone, and with it the watchdog's task.

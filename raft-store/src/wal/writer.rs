@@ -35,7 +35,7 @@ use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 pub(super) enum Request {
     Append {
         entries: Vec<LogEntry>,
-        /// `None` where nobody waits for just these: see [`super::Synced`].
+        /// `None` if no caller waits for these entries specifically: see [`super::Synced`].
         callback: Option<LogFlushed<TypeConfig>>,
     },
     Vote {
@@ -43,7 +43,7 @@ pub(super) enum Request {
         done: oneshot::Sender<()>,
     },
     Committed(Option<LogId>),
-    /// Entries from `from` on are gone; `last` is the one before, or the last purged one.
+    /// Removes the entries from `from` on. `last` is the previous entry, or the last purged one.
     Truncate {
         from: LogId,
         last: Option<LogId>,
@@ -51,7 +51,7 @@ pub(super) enum Request {
     Purge(LogId),
 }
 
-/// What the writer works with.
+/// The dependencies of the writer.
 pub(super) struct WriterParts {
     pub(super) env: Arc<dyn Env>,
     pub(super) place: WalLocation,
@@ -74,14 +74,14 @@ pub(super) struct Writer {
     tail: Tail,
     vote_file: VoteFile,
     backlog: VecDeque<Request>,
-    /// What a new segment would begin with: the effect of all that has been written.
+    /// The head record for a new segment, which reflects everything written so far.
     head: HeadRecord,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     phase: Phase,
     last_write: Duration,
-    /// The log ends with a synced empty group.
+    /// Whether the log ends with a synced empty group.
     resting: bool,
-    /// The segment whose next one the keeper was asked to make.
+    /// The segment whose successor has been requested for preallocation.
     prepared: u64,
 }
 
@@ -91,14 +91,14 @@ enum Phase {
     Synced(PendingRestore),
 }
 
-/// Who is told when what was written is on disk.
+/// The callers to notify after the next sync.
 #[derive(Default)]
 struct PendingRestore {
     callbacks: Vec<LogFlushed<TypeConfig>>,
     votes: Vec<oneshot::Sender<()>>,
     vote: Option<Vote>,
     sync: bool,
-    /// The group is the empty one of a log at rest.
+    /// Whether the group is the empty one that ends an idle log.
     rest: bool,
     entries: usize,
     bytes: u64,
@@ -125,7 +125,7 @@ impl WriteError {
     }
 }
 
-/// A record's id and its place within its group.
+/// A record's id and its offset within its group.
 struct Placed {
     id: LogId,
     offset: u64,
@@ -166,7 +166,7 @@ impl Writer {
         }
     }
 
-    /// Writes what waits, if anything does.
+    /// Writes the pending requests, if any.
     fn ready(&mut self) -> Result<Next, WriteError> {
         self.backlog.append(&mut self.parts.inbox.take());
         if self.backlog.is_empty() {
@@ -196,7 +196,7 @@ impl Writer {
         written.map(|()| Next::Again)
     }
 
-    /// Nothing waits: after a while the log is given a proven end (invariant 5 of the module).
+    /// After an idle period, writes an empty group that marks the log as synced (invariant 5 of the module).
     fn quiet(&mut self) -> Result<Next, WriteError> {
         let closed = self.parts.inbox.is_closed();
         if self.resting {
@@ -222,7 +222,7 @@ impl Writer {
         Ok(Next::Again)
     }
 
-    /// A new group; with the segment's head in it where the segment has none yet.
+    /// Starts a group, with the segment's head record if the segment has none yet.
     fn begin_group(&self) -> Result<GroupBuilder, WriteError> {
         let mut group = GroupBuilder::new();
         if self.tail.end.offset == BLOCK {
@@ -281,8 +281,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a group at the end, in a new segment if it does not fit; `before` is what that one
-    /// begins with.
+    /// Appends a group, in a new segment if it does not fit. `before` is the head record for that segment.
     fn write(
         &mut self,
         group: GroupBuilder,
@@ -325,7 +324,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Begins the next segment with its head and then `group`, whose place is returned.
+    /// Starts the next segment with its head record and `group`, and returns the group's position.
     fn rotate(&mut self, group: GroupBuilder, before: &HeadRecord) -> Result<Position, WriteError> {
         // Making a segment syncs, too, where the keeper has not done it ahead of time.
         self.parts.sync_clock.begin(self.parts.env.monotonic());
@@ -394,7 +393,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Tells those who waited, and lets go of what is no longer needed.
+    /// Notifies the waiting callers, and releases what is no longer needed.
     fn synced(&mut self, waiting: PendingRestore) {
         // The clock runs until here, because in the simulation a sync takes its time between steps.
         if let Some(began) = self.parts.sync_clock.end()
@@ -449,7 +448,7 @@ impl Writer {
         }
     }
 
-    /// Nothing more is written, and nothing that was waiting is acknowledged.
+    /// Stops the writer without acknowledging any pending request.
     fn fail(&mut self, error: &WriteError) -> Next {
         let reason = error.reason();
         self.parts.sync_clock.end();

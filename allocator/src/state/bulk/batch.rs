@@ -70,7 +70,7 @@ impl State {
         }
     }
 
-    /// What refuses a batch as a whole.
+    /// The checks that can reject a batch as a whole.
     fn batch_check(&self, tenant: &Name, operations: &[Operation]) -> Result<(), Rejection> {
         let limit = count(BATCH_OPERATIONS_MAX);
         number_check("operations", count(operations.len()), limit)?;
@@ -93,7 +93,7 @@ impl State {
     }
 }
 
-/// The refusal of an atomic batch: a reason for the culprit, the rest were not applied.
+/// The rejection of an atomic batch: the reason for the failed operation, and `NotApplied` for the others.
 fn refused(failed: usize, operations: usize, reason: Rejection) -> Rejection {
     let mut reasons: Vec<Rejection> = (0..operations).map(|_| Rejection::NotApplied).collect();
     if let Some(culprit) = reasons.get_mut(failed) {

@@ -10,7 +10,7 @@ use crate::state::store::Actor;
 use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
 
 impl State {
-    /// The refusal of the operation at `place`, after all of the batch was taken back.
+    /// The rejection of the operation at index `place`, after the whole batch was rolled back.
     pub(crate) fn refusal_of_before(
         &mut self,
         who: Actor<'_>,
@@ -90,7 +90,7 @@ impl State {
         }
     }
 
-    /// Why the operation is refused by itself; `None` where it is not.
+    /// Why the operation would be rejected on its own; `None` if it would succeed.
     fn refused_alone(&mut self, who: Actor<'_>, operation: &Operation) -> Option<Rejection> {
         let savepoint = self.savepoint();
         let refused = self.operation(who, operation).err();
@@ -98,7 +98,7 @@ impl State {
         refused
     }
 
-    /// What a tenant uses of a quota, in the API's spelling.
+    /// A tenant's usage of the quota with that API name.
     fn used_of(&self, operation: &Operation, quota: &str) -> Option<u128> {
         let tenant: &Name = match operation {
             Operation::CreateClaim(spec) => &spec.tenant,
@@ -123,7 +123,7 @@ fn block_clash(cidr: Prefix, held: &AllocationView) -> Clash {
     }
 }
 
-/// Claims of a batch that take from where this one does.
+/// The number of claims in a batch that allocate from the same source as this one.
 fn claims_like(operations: &[Operation], operation: &Operation) -> u32 {
     let Operation::CreateClaim(like) = operation else {
         return 0;

@@ -23,41 +23,41 @@ use crate::types::{
 
 use super::owner_release::limit_check;
 
-/// Something that ends.
+/// An object that the cascade removes.
 enum End {
-    /// What a claim holds.
+    /// A claim's allocation.
     Held(AllocationId),
-    /// What is kept for a claim that is gone.
+    /// An allocation in its grace period.
     Kept(AllocationId),
-    /// A child pool in which nothing is left.
+    /// A child pool that has become empty.
     Child(PoolId),
 }
 
-/// What becomes of a pool.
+/// What remains in a pool after this step.
 #[derive(PartialEq, Eq)]
 enum Left {
-    /// All that is in it ends.
+    /// Nothing remains.
     Nothing,
-    /// More is to end in a later step.
+    /// Allocations remain for a later step.
     More,
-    /// Something in it was given after the fence.
+    /// Allocations remain that are newer than the request's revision.
     Newer,
 }
 
-/// What a cascade comes to.
+/// The plan of one cascade step.
 struct Cascade {
     tenant: TenantId,
     as_of_revision: u64,
     most: usize,
-    /// In the order in which they end: what is in a pool before the pool.
+    /// The objects to remove, in order: a pool's contents come before the pool.
     ends: Vec<End>,
-    /// Reservations that go with the child pools among them: they count as blocks of the step.
+    /// The reservations of those child pools, which count towards the step's limit.
     reservations: usize,
     remaining: u64,
     newer: u64,
-    /// The pool itself goes.
+    /// Whether the pool itself is deleted.
     deleted: bool,
-    /// Pools that were found, and those of them that stay.
+    /// The number of pools visited.
     pools: u32,
     staying: Vec<PoolId>,
     /// Other tenants' claims and child pools, and the first of them.
@@ -150,8 +150,8 @@ impl State {
         Ok((id, plan))
     }
 
-    /// Looks at all that is in a pool, unless the pools are too many by now. The recursion goes down as
-    /// deep as pools nest.
+    /// Plans the removal of a pool's contents, unless the limit on pools is exceeded. The recursion is as deep as the
+    /// pool tree.
     fn cascade_pool(&self, plan: &mut Cascade, id: PoolId) -> Left {
         plan.pools = plan.pools.saturating_add(1);
         let (mut more, mut newer) = (false, false);
@@ -204,7 +204,7 @@ impl State {
         }
     }
 
-    /// Another tenant's: the whole cascade is refused.
+    /// Records another tenant's allocation, which causes the whole cascade to be rejected.
     fn cascade_foreign(&self, plan: &mut Cascade, id: AllocationId) -> Left {
         if plan.shown.len() < HOLDERS_SHOWN {
             plan.shown.push(self.allocation_view(id));
@@ -212,7 +212,7 @@ impl State {
         Left::Newer
     }
 
-    /// Claims that end, by pool.
+    /// Counts the released claims by pool.
     fn cascade_tallies(&self, ends: &[End]) -> Box<[PoolTally]> {
         let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
         for end in ends {
@@ -224,7 +224,7 @@ impl State {
         self.tallies(&pools)
     }
 
-    /// Nothing new is handed out of the pool from here on.
+    /// Marks the pool as draining.
     fn pool_drain(&mut self, who: Actor<'_>, id: PoolId) {
         let pool = self.tables.pool(id);
         if pool.spec.drain {
@@ -258,7 +258,7 @@ fn ended(id: AllocationId, allocation: &Allocation) -> End {
 }
 
 impl Cascade {
-    /// Something is meant: it ends in this step while there is room, else in a later one.
+    /// Schedules a removal in this step if the limit allows, and otherwise leaves it for a later one.
     fn ends(&mut self, end: End) -> Left {
         if self.ends.len().saturating_add(self.reservations) < self.most {
             self.ends.push(end);
@@ -268,8 +268,8 @@ impl Cascade {
         }
     }
 
-    /// The same of a child pool with its reservations. One that has more of them than a step may end is
-    /// ended in a step of its own.
+    /// Schedules the removal of a child pool with its reservations. If these exceed the limit, it gets a step of its
+    /// own.
     fn ends_child(&mut self, pool: PoolId, reservations: usize) -> Left {
         let ending = self.ends.len().saturating_add(self.reservations);
         let room = self.most.saturating_sub(ending);
@@ -281,7 +281,7 @@ impl Cascade {
         Left::Nothing
     }
 
-    /// Something stays, for that reason.
+    /// Counts an object that stays for the given reason.
     fn stays(&mut self, left: Left) -> Left {
         let counted = match left {
             Left::Newer => &mut self.newer,

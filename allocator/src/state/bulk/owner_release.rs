@@ -18,7 +18,7 @@ use crate::types::{
     PoolTally, Prefix, RELEASE_BLOCKS_MAX, Rejection, count,
 };
 
-/// What a release of several holdings comes to.
+/// The plan for releasing several allocations.
 struct ReleaseOfMany {
     /// In order of address.
     allocations: Vec<AllocationId>,
@@ -102,7 +102,7 @@ impl State {
         })
     }
 
-    /// The hold that a holding of the tenant is; `None` for one that has ended.
+    /// Finds the tenant's allocation that a reference identifies; `None` if it has ended.
     fn holding_find(
         &self,
         tenant: TenantId,
@@ -148,8 +148,8 @@ impl State {
         }
     }
 
-    /// A holding that is not where it is said to be has ended: it is not the tenant's own somewhere else,
-    /// as far as the events tell.
+    /// Checks that an allocation that was not found has really ended: the events must not show it elsewhere in the
+    /// tenant.
     fn elsewhere_check(
         &self,
         tenant: TenantId,
@@ -177,7 +177,7 @@ impl State {
         }
     }
 
-    /// Releases claims' holds, each as a claim's own release does; how many of each pool.
+    /// Releases the allocations as individual releases would, and counts them by pool.
     pub(crate) fn allocations_release(
         &mut self,
         who: Actor<'_>,
@@ -205,7 +205,7 @@ impl State {
         pools.iter().map(tally).collect()
     }
 
-    /// A fence is a revision that the state has had.
+    /// Checks that the request's revision is not in the future.
     pub(crate) fn fence_check(&self, as_of_revision: u64) -> Result<(), Rejection> {
         let revision = self.meta.revision;
         if self.restore_that_lost(as_of_revision).is_some() {
@@ -226,7 +226,7 @@ impl State {
     }
 }
 
-/// A stated limit is one.
+/// Checks that the limit, if any, is in range.
 pub(crate) fn limit_check(limit: Option<u32>) -> Result<(), Rejection> {
     match limit {
         Some(limit) if limit == 0 || limit > RELEASE_BLOCKS_MAX => Err(invalid(
@@ -238,7 +238,7 @@ pub(crate) fn limit_check(limit: Option<u32>) -> Result<(), Rejection> {
     }
 }
 
-/// The first so many in order of address, and how many are left; without a limit all, unless they are
+/// The first `limit` allocations by address, and the number remaining. Without a limit, all of them, unless they are
 /// too many for one command.
 fn lowest(
     mut meant: Vec<(Prefix, AllocationId)>,

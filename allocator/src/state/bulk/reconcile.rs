@@ -29,28 +29,28 @@ use crate::types::{
     TENANT_SUSPECTS_MAX, count,
 };
 
-/// Scopes that one call forgets.
+/// Maximum number of idle scopes that one call removes.
 const FORGOTTEN_MAX: usize = 16;
 
-/// What one holder has in the scope.
+/// One holder's allocations in the scope.
 #[derive(Default)]
 struct Group {
     allocations: Vec<AllocationId>,
-    /// The last revision at which any of it changed.
+    /// The last revision at which any of them changed.
     changed: u64,
 }
 
-/// What a call comes to.
+/// The plan of one reconciliation.
 struct ReconcilePlan {
     scope: Option<ScopeId>,
     forget: Vec<ScopeId>,
-    /// Suspects of the scope that are none any longer.
+    /// Former suspects whose records are to be removed.
     cleared: Vec<SuspectId>,
     kept: Vec<(SuspectId, Suspect)>,
     new: Vec<Suspect>,
     shown: Vec<SuspectView>,
     suspects: u64,
-    /// By address.
+    /// The allocations to release, by address.
     release: BTreeSet<(Prefix, AllocationId)>,
 }
 
@@ -89,7 +89,7 @@ impl State {
         Ok(self.reconcile_commit(who, tenant, asked, plan, missing))
     }
 
-    /// Who is there and holds nothing, in the scope or outside of it.
+    /// The live holders that have no allocation, inside or outside the scope.
     fn missing(&self, tenant: TenantId, live: &Live) -> Vec<Box<str>> {
         match live {
             Live::Owners(owners) => {
@@ -151,7 +151,7 @@ impl State {
         Ok(plan)
     }
 
-    /// What holders have in the scope that are not there.
+    /// The allocations in the scope whose holders are not live, grouped by holder.
     fn absent(&self, tenant: TenantId, asked: &Reconcile) -> BTreeMap<SuspectHolder, Group> {
         let mut groups: BTreeMap<(bool, &str), Group> = BTreeMap::new();
         let live = self.live_holders(tenant, &asked.live);
@@ -196,7 +196,7 @@ impl State {
         }
     }
 
-    /// What claims hold in a scope.
+    /// The claims' allocations in a scope.
     fn scope_allocations<'s>(
         &'s self,
         tenant: TenantId,
@@ -222,7 +222,7 @@ impl State {
         }
     }
 
-    /// What becomes of a holder that is not there: it is released, or it is a suspect.
+    /// Decides whether an absent holder's claims are released now, or it stays a suspect.
     fn suspicion(
         &self,
         plan: &mut ReconcilePlan,
@@ -278,8 +278,7 @@ impl State {
         seen_ms.saturating_add(SCOPE_IDLE_MS) <= self.meta.clock.now_ms()
     }
 
-    /// The scopes that no call has named for long: the one that the call at hand begins anew, then those
-    /// that were named longest ago.
+    /// The idle scopes to remove: this call's own scope if it is idle, then those unused for longest.
     fn idle_scopes(&self, own: Option<ScopeId>) -> Vec<ScopeId> {
         let seen = self.index.suspects.seen.iter();
         let others = seen
@@ -289,7 +288,7 @@ impl State {
         own.into_iter().chain(others).take(FORGOTTEN_MAX).collect()
     }
 
-    /// The state can remember what is to be remembered.
+    /// Checks the limits on stored scopes and suspects.
     fn remembered_check(&self, tenant: TenantId, plan: &ReconcilePlan) -> Result<(), Rejection> {
         let index = &self.index.suspects;
         let forgotten = |id: &ScopeId| index.suspects_of(&self.tables, *id).count();
@@ -369,7 +368,7 @@ impl State {
         }))
     }
 
-    /// A repeat of the last call: how it stands now, and nothing is done.
+    /// Answers a retry of the last call from the current state, without changing anything.
     fn reconcile_repeat(
         &self,
         tenant: TenantId,
@@ -421,7 +420,7 @@ impl State {
     }
 }
 
-/// What can be told of a live set alone.
+/// Validates the parts of the request that need no state.
 fn reconcile_check(asked: &Reconcile) -> Result<(), Rejection> {
     if !(1..=2).contains(&asked.sightings) {
         let allowed = String::from("1 or 2");
@@ -451,7 +450,7 @@ fn reconcile_check(asked: &Reconcile) -> Result<(), Rejection> {
     number_check(what, count(live), count(LIVE_MAX))
 }
 
-/// The owner of a claim (`true`), or else its name: what groups the blocks of one holder.
+/// The key that groups one holder's blocks: the claim's owner (`true`), or else its name.
 fn holder_of(claim: &Claim) -> (bool, &str) {
     claim.owner().map_or_else(
         || (false, claim.name.as_str()),

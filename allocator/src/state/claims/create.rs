@@ -96,8 +96,8 @@ impl State {
         }
     }
 
-    /// Refuses a claim that is, or could be, in a closed pool. A selector does not pass over a closed pool, because the holder
-    /// may have got a block there after the backup.
+    /// Rejects a claim that is, or could be, in a closed pool. A selector does not skip a closed pool, because the
+    /// holder may have got a block there after the backup.
     fn claim_open_check(
         &self,
         spec: &ClaimSpec,
@@ -113,7 +113,7 @@ impl State {
         pools.try_for_each(|id| open_check(self.tables.pool(id)))
     }
 
-    /// What a claim comes to in one pool.
+    /// Plans a claim in one pool.
     pub(crate) fn claim_plan_in(
         &self,
         spec: &ClaimSpec,
@@ -127,7 +127,7 @@ impl State {
         }
     }
 
-    /// Whether the pool may hand out what is asked for.
+    /// Checks the claim against the pool's constraints.
     pub(crate) fn claim_check(&self, spec: &ClaimSpec, id: PoolId) -> Result<Wanted, Rejection> {
         let pool = self.tables.pool(id);
         if !spec.recovery {
@@ -158,7 +158,7 @@ impl State {
         Ok(Wanted { length, spans })
     }
 
-    /// What a claim comes to that gets nothing back.
+    /// Plans a claim that needs a new block.
     pub(crate) fn claim_plan_new(
         &self,
         spec: &ClaimSpec,
@@ -215,7 +215,7 @@ impl State {
         id
     }
 
-    /// A claim as it is when its holding begins; `past` where its block came back to it.
+    /// Builds the record of a new claim. `past` is set if the holder gets its previous block back.
     pub(crate) fn claim_record(
         &self,
         tenant: TenantId,
@@ -238,7 +238,7 @@ impl State {
     }
 }
 
-/// The checks that need no state.
+/// Validates the fields that need no state.
 pub(super) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
     if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
         && cidr.length() != length
@@ -262,13 +262,13 @@ fn no_pool_matches(spec: &ClaimSpec) -> Rejection {
     }
 }
 
-/// A block of a length as the pool hands them out: any of them counts the same against a quota.
+/// A sample block of that length for the quota check, since all such blocks count the same.
 fn some_block(pool: &Pool, length: u8) -> Prefix {
     let first = pool.blocks.first().expect("a pool has a block").cidr;
     Prefix::around(first.first(), length).unwrap_or(first)
 }
 
-/// What not every claim has; `None` for one that has nothing of it.
+/// The claim's optional fields; `None` if it has none.
 pub(crate) fn extras_of(spec: &ClaimSpec) -> Option<Arc<Extras>> {
     let plain = spec.owner.is_none()
         && spec.within.is_empty()

@@ -124,8 +124,8 @@ impl State {
     }
 }
 
-/// What was left to the pool may be stated later as what came of it: a claim that was imported by its block
-/// is described by the same document as one that was asked for by length.
+/// Whether an immutable field is unchanged: it may repeat the original request or the resolved value. One manifest thus
+/// fits a claim whether it was imported by block or requested by length.
 fn restated<T: PartialEq + Copy>(stated: Option<T>, asked: Option<T>, there: T) -> bool {
     stated == asked || stated == Some(there)
 }

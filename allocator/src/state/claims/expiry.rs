@@ -17,25 +17,25 @@ use crate::types::{
     Rejection,
 };
 
-/// Holds of a full pool that a claim ends before it is refused.
+/// Maximum number of overdue allocations that a claim on a full pool ends before it is rejected.
 const SWEEP_HOLDS_MAX: usize = 64;
-/// Holds whose time has come among which those are looked for: the end of a lease frees nothing where a
-/// grace follows.
+/// Maximum number of overdue allocations examined to find those. An expired lease frees nothing if a grace period
+/// follows.
 const SWEEP_EXAMINED_MAX: usize = 1_000;
-/// Holds that the attempts of one command may end and take back in vain.
+/// Maximum number of allocations that one command may end and then roll back because that did not help.
 const SWEEP_WASTED_MAX: usize = 256;
 
-/// The least by which a closed pool postpones the end of a lease or a grace period.
+/// The minimum time by which a closed pool postpones the end of a lease or grace period.
 const POSTPONED_MS: u64 = 10_000;
 
-/// On whose behalf the clock does what is due.
+/// The actor recorded for expirations.
 const CLOCK: Actor<'static> = Actor {
     actor: "",
     source: "clock",
 };
 
 impl State {
-    /// When, by the log's clock, something is to be done next; `None` while nothing waits for it.
+    /// The next deadline by the log clock; `None` if there is none.
     pub fn next_due_ms(&self) -> Option<u64> {
         let allocation = self.index.lifecycle.first_due(&self.tables);
         let allocation = allocation.and_then(|id| self.tables.allocation(id).due_ms());
@@ -43,7 +43,7 @@ impl State {
         [allocation, pool].into_iter().flatten().min()
     }
 
-    /// Does what is due, the earliest first and at most so much.
+    /// Processes up to `holds_max` overdue deadlines, the earliest first.
     pub(crate) fn expire(&mut self, holds_max: u32) -> Outcome {
         for _ in 0..holds_max.min(EXPIRE_HOLDS_MAX) {
             if let Some(id) = self.first_due_now() {
@@ -66,21 +66,20 @@ impl State {
             .then_some(id)
     }
 
-    /// The child pool that has been empty for longest and goes back now.
+    /// The empty child pool that is next due for deletion, if one is due now.
     fn first_empty_now(&self) -> Option<PoolId> {
         let (due_ms, id) = self.index.empty.first()?;
         self.is_time(*due_ms).then_some(*id)
     }
 
-    /// Whether a time by the log's clock is over. Stamps are cut to whole milliseconds, so what was given at a
-    /// millisecond may have been given at its end: the millisecond in which it ends has to pass, too.
+    /// Whether a log clock deadline has passed. Stamps are truncated to milliseconds, so the deadline's own millisecond
+    /// must be over too; otherwise a lease could end early.
     fn is_time(&self, at_ms: u64) -> bool {
         let early_ms = u64::from(planted(Bug::EndedATickEarly));
         at_ms < self.meta.clock.now_ms().saturating_add(early_ms)
     }
 
-    /// The holds of a pool whose end is due and frees their blocks, those that ended first before the
-    /// others.
+    /// A pool's overdue allocations whose end frees their blocks, the earliest first.
     fn freeable(&self, pool: PoolId) -> impl Iterator<Item = AllocationId> {
         self.index
             .lifecycle
@@ -91,7 +90,7 @@ impl State {
             .take(SWEEP_HOLDS_MAX)
     }
 
-    /// What a pool without room for a block of some length will have again by itself.
+    /// Estimates when a full pool will have a free block of this length again.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -109,7 +108,7 @@ impl State {
         })
     }
 
-    /// When, by the log's clock, the next block of a length is free, which several smaller ones may make up.
+    /// The log clock time at which a block of this length becomes free, possibly by merging smaller ones.
     fn room_ms(&self, pool: PoolId, length: u8) -> Option<u64> {
         let ends = self.index.lifecycle.ends_of(&self.tables, pool);
         let ends = ends.take(SWEEP_EXAMINED_MAX);
@@ -150,7 +149,7 @@ impl State {
         end_ms.is_some_and(|end_ms| self.is_time(end_ms))
     }
 
-    /// Does what is due with one hold. The coming end of a lease that is over already is not told.
+    /// Processes one overdue allocation. A lease that has already expired gets no expiry warning.
     fn due_do(&mut self, id: AllocationId) {
         if let Some(end_ms) = self.postponed_end_ms(id) {
             self.postpone(id, end_ms);
@@ -208,8 +207,8 @@ impl State {
         self.allocation_replace(id, allocation);
     }
 
-    /// Attempts what a pool without room refuses: there, holds of it whose time has come are ended
-    /// first. Where that does not help, they stay, and the refusal changes nothing.
+    /// Runs an attempt and, if the pool is full, ends the pool's overdue allocations and retries. If that does not
+    /// help, they are restored, so the rejection changes nothing.
     pub(crate) fn with_sweep(
         &mut self,
         attempt: impl Fn(&mut Self) -> Result<Outcome, Rejection>,
@@ -225,8 +224,8 @@ impl State {
         self.sweep_and_retry(pool, refused, &attempt)
     }
 
-    /// The same for a claim, which may have tried several pools: they are swept one after the other,
-    /// in the order in which they were tried, until one has room.
+    /// Like `with_sweep`, for a claim that may have tried several pools. They are swept in the same order, until one
+    /// has space.
     pub(crate) fn claim_with_sweep(
         &mut self,
         spec: &ClaimSpec,
@@ -240,8 +239,8 @@ impl State {
         self.sweep_and_retry(pools, refused, &attempt)
     }
 
-    /// Ends what is over in one pool after the other, in the order of their ends and no more than it takes;
-    /// what ended at one moment goes together.
+    /// Ends overdue allocations pool by pool, in deadline order, until the retry succeeds. Those with the same deadline
+    /// end together.
     fn sweep_and_retry(
         &mut self,
         pools: impl IntoIterator<Item = PoolId>,
@@ -285,7 +284,8 @@ impl State {
         Ok(Outcome::AllocationReclaimed(Box::new(view)))
     }
 
-    /// A block may be held on several levels: the generation tells which is meant.
+    /// Finds the allocation to reclaim. A block can be allocated at several levels of the pool tree, so the generation
+    /// selects one.
     fn reclaim_plan(&self, reclaim: &AllocationReclaim) -> Result<AllocationId, Rejection> {
         let tenant = self.tenant_find(&reclaim.tenant)?;
         let mut exact = self

@@ -10,11 +10,11 @@ use crate::state::pools::difference::same_pool;
 use crate::state::validation;
 use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, PoolSelector};
 
-/// Whether each field agrees, by name.
+/// Each field's name, and whether it matches.
 type Compared = [(&'static str, bool); 10];
 
 impl State {
-    /// The first field, in the order of the contract, in which a claim differs from what is asked.
+    /// The first field, in the API's order, in which the existing claim differs from the request.
     pub(crate) fn claim_difference(
         &self,
         id: AllocationId,
@@ -30,8 +30,8 @@ impl State {
         validation::difference(fields)
     }
 
-    /// What the request states, with what the claim has. Only the owner is compared where it is left open, too: a name
-    /// that is somebody's answers nobody else.
+    /// Compares the fields that the request sets with the existing claim. The owner is compared even if it is absent,
+    /// so that a claim is never returned to a different owner.
     fn compared_as_stated(
         &self,
         allocation: &Allocation,
@@ -87,7 +87,7 @@ impl State {
         ]
     }
 
-    /// All fields, with those of the first request.
+    /// Compares all fields with those of the original request.
     fn compared_as_asked(
         &self,
         allocation: &Allocation,
@@ -130,7 +130,7 @@ impl State {
         ]
     }
 
-    /// The pool is one that a machine has of the pool that a caller of that tenant means.
+    /// Whether the pool is this host's block of the pool that the caller refers to.
     fn is_held_on(&self, pool: PoolId, asked: &PoolRef, node: &Name, caller: &Name) -> bool {
         let pool = self.tables.pool(pool);
         let owner = pool.spec.owner.as_ref();
@@ -140,7 +140,7 @@ impl State {
                 .is_some_and(|(parent, _)| self.is_held_in(parent, asked, caller))
     }
 
-    /// It is the pool that a caller of that tenant means.
+    /// Whether this is the pool that the caller refers to.
     fn is_held_in(&self, pool: PoolId, asked: &PoolRef, caller: &Name) -> bool {
         let pool = &self.tables.pool(pool).spec;
         let there = PoolRef {
@@ -150,7 +150,7 @@ impl State {
         same_pool(asked, &there, caller)
     }
 
-    /// The pool in which the block is held is one that the selector means.
+    /// Whether the allocation's pool matches the selector.
     fn is_selected(&self, allocation: &Allocation, selector: &PoolSelector, caller: &Name) -> bool {
         let pool = self.tables.pool(allocation.pool);
         let owner = selector.tenant.as_ref().unwrap_or(caller);

@@ -85,7 +85,7 @@ impl State {
         Ok(Outcome::ClaimRenewed(Box::new(self.claim_view_of(id))))
     }
 
-    /// The claim that its holder means, if it is the holder.
+    /// Finds the claim, and checks the owner and generation that the caller gave.
     fn held_by(
         &self,
         tenant: &Name,
@@ -113,7 +113,7 @@ impl State {
         }
     }
 
-    /// Changes the life of a claim's hold, and tells it.
+    /// Updates an allocation's lifecycle fields and records an event.
     pub(crate) fn lifecycle_change(
         &mut self,
         who: Actor<'_>,
@@ -136,7 +136,7 @@ impl State {
         self.event_push(who, self.happened(kind, id, false));
     }
 
-    /// What is kept of a claim's life when its holding begins; `None` where there is nothing.
+    /// The lifecycle fields of a new allocation; `None` if it needs none.
     pub(crate) fn lifecycle_begin(
         &self,
         spec: &ClaimSpec,
@@ -154,7 +154,7 @@ impl State {
         (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle))
     }
 
-    /// What is kept of a claim's life once it says otherwise of it: another time limit begins now.
+    /// The lifecycle fields after an edit. A changed TTL starts a new lease now.
     pub(crate) fn lifecycle_edited(
         &self,
         allocation: &Allocation,
@@ -176,9 +176,8 @@ impl State {
         Arc::new(lifecycle)
     }
 
-    /// The kept block that a claim gets back: of its holder and length, the one released last that
-    /// lies in what it allows, or exactly the one that it names. What the pool withholds by now does
-    /// not go back.
+    /// The block in its grace period that a claim gets back: the exact block that it names, or else the holder's most
+    /// recently released block of that length within its ranges. A block that the pool now excludes is not returned.
     pub(crate) fn returning(
         &self,
         tenant: TenantId,
@@ -223,7 +222,7 @@ impl State {
         .then_some(id)
     }
 
-    /// Gives a kept block back to its holder, as a holding of its own.
+    /// Returns a block in its grace period to its previous holder, as a new allocation.
     pub(crate) fn return_commit(
         &mut self,
         who: Actor<'_>,
@@ -265,7 +264,7 @@ impl State {
     }
 }
 
-/// What a claim states of its life is within what the pool allows.
+/// Checks a claim's lease and grace period against the pool's limits.
 pub(crate) fn claim_lifecycle_check(
     reservation: bool,
     asked: &ClaimLifecycle,
@@ -303,7 +302,7 @@ pub(crate) fn claim_lifecycle_check(
     Ok(())
 }
 
-/// A stated lease lasts, and no longer than the pool allows.
+/// Checks that a requested TTL is positive and within the pool's maximum.
 fn ttl_check(asked: Option<u32>, longest: Option<u32>) -> Result<(), Rejection> {
     let longest = longest.unwrap_or(u32::MAX);
     match asked {

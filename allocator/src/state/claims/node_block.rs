@@ -13,11 +13,12 @@ use crate::types::{
     Rejection, Strategy,
 };
 
-/// Most child pools of a machine that are looked at.
+/// Maximum number of a host's child pools that are examined.
 const OWNED_MAX: usize = 1_000;
 
 impl State {
-    /// Claims from the first of the machine's blocks that has room. Where none has, one more is carved in the same write.
+    /// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same
+    /// write.
     pub(super) fn claim_on_node(
         &mut self,
         who: Actor<'_>,
@@ -62,7 +63,7 @@ impl State {
         }
     }
 
-    /// The blocks that a machine has of a pool, the oldest first.
+    /// A host's blocks of a pool, oldest first.
     pub(super) fn node_blocks(&self, tenant: TenantId, parent: PoolId, node: &Name) -> Vec<PoolId> {
         let owned = self
             .index
@@ -80,8 +81,8 @@ impl State {
         blocks
     }
 
-    /// One more block for a machine. Grace and leases are as the parent has them. Where its holders share a link, no host
-    /// can have the network's address or the broadcast address.
+    /// The specification of a host's next block. It inherits the parent's grace period and lease settings. If the
+    /// holders share a link, the network and broadcast addresses are excluded.
     pub(super) fn block_to_carve(
         &self,
         spec: &ClaimSpec,
@@ -121,12 +122,12 @@ impl State {
     }
 }
 
-/// A machine as the owner of its blocks.
+/// The owner key of a host's blocks.
 fn owner_of(node: &Name) -> Owner {
     Owner::new(node.as_str()).expect("a name can be an owner")
 }
 
-/// A refusal of the block, in the words of the claim.
+/// Rewrites the rejection of a host's block in terms of the claim's fields.
 pub(super) fn of_the_block(mut refused: Rejection) -> Rejection {
     if let Rejection::PrefixLengthOutOfBounds { field, .. } = &mut refused {
         *field = String::from("nodeBlock.prefixLength");
@@ -142,7 +143,7 @@ fn needs_pool() -> Rejection {
     )
 }
 
-/// What can be told without the state.
+/// Validates the fields that need no state.
 pub(super) fn node_block_check(spec: &ClaimSpec, node: &NodeBlock) -> Result<(), Rejection> {
     if matches!(spec.from, ClaimFrom::Selector(_)) {
         return Err(needs_pool());

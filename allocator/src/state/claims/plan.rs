@@ -6,16 +6,16 @@ use crate::free::Span;
 use crate::record::{AllocationId, PoolId, TenantId};
 use crate::types::Prefix;
 
-/// What a claim comes to.
+/// The decision for a claim.
 pub(crate) enum ClaimPlan {
-    /// It is there already.
+    /// The request is a retry of this existing claim.
     Repeat(AllocationId),
-    /// The block that is kept for the holder goes back to it.
+    /// The holder gets back its block that is in a grace period.
     Return {
         tenant: TenantId,
         kept: AllocationId,
     },
-    /// This block is to be taken.
+    /// This free block is allocated.
     Take {
         tenant: TenantId,
         pool: PoolId,
@@ -23,9 +23,9 @@ pub(crate) enum ClaimPlan {
     },
 }
 
-/// What a claim wants of a pool.
+/// A claim's constraints, resolved for one pool.
 pub(crate) struct Wanted {
     pub(crate) length: u8,
-    /// Where the block is to lie.
+    /// The ranges in which the block must lie.
     pub(crate) spans: Cow<'static, [Span]>,
 }

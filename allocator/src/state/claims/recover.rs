@@ -28,7 +28,7 @@ use crate::types::{
 use super::create::claim_check_alone;
 use super::node_block::{node_block_check, of_the_block};
 
-/// Most allocations that one recovery claim or pool replaces.
+/// Maximum number of allocations that one recovery claim or pool replaces.
 const REPLACED_MAX: u64 = 65_536;
 
 impl State {
@@ -160,7 +160,7 @@ impl State {
         Ok(id.expect("the block was just created"))
     }
 
-    /// In a closed pool, ends the backup's allocations that overlap a block. Refuses if one of them has to stay.
+    /// In a closed pool, ends the backup's allocations that overlap a block. Fails if one of them must stay.
     fn block_vacate(
         &mut self,
         who: Actor<'_>,
@@ -193,7 +193,7 @@ impl State {
         allocation.purpose() == Purpose::Claim && !self.is_recovered(allocation)
     }
 
-    /// It is a host's block from the backup, and that host has recovered nothing in it.
+    /// Whether this is a host's block from the backup in which that host has recovered nothing.
     fn is_abandoned(&self, id: PoolId) -> Result<bool, Rejection> {
         let pool = self.tables.pool(id);
         if !pool.is_host_block() || !pool.is_closed() {

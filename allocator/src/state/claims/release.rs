@@ -17,11 +17,11 @@ use crate::types::{
     PoolLifecycle, ReclaimPolicy, Rejection,
 };
 
-/// What a release comes to.
+/// The decision for a release.
 enum ReleasePlan {
-    /// This hold is to end.
+    /// This allocation ends.
     End(AllocationId),
-    /// That holding ended before.
+    /// The allocation has already ended.
     EndedBefore(Box<ClaimView>),
 }
 
@@ -64,7 +64,7 @@ impl State {
         Err(self.claim_not_found(tenant, &release.name))
     }
 
-    /// Takes the view of a claim that was just released to what it is now, or as it last was.
+    /// Updates the view of a claim that was just released to its current or final state.
     fn released_view(&self, id: AllocationId, view: &mut ClaimView) {
         let allocation = self.tables.allocations.get(id);
         let kept = allocation.filter(|allocation| allocation.generation == view.generation);
@@ -83,7 +83,7 @@ impl State {
         view.network_config = NetworkConfig::default();
     }
 
-    /// Ends a claim's holding: its block is kept for the holder, or free. `kind` tells why.
+    /// Ends a claim's allocation, which starts a grace period or frees the block. `kind` is the reason.
     pub(crate) fn release_commit(&mut self, who: Actor<'_>, id: AllocationId, kind: EventKind) {
         let revision = self.revision_open();
         let allocation = self.tables.allocation(id);
@@ -124,7 +124,7 @@ impl State {
         }
     }
 
-    /// The next end of a hold frees its block: that of its grace, or that of its lease without one.
+    /// Whether the allocation's next deadline frees its block: the end of a grace period, or of a lease without one.
     pub(crate) fn is_freed_by_its_end(&self, id: AllocationId) -> bool {
         let allocation = self.tables.allocation(id);
         let pool = self.tables.pool(allocation.pool);
@@ -134,7 +134,7 @@ impl State {
                 .is_some_and(|claim| kept_for(claim, pool) == Some(0))
     }
 
-    /// Ends a claim's holding whose block is free at once, or the grace after it. `kind` tells why.
+    /// Removes an allocation and frees its block, without a grace period or at the end of one. `kind` is the reason.
     pub(crate) fn end_commit(&mut self, who: Actor<'_>, id: AllocationId, kind: EventKind) {
         self.revision_open();
         let happened = self.happened(kind, id, true);
@@ -146,7 +146,7 @@ impl State {
         self.event_push(who, happened);
     }
 
-    /// The record of a claim's holding whose block is kept no longer. `kind` tells why.
+    /// Builds the history record of an allocation that is being removed. `kind` is the reason.
     pub(crate) fn ended_of(&mut self, id: AllocationId, kind: EventKind) -> Ended {
         let space = self.space_text(self.tables.allocation(id).pool);
         let allocation = self.tables.allocation(id);
@@ -190,7 +190,7 @@ impl State {
     }
 }
 
-/// For how many seconds a claim's block is kept after its end; `None` until an operator reclaims it.
+/// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
 fn kept_for(claim: &Claim, pool: &Pool) -> Option<u32> {
     let asked = claim.lifecycle_asked();
     // A reservation is kept for nobody.

@@ -9,10 +9,10 @@ use crate::types::{ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
 
 use super::plan::ClaimPlan;
 
-/// Most pools that a claim tries.
+/// Maximum number of pools that a claim tries.
 const CANDIDATES_MAX: usize = 64;
-/// Most pools that are looked at to find those: where the selector has a label with one value, of those
-/// that carry it; else of all that the tenant has.
+/// Maximum number of pools examined to find them. If the selector requires a label with a single value, only the pools
+/// with that label count; otherwise all of the tenant's.
 const EXAMINED_MAX: usize = 2_000;
 
 impl State {
@@ -32,10 +32,9 @@ impl State {
         }
     }
 
-    /// What a claim comes to in the first pool that can satisfy it: one that keeps a block for its
-    /// holder before any other. Pools that refuse it are passed over; where all do, the claim is told
-    /// why the first full one did, else of the first quota that did, or else of the first of all.
-    /// `None` where there is no pool.
+    /// Plans a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
+    /// period. If all pools reject it, the error is that of the first full pool, else the first quota error, else the
+    /// first error. `None` if there are no pools.
     pub(crate) fn claim_plan_among(
         &self,
         spec: &ClaimSpec,
@@ -69,13 +68,13 @@ impl State {
         full.or(quota).or(refused).map(Err)
     }
 
-    /// The same by tenant and name.
+    /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
     pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
         let pools = self.candidates(caller, selector).into_iter();
         pools.map(|id| self.pool_names(id)).collect()
     }
 
-    /// The pools that a selector means to a caller of that tenant, in the order in which they are tried.
+    /// The pools that match the selector and are visible to the caller, in the order in which they are tried.
     pub(crate) fn candidates(&self, caller: &Name, selector: &PoolSelector) -> Vec<PoolId> {
         let owner = selector.tenant.as_ref().unwrap_or(caller);
         let Ok(tenant) = self.tenant_find(owner) else {

@@ -19,8 +19,8 @@ use crate::types::{
 type HistoryPager = Pager<HoldingView, HistoryKey>;
 
 impl State {
-    /// Holdings of claims and child pools: those that have ended, in the order in which their blocks were
-    /// free again, then those that are held or kept. Examines at most 2,000 rows.
+    /// Lists the allocations of claims and child pools: ended ones in the order in which their blocks were freed, then
+    /// those that are active or in a grace period. Examines at most 2,000 rows.
     pub fn history(
         &self,
         filter: &HistoryFilter,
@@ -46,7 +46,7 @@ impl State {
         pager.page(flow.is_break())
     }
 
-    /// The place in the history behind all holdings that were gone before a revision.
+    /// The history key after all allocations that were removed before a revision.
     pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
         let first = self.tables.ended.first_after(|ended| ended.gone < revision);
         first.checked_sub(1).map(HistoryKey::Ended)
@@ -143,8 +143,8 @@ impl State {
         }
     }
 
-    /// Adds what a tenant holds of other tenants' pools, after a block; breaks off when the page is
-    /// full, but not between two holdings of one block.
+    /// Adds a tenant's allocations in other tenants' pools, after a block. Stops when the page is full, but never
+    /// between two allocations of one block.
     fn history_elsewhere(
         &self,
         tenant: TenantId,
@@ -175,7 +175,7 @@ impl State {
         ControlFlow::Continue(())
     }
 
-    /// Adds what is held from one pool, after a block; breaks off when the page is full.
+    /// Adds one pool's allocations after a block, until the page is full.
     fn history_of_pool(
         &self,
         id: PoolId,
@@ -263,7 +263,7 @@ impl State {
             && passes(filter.owner.as_ref(), |wanted| owner == Some(wanted))
     }
 
-    /// A holding that goes on, or whose block is kept; `None` for a reservation.
+    /// The view of an allocation that is active or in its grace period; `None` for a reservation.
     pub(super) fn held_holding(&self, allocation: &Allocation) -> Option<HoldingView> {
         let pool = self.tables.pool(allocation.pool);
         let (holder, owner, labels, description) = match &allocation.holder {
@@ -346,18 +346,17 @@ impl State {
         }
     }
 
-    /// Revision at which a holding of a claim or child pool began; `None` where that is before the
-    /// events.
+    /// The revision at which an allocation began; `None` if that event is no longer retained.
     pub(crate) fn began(&self, generation: u64) -> Option<u64> {
         Some(self.beginning(generation)?.revision)
     }
 
-    /// Who asked for a holding.
+    /// Who requested an allocation.
     pub(crate) fn begun_by(&self, generation: u64) -> Option<Asker> {
         self.beginning(generation).map(|event| self.asker(event))
     }
 
-    /// Who asked for the end of a holding, which came with a revision.
+    /// Who requested the end of an allocation at that revision.
     fn end_asked_by(&self, revision: u64, generation: u64) -> Option<Asker> {
         let ring = &self.tables.events;
         let first = ring.first_after(|event| event.revision < revision);
@@ -370,7 +369,7 @@ impl State {
         (event.kind != EventKind::Expired).then(|| self.asker(event))
     }
 
-    /// The event with which a holding began.
+    /// The event with which an allocation began.
     fn beginning(&self, generation: u64) -> Option<&Event> {
         let ring = &self.tables.events;
         let number = self
@@ -385,7 +384,8 @@ impl State {
         (gives && event.generation == generation).then_some(event)
     }
 
-    /// The hold of a generation, where the event that gave it is kept and it is held or kept still.
+    /// The allocation with that generation, if its first event is retained and it is still active or in its grace
+    /// period.
     pub(crate) fn held_by_generation(&self, generation: u64) -> Option<&Allocation> {
         let number = self
             .tables
@@ -397,8 +397,8 @@ impl State {
             .then_some(allocation)
     }
 
-    /// The last generation that was given when an event happened: it has the low half of it. The counter skips at a restore, so
-    /// the high half of an earlier event follows from the backup's last generation.
+    /// The generation counter at the time of an event, which stores only the low 32 bits. The counter jumps at a
+    /// restore, so the high bits of an earlier event come from the backup's last generation.
     fn given_by(&self, event: &Event) -> u64 {
         let mut restores = self.meta.restores.iter();
         let next = restores.find(|restore| event.revision < restore.revision);
@@ -406,7 +406,7 @@ impl State {
         now.saturating_sub(u64::from(low_half(now).wrapping_sub(event.given)))
     }
 
-    /// The revision at a moment, and the wall time then.
+    /// Resolves a point in the history to a revision and a wall time.
     pub(crate) fn moment(&self, moment: Moment) -> Result<(u64, u64), PastError> {
         let gone = |dropped: EventId| {
             let oldest = dropped.revision.saturating_add(1);
@@ -448,8 +448,8 @@ impl State {
         }
     }
 
-    /// The ended holdings of exactly a block whose end came after a revision, at most so many: of the
-    /// tenant's own pools, and of what it had of other tenants' pools.
+    /// A limited number of the allocations of exactly this block that ended after a revision, in the tenant's own pools
+    /// or in pools shared with it.
     pub(crate) fn ended_after(
         &self,
         tenant: &Name,

@@ -11,7 +11,7 @@ use crate::types::{Asker, ChangeFilter, ChangeView, EventId, Name, Page};
 use super::events::Holding;
 
 impl State {
-    /// Changes after one, or from the oldest on. Examines at most 2,000 events.
+    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
     pub fn changes(
         &self,
         filter: &ChangeFilter,

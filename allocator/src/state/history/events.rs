@@ -6,14 +6,14 @@ use crate::record::{Allocation, Claim, Ended, Event, Extras};
 use crate::state::State;
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 
-/// A holding that an event concerns.
+/// The allocation that an event affects.
 pub(crate) enum Holding<'a> {
     Held(&'a Allocation, &'a Claim),
     Ended(&'a Ended),
 }
 
 impl Holding<'_> {
-    /// Its use had been confirmed by a revision.
+    /// Whether its use was confirmed at or before a revision.
     pub(crate) fn used_by(&self, revision: u64) -> bool {
         let lifecycle = match self {
             Self::Held(allocation, _) => allocation.lifecycle(),
@@ -32,7 +32,7 @@ impl Holding<'_> {
 }
 
 impl State {
-    /// The events after one, or from the oldest on.
+    /// Lists the events after one, or from the oldest.
     ///
     /// # Errors
     /// [`Compacted`] where events after that one have been dropped.
@@ -86,8 +86,8 @@ impl State {
         }
     }
 
-    /// The holding that an event concerns: as it is, or as it last was; `None` for what a child pool
-    /// holds, as long as it does.
+    /// The allocation that an event affects, in its current or final state; `None` for the allocation of an existing
+    /// child pool.
     pub(crate) fn holding_record(&self, event: &Event) -> Option<Holding<'_>> {
         if event.generation == 0 {
             return None;

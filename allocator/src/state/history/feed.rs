@@ -5,7 +5,7 @@ use crate::state::State;
 use crate::types::{EventId, EventKind, FeedEvent, HoldingView, Page, Phase};
 
 impl State {
-    /// The events that are kept after a place, at most `limit` of them.
+    /// Up to `limit` retained events after the given one.
     pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
         let ring = &self.tables.events;
         let mut numbers = ring.first_after(|event| event.id() <= after)..ring.end();

@@ -11,13 +11,13 @@ use crate::types::{
     Purpose, Rejection, count,
 };
 
-/// A holding that contained the block then.
+/// An allocation that contained the block at the requested time.
 enum Then<'a> {
     Held(AllocationId),
     Ended(&'a Ended),
 }
 
-/// A moment: after a revision, at a wall time.
+/// A point in the history, as a revision and a wall time.
 #[derive(Clone, Copy)]
 struct At {
     revision: u64,
@@ -25,13 +25,13 @@ struct At {
 }
 
 impl State {
-    /// Who had that address or block at a moment, as [`State::lookup`] tells it of the present. Labels
-    /// and owner of a holder are as it last had them. Of what was withheld, only what still is.
+    /// Like [`State::lookup`], at a point in the history. Labels and owners have their latest values, and reservations
+    /// appear only if they still exist.
     ///
     /// # Errors
-    /// [`PastError::Compacted`] where the moment lies before what is kept; [`PastError::NotReached`];
-    /// [`Rejection::TenantNotFound`]; [`Rejection::TooMany`] for a block that nothing contains and in
-    /// which too much was held to tell whether it was held in part.
+    /// [`PastError::Compacted`] if that point is older than the retained history; [`PastError::NotReached`];
+    /// [`Rejection::TenantNotFound`]; [`Rejection::TooMany`] if no allocation contains the block and there are too many
+    /// records to decide whether it was partly allocated.
     pub fn lookup_at(
         &self,
         tenant: &Name,
@@ -85,7 +85,7 @@ impl State {
             .collect()
     }
 
-    /// The holdings that contained a block, the outermost first.
+    /// The allocations that contained a block at that time, outermost first.
     fn chain_at(&self, tenant: &Name, space: &Name, query: Prefix, at: At) -> Vec<Then<'_>> {
         let mut chain: Vec<Then<'_>> = Vec::new();
         if let Ok(tenant) = self.tenant_find(tenant) {
@@ -153,8 +153,8 @@ impl State {
         }
     }
 
-    /// The pools around a block: those that its holdings were from, and the child pool that is the last
-    /// of them. Where nothing held it, the root that is there since then.
+    /// The pools around a block at that time: the pools of its allocations, plus the innermost allocation's child pool.
+    /// If it was not allocated, the root pool that has existed since then.
     fn pools_then(
         &self,
         chain: &[Then<'_>],
@@ -251,7 +251,7 @@ impl State {
         }
     }
 
-    /// Its use was confirmed by then. Of two changes at one wall time the revisions tell the order.
+    /// Whether its use was confirmed by then. Revisions order changes that have the same wall time.
     fn used_by(&self, then: &Then<'_>, at: At) -> bool {
         let lifecycle = match then {
             Then::Held(id) => self.tables.allocation(*id).lifecycle(),
@@ -260,7 +260,7 @@ impl State {
         lifecycle.is_some_and(|lifecycle| lifecycle.used_by(at.revision))
     }
 
-    /// It had ended by then, and its block was kept.
+    /// Whether it had ended by then, and was in its grace period.
     fn ended_by(&self, then: &Then<'_>, at: At) -> bool {
         match then {
             Then::Held(id) => {
@@ -271,7 +271,7 @@ impl State {
         }
     }
 
-    /// The claim that held it; what was kept for one that was gone has none.
+    /// The claim that held the block then; `None` during a grace period.
     fn claim_then(&self, then: &Then<'_>, at: At) -> Option<Box<ClaimView>> {
         if self.ended_by(then, at) {
             return None;
@@ -294,7 +294,7 @@ impl State {
         Some(Box::new(view))
     }
 
-    /// Something inside a block was held.
+    /// Whether anything inside the block was allocated at that time.
     fn was_held_inside(
         &self,
         tenant: &Name,
@@ -341,7 +341,8 @@ impl State {
         }
     }
 
-    /// Something inside a block is held since then; `None` where there is too much to tell.
+    /// Whether anything inside the block has been allocated since that time; `None` if there are too many records to
+    /// decide.
     fn is_held_inside_since(
         &self,
         tenant: &Name,

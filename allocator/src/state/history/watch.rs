@@ -11,22 +11,22 @@ use crate::types::{
     WatchedObject,
 };
 
-/// Texts that an event must have; `None` lets every one pass.
+/// The interned strings that an event must have; `None` matches any.
 struct Wanted {
     tenant: Option<TextId>,
     pool: Option<TextId>,
 }
 
 impl State {
-    /// The place behind all that has happened.
+    /// The position after the newest event.
     pub fn events_end(&self) -> EventId {
         EventId::end_of(self.meta.revision)
     }
 
-    /// No event after that place has been dropped.
+    /// Checks that all events after that position are still retained.
     ///
     /// # Errors
-    /// [`Compacted`] where one has, or where only a lost cluster had that revision.
+    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
     pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
         if let Some(restore) = self.restore_that_lost(after.revision) {
             return Err(self.lost_with(restore));
@@ -39,12 +39,11 @@ impl State {
         }
     }
 
-    /// The events after a place that pass a filter: at most `limit` of them, at most 2,000 looked at, and
-    /// of those at most `limit` further than their records. After a place that is not reached yet there
-    /// are none.
+    /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
+    /// objects of at most `limit`. A position in the future yields no events.
     ///
     /// # Errors
-    /// [`Compacted`] where events after that place have been dropped.
+    /// [`Compacted`] if events after that position have been dropped.
     pub fn watch(
         &self,
         after: EventId,
@@ -87,15 +86,15 @@ impl State {
         Ok(page)
     }
 
-    /// There is a tenant of that name, or there was one of which an event is still kept, or what another
-    /// tenant held of a pool of its.
+    /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
+    /// pool.
     pub fn tenant_is_known(&self, tenant: &Name) -> bool {
         // Pools, routing domains and actors have texts, too: theirs are not told apart from free ones.
         let text = self.texts.find(&self.tables, tenant.as_str());
         self.tenant_find(tenant).is_ok() || self.texts.past_tenants(text) > 0
     }
 
-    /// `None` where no event can pass, since none has the texts.
+    /// Resolves the filter's names to interned strings; `None` if one is unknown, so that no event can match.
     fn wanted(&self, filter: &EventFilter) -> Option<Wanted> {
         let text = |name: &Option<Name>| match name {
             None => Some(None),
@@ -110,8 +109,7 @@ impl State {
         })
     }
 
-    /// `false` for what a filter keeps out by the kind of object, or by owner and labels of a claim, so
-    /// that no view is built of it.
+    /// Filters by the kind of object and by a claim's owner and labels, before a view is built.
     fn holder_passes(&self, event: &Event, filter: &EventFilter) -> bool {
         let Some(concerned) = event.kind.concerns() else {
             return false;
@@ -151,8 +149,7 @@ impl State {
         }
     }
 
-    /// The pool or tenant of an event, if it is still there: one of the same name that was made later
-    /// is another one.
+    /// The pool or tenant of an event, if it still exists. A later object with the same name does not count.
     fn watched_object(&self, tenant: &Name, pool: Option<&Name>, event: &Event) -> WatchedObject {
         let deleted = matches!(
             event.kind,

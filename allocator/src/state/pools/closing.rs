@@ -15,7 +15,7 @@ use crate::types::{EventKind, Name, Outcome, PoolSpec, Rejection};
 /// The label on pools that the CNI plugin creates on first use.
 const CNI_NETWORK_LABEL: &str = "cni.network";
 
-/// Refuses a closed pool.
+/// Fails if the pool is closed.
 pub(crate) fn open_check(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_closed() {
         return Ok(());
@@ -38,7 +38,7 @@ impl State {
         Ok(Outcome::PoolEdited(Box::new(self.pool_view(id))))
     }
 
-    /// Opens a closed pool, and the blocks that hosts have of it.
+    /// Opens a closed pool and its hosts' blocks.
     pub(crate) fn pool_open_commit(&mut self, who: Actor<'_>, id: PoolId) {
         if !self.tables.pool(id).is_closed() {
             return;

@@ -13,10 +13,10 @@ use crate::state::layout::widest;
 use crate::state::validation::{blocks_text, invalid};
 use crate::types::{ClaimSpec, Family, Prefix, Range, Rejection, address_number};
 
-/// Most ranges of a claim.
+/// Maximum number of ranges per claim.
 const WITHIN_MAX: usize = 16;
 
-/// What can be told without the state.
+/// Validates the fields that need no state.
 pub(crate) fn check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
     if spec.within.len() > WITHIN_MAX {
         return Err(invalid(
@@ -47,7 +47,7 @@ pub(crate) fn check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
     ))
 }
 
-/// All of the block lies in the ranges together.
+/// Whether the union of the ranges contains the block.
 pub(crate) fn covers(within: &[Range], block: Prefix) -> bool {
     let (first, last) = (address_number(block.first()), address_number(block.last()));
     let is_of_family = |range: &&Range| Family::of(range.first) == block.family();
@@ -57,7 +57,7 @@ pub(crate) fn covers(within: &[Range], block: Prefix) -> bool {
         .any(|span| span.first <= first && last <= span.last)
 }
 
-/// The ranges as disjoint spans by address; without ranges all of the pool.
+/// The ranges as disjoint spans, by address. Without ranges, the whole pool.
 pub(crate) fn spans(within: &[Range], pool: &Pool) -> Result<Cow<'static, [Span]>, Rejection> {
     if within.is_empty() {
         return Ok(Cow::Borrowed(&[Span::ALL]));
@@ -83,13 +83,13 @@ pub(crate) fn spans(within: &[Range], pool: &Pool) -> Result<Cow<'static, [Span]
     ))
 }
 
-/// The same addresses, however they are divided and in whatever order.
+/// Whether two lists of ranges cover the same addresses.
 pub(crate) fn same(one: &[Range], other: &[Range]) -> bool {
     let family = |ranges: &[Range]| ranges.first().map(|range| Family::of(range.first));
     family(one) == family(other) && merged(one) == merged(other)
 }
 
-/// Ranges of one family in order of address, those that touch as one.
+/// Sorts ranges of one family by address, and merges those that touch.
 fn merged(ranges: &[Range]) -> Vec<Span> {
     let mut stated: Vec<Span> = ranges
         .iter()
@@ -111,7 +111,7 @@ fn merged(ranges: &[Range]) -> Vec<Span> {
     spans
 }
 
-/// A stated family is the pool's.
+/// Checks that the requested family, if any, is the pool's.
 pub(crate) fn family_check(
     field: &str,
     asked: Option<Family>,
@@ -127,7 +127,7 @@ pub(crate) fn family_check(
     }
 }
 
-/// The length asked for, or the pool's default, within the pool's bounds.
+/// The requested prefix length or the pool's default, checked against the pool's limits.
 pub(crate) fn length_check(field: &str, asked: Option<u8>, pool: &Pool) -> Result<u8, Rejection> {
     let (min, max) = (pool.min_prefix_length, pool.max_prefix_length);
     let length = asked
@@ -141,8 +141,8 @@ pub(crate) fn length_check(field: &str, asked: Option<u8>, pool: &Pool) -> Resul
     })
 }
 
-/// The length of a reservation, which the pool's bounds do not concern: where none is asked for, the
-/// pool's default, or else a single address.
+/// The prefix length of a reservation, which is exempt from the pool's limits. It defaults to the pool's default, or
+/// else to a single address.
 pub(crate) fn reservation_length(
     field: &str,
     asked: Option<u8>,
@@ -162,7 +162,7 @@ pub(crate) fn reservation_length(
     })
 }
 
-/// The pool hands out what is new.
+/// Fails if the pool is draining.
 pub(crate) fn drain_check(pool: &Pool) -> Result<(), Rejection> {
     if !pool.spec.drain {
         return Ok(());
@@ -174,7 +174,7 @@ pub(crate) fn drain_check(pool: &Pool) -> Result<(), Rejection> {
 }
 
 impl State {
-    /// A block lies in the pool; the trie of the CIDR that it lies in.
+    /// Checks that the block lies in the pool, and returns the trie of its CIDR.
     pub(crate) fn inside_check(
         &self,
         field: &str,
@@ -191,7 +191,7 @@ impl State {
         })
     }
 
-    /// An exact block can be taken.
+    /// Checks that an exact block can be allocated.
     pub(crate) fn exact_check(
         &self,
         field: &str,

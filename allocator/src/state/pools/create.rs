@@ -27,24 +27,24 @@ use super::fields::{Bounds, Parent};
 use super::network_config::check_network_config;
 use super::{difference, fields};
 
-/// Holders that a refusal to delete a pool names.
+/// Maximum number of holders listed when the deletion of a pool is rejected.
 pub(crate) const HOLDERS_SHOWN: usize = 10;
 
-/// What the creation of a pool comes to.
+/// The decision for a request to create a pool.
 enum PoolPlan {
-    /// It is there already.
+    /// An identical pool already exists.
     Repeat(PoolId),
-    /// It is to be made.
+    /// The pool is created.
     Make(Box<Make>),
 }
 
-/// A pool that is to be made.
+/// The plan for a new pool.
 struct Make {
     tenant: TenantId,
     fields: fields::Resolved,
     /// The parent of a child pool, and the block to carve from it.
     carve: Option<(PoolId, Prefix)>,
-    /// What is withheld, and why.
+    /// The blocks to reserve, with their reasons.
     withheld: BTreeMap<Prefix, Arc<str>>,
 }
 
@@ -176,7 +176,7 @@ impl State {
         })
     }
 
-    /// No root pool of the (tenant, space) overlaps the block.
+    /// Checks that no root pool of the (tenant, space) overlaps the block.
     fn root_check(&self, tenant: TenantId, space: &Name, cidr: Prefix) -> Result<(), Rejection> {
         match self.index.root_overlapping(tenant, space, cidr) {
             None => Ok(()),
@@ -304,8 +304,8 @@ impl State {
         self.first_holders_of(self.pool_index(pool).tries.iter())
     }
 
-    /// The first holders in some of its blocks, reservations left out. At most as many holds are passed
-    /// as a pool can have reservations, and those few.
+    /// The first holders in some of a pool's CIDRs, without reservations. The scan is bounded by the maximum number of
+    /// reservations plus the holders returned.
     pub(crate) fn first_holders_of<'a>(
         &self,
         tries: impl Iterator<Item = &'a CidrTrie>,
@@ -358,7 +358,7 @@ impl State {
         view
     }
 
-    /// The record of the end of a child pool's holding.
+    /// Builds the history record for the end of a child pool's allocation.
     fn ended_child(
         &self,
         id: PoolId,
@@ -394,7 +394,7 @@ impl State {
         }
     }
 
-    /// All holds of a pool, by address: of one that is to go, its reservations.
+    /// All allocations of a pool, by address. For a pool that can be deleted, these are its reservations.
     fn all_allocations(&self, pool: PoolId) -> Vec<AllocationId> {
         let mut allocations = Vec::new();
         for trie in &self.pool_index(pool).tries {
@@ -408,7 +408,7 @@ impl State {
     }
 }
 
-/// Owner and labels of a child pool, as the record of its end keeps them.
+/// A child pool's owner and labels, for its history record.
 fn child_extras(spec: &PoolSpec) -> Option<Arc<Extras>> {
     (spec.owner.is_some() || !spec.labels.is_empty()).then(|| {
         Arc::new(Extras {

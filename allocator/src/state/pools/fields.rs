@@ -18,14 +18,14 @@ use crate::types::{
 use super::constraints::family_check;
 use super::lifecycle::check_lifecycle;
 
-/// Most CIDRs of a pool.
+/// Maximum number of CIDRs per pool.
 pub(crate) const CIDRS_MAX: usize = 256;
-/// Most pools from a root down to a leaf.
+/// Maximum depth of the pool tree.
 pub(crate) const DEPTH_MAX: u8 = 16;
-/// Most exclusions of a pool.
+/// Maximum number of exclusions per pool.
 pub(crate) const EXCLUSIONS_MAX: usize = 1_000;
 
-/// What the fields of a pool come to.
+/// A pool's fields after validation and defaults.
 pub(crate) struct Resolved {
     pub(crate) space: Name,
     pub(crate) family: Family,
@@ -34,7 +34,7 @@ pub(crate) struct Resolved {
     pub(crate) bounds: Bounds,
 }
 
-/// Lengths that may be asked for.
+/// The prefix lengths that claims may request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Bounds {
     pub(crate) min: u8,
@@ -42,7 +42,7 @@ pub(crate) struct Bounds {
     pub(crate) default: Option<u8>,
 }
 
-/// What a child pool has from its parent.
+/// The values that a child pool inherits from its parent.
 pub(crate) struct Parent<'a> {
     pub(crate) space: &'a Name,
     /// The block of the parent that it is carved from.
@@ -50,7 +50,7 @@ pub(crate) struct Parent<'a> {
     pub(crate) depth: u8,
 }
 
-/// What can be told without the state and without the family.
+/// Validates the fields that need neither the state nor the family.
 pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
     let mut problems = Problems::default();
     if let PoolSource::Root { cidrs, .. } = &spec.source {
@@ -98,7 +98,7 @@ pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
     problems.check()
 }
 
-/// One more pool fits below the parent.
+/// Checks that a child of this parent would not exceed the maximum depth.
 pub(crate) fn check_depth(parent: &Pool) -> Result<(), Rejection> {
     if parent.depth < DEPTH_MAX {
         return Ok(());
@@ -110,7 +110,7 @@ pub(crate) fn check_depth(parent: &Pool) -> Result<(), Rejection> {
     ))
 }
 
-/// The fields of a root pool.
+/// Resolves the fields of a root pool.
 pub(crate) fn root(
     spec: &PoolSpec,
     space: Option<&Name>,
@@ -162,8 +162,8 @@ pub(crate) fn root(
     })
 }
 
-/// The fields of a child pool on its block. The subnet is the block itself, unless it is stated or
-/// the parent is a flat network; the gateway is the stated one, else the parent's rule.
+/// Resolves the fields of a child pool. Its subnet is its own block, unless one is specified or the parent is a flat
+/// network. Its gateway defaults to the parent's rule.
 pub(crate) fn child(
     spec: &PoolSpec,
     parent: &Parent<'_>,
@@ -199,8 +199,8 @@ pub(crate) fn child(
 }
 
 impl Bounds {
-    /// The bounds in force in a pool whose widest block has a length. Where none are stated: from that
-    /// length to single addresses, and a claim that names none gets a single address.
+    /// The effective prefix length limits. By default they range from the pool's widest CIDR to a single address, and a
+    /// claim without a length gets a single address.
     pub(crate) fn of(spec: &PoolSpec, family: Family, widest: u8) -> Result<Self, Rejection> {
         let bits = family.bits();
         let Self { min, max, default } = Self::resolved(spec, family, widest);
@@ -228,7 +228,7 @@ impl Bounds {
         Ok(Self { min, max, default })
     }
 
-    /// What is stated, and the defaults for what is not.
+    /// The specified limits, with defaults for the missing ones.
     pub(crate) fn resolved(spec: &PoolSpec, family: Family, widest: u8) -> Self {
         let bits = family.bits();
         let max = spec.max_prefix_length.unwrap_or(bits);
@@ -240,7 +240,7 @@ impl Bounds {
     }
 }
 
-/// What the pool withholds.
+/// The blocks that the pool reserves.
 pub(crate) fn withheld(
     spec: &PoolSpec,
     fields: &Resolved,
@@ -285,7 +285,7 @@ fn default_space() -> Name {
     Name::new(SPACE_DEFAULT).expect("the default space has a proper name")
 }
 
-/// No two CIDRs of the pool overlap. In order of address only neighbours can.
+/// Checks that the pool's CIDRs do not overlap. Once they are sorted, only neighbours can.
 fn check_disjoint(cidrs: &[PoolCidr]) -> Result<(), Rejection> {
     let mut sorted: Vec<(Prefix, usize)> = cidrs
         .iter()
@@ -307,8 +307,8 @@ fn check_disjoint(cidrs: &[PoolCidr]) -> Result<(), Rejection> {
     problems.check()
 }
 
-/// A pool of private addresses only has no others: RFC 1918 and RFC 4193. No block of other addresses
-/// begins and ends with private ones.
+/// Checks that a CIDR of a `privateOnly` pool is in RFC 1918 or RFC 4193 space. Checking both ends is enough, since no
+/// other block begins and ends with private addresses.
 pub(crate) fn check_private(field: &str, cidr: Prefix, spec: &PoolSpec) -> Result<(), Rejection> {
     let private = |address| match address {
         Address::V4(v4) => v4.is_private(),

@@ -15,10 +15,10 @@ use crate::types::{Address, Exclusion, PoolSpec, Prefix, Rejection, address_numb
 
 use super::fields::Resolved;
 
-/// With what the reason of an exclusion begins that became one by itself.
+/// The prefix of the reason of an automatically added exclusion.
 const FORMER: &str = "former ";
 
-/// Leaves the gateways where they are whose rule is what it was, as long as they lie in their subnet.
+/// Keeps each gateway whose rule is unchanged at its address, as long as that is in the subnet.
 pub(crate) fn keep(before: &Pool, fields: &mut Resolved) {
     for block in &mut fields.blocks {
         if !is_counted(block.rule) {
@@ -33,7 +33,7 @@ pub(crate) fn keep(before: &Pool, fields: &mut Resolved) {
     }
 }
 
-/// What the pool withheld before as gateways and unusable addresses, and would hand out from now on.
+/// Exclusions for the former gateways and unusable addresses that the edit would make allocatable.
 pub(crate) fn former(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<Exclusion> {
     let now = singles(spec.usable_only, fields.bounds.default, fields.family);
     let was = singles(
@@ -64,8 +64,8 @@ pub(crate) fn former(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<E
         .collect()
 }
 
-/// What became an exclusion by itself and an edit of the exclusions leaves out: it was about others. One that empties the list
-/// frees them all.
+/// The automatically added exclusions that an edit of the list omits. They are preserved, unless the edit empties the
+/// list.
 pub(crate) fn left_out(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<Exclusion> {
     if spec.exclude.is_empty() {
         return Vec::new();
@@ -85,7 +85,8 @@ pub(crate) fn left_out(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec
 }
 
 impl State {
-    /// No host holds an address that becomes a gateway by a rule. One that is stated may be held: by the router.
+    /// Checks that no allocated address becomes a gateway through a rule. An explicit gateway may be allocated, since
+    /// the router may hold it.
     pub(crate) fn gateways_check(
         &self,
         id: PoolId,

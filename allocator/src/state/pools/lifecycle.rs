@@ -4,7 +4,7 @@ use crate::state::validation;
 use crate::state::validation::Problems;
 use crate::types::{PoolLifecycle, ReclaimPolicy};
 
-/// What is said of grace and leases does not contradict itself.
+/// Checks that the settings for grace periods and leases are consistent.
 pub(crate) fn check_lifecycle(lifecycle: &PoolLifecycle, problems: &mut Problems) {
     if lifecycle.grace_max() < lifecycle.grace() {
         problems.add(
@@ -29,7 +29,7 @@ pub(crate) fn check_lifecycle(lifecycle: &PoolLifecycle, problems: &mut Problems
     }
 }
 
-/// The first field in which what is said of grace and leases differs.
+/// The first lifecycle setting that differs.
 pub(crate) fn lifecycle_difference(
     there: &PoolLifecycle,
     asked: &PoolLifecycle,

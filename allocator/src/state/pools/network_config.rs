@@ -11,7 +11,7 @@ use crate::types::{
     PARAMETERS_MAX, ROUTES_MAX, Rejection, Route, SCOPE_MAX, mtu_min,
 };
 
-/// What is handed out is within the bounds of [`crate::network_config`], in a pool of a family.
+/// Checks a network configuration against the limits in [`crate::network_config`], for a pool of this family.
 pub(crate) fn check_network_config(
     network_config: &NetworkConfig,
     family: Family,
@@ -105,7 +105,7 @@ fn check_dns(dns: &Dns, problems: &mut Problems) {
     }
 }
 
-/// A word is written to a file of words, as it is.
+/// Validates a value that holders write verbatim into a whitespace-separated file, such as `resolv.conf`.
 fn check_word(field: &dyn Display, word: &str, bytes_max: usize, problems: &mut Problems) {
     let plain = word.bytes().all(|byte| byte.is_ascii_graphic());
     if word.is_empty() || word.len() > bytes_max || !plain {
@@ -146,7 +146,7 @@ fn check_number(field: &str, number: usize, most: usize, problems: &mut Problems
     }
 }
 
-/// What becomes of a pool's own resolver.
+/// Applies changes to a pool's own DNS configuration.
 pub(crate) fn dns_changed(there: &mut Option<Arc<Dns>>, changes: Option<&[DnsChange]>) {
     let Some(changes) = changes else {
         *there = None;
@@ -164,7 +164,7 @@ pub(crate) fn dns_changed(there: &mut Option<Arc<Dns>>, changes: Option<&[DnsCha
     *there = Some(Arc::new(dns));
 }
 
-/// What becomes of a pool's own parameters.
+/// Applies a change to a pool's own parameters.
 pub(crate) fn parameters_changed(there: &mut Option<Arc<Labels>>, change: Option<&LabelsChange>) {
     *there = change.map(|change| {
         let mut parameters = there.as_deref().cloned().unwrap_or_default();

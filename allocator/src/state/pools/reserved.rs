@@ -13,7 +13,7 @@ use crate::state::validation::number_check;
 use crate::types::{Phase, Prefix, Rejection, count};
 
 impl State {
-    /// What is to be reserved where a pool withholds some blocks: all of them, but for what is held.
+    /// The blocks to reserve for a pool's exclusions: all parts that are not already allocated.
     pub(crate) fn reservations(
         &self,
         id: PoolId,
@@ -44,8 +44,7 @@ impl State {
         Ok(reservations)
     }
 
-    /// Ends a hold of a claim or child pool. What of its block the pool's policy withholds by now is
-    /// reserved from here on.
+    /// Removes the allocation of a claim or child pool, and reserves any part of its block that the pool now excludes.
     pub(crate) fn allocation_end(&mut self, id: AllocationId) {
         let allocation = self.tables.allocation(id);
         let (pool, block) = (allocation.pool, allocation.block);
@@ -64,7 +63,7 @@ impl State {
         }
     }
 
-    /// Withholds a free block.
+    /// Reserves a free block.
     pub(crate) fn reserve(&mut self, pool: PoolId, block: Prefix, reason: Arc<str>) {
         let (revision, generation) = (self.revision_open(), self.generation_next());
         self.allocation_insert(Allocation {
@@ -80,7 +79,7 @@ impl State {
     }
 }
 
-/// The largest parts of a block that overlap none of some disjoint blocks.
+/// The largest parts of a block that overlap none of the given disjoint blocks.
 fn leave_out(
     block: Prefix,
     held: &BTreeSet<Prefix>,

@@ -12,7 +12,7 @@ use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::utilization::Shares;
 use crate::types::{Prefix, Rejection, Strategy, address_number};
 
-/// What is looked for, and where.
+/// The prefix length to search for, and the ranges to search in.
 #[derive(Debug, Clone, Copy)]
 struct Search<'a> {
     length: u8,
@@ -21,7 +21,7 @@ struct Search<'a> {
 }
 
 impl State {
-    /// The block of a length that the pool's strategy hands out next.
+    /// The next block of this length according to the pool's strategy.
     pub(crate) fn next_free(
         &self,
         pool: PoolId,
@@ -50,7 +50,7 @@ impl State {
         })
     }
 
-    /// The last address that the pool handed out.
+    /// The last address that the pool allocated.
     fn cursor(&self, pool: PoolId) -> Option<u128> {
         let cursor = self.tables.contents.get(pool)?.cursor?;
         Some(address_number(cursor))
@@ -58,7 +58,7 @@ impl State {
 }
 
 impl PoolIndex {
-    /// The tries whose CIDRs meet a span, by address.
+    /// The tries whose CIDRs overlap a span, by address.
     fn tries_meeting(&self, span: Span) -> impl Iterator<Item = &CidrTrie> {
         let before = self
             .tries
@@ -67,7 +67,7 @@ impl PoolIndex {
         rest.take_while(move |trie| address_number(trie.cidr().first()) <= span.last)
     }
 
-    /// The lowest block out of a hole that is wanted.
+    /// The lowest block in a free block of a wanted size.
     fn lowest(&self, nodes: &FreeNodes, search: Search<'_>, wanted: Wanted) -> Option<Prefix> {
         search.spans.iter().find_map(|span| {
             self.tries_meeting(*span)
@@ -75,7 +75,7 @@ impl PoolIndex {
         })
     }
 
-    /// The lowest block out of the smallest hole.
+    /// The lowest block in the smallest free block that fits.
     fn tightest(&self, nodes: &FreeNodes, search: Search<'_>) -> Option<Prefix> {
         let holes = search.spans.iter().flat_map(|span| {
             self.tries_meeting(*span)
@@ -85,7 +85,7 @@ impl PoolIndex {
         self.lowest(nodes, search, Wanted::Exactly(tightest))
     }
 
-    /// The lowest block behind the cursor, else the lowest of all.
+    /// The lowest block after the cursor, or else the lowest overall.
     fn next(&self, nodes: &FreeNodes, search: Search<'_>, cursor: Option<u128>) -> Option<Prefix> {
         let wanted = Wanted::UpTo(search.length);
         let behind = cursor.and_then(|cursor| cursor.checked_add(1));
@@ -108,7 +108,7 @@ impl PoolIndex {
         found.or_else(|| self.lowest(nodes, search, wanted))
     }
 
-    /// The lowest block of the CIDR of which the smallest share is held, among those that have one.
+    /// The lowest block in the least utilized CIDR that has one.
     fn least_utilized(&self, nodes: &FreeNodes, search: Search<'_>) -> Option<Prefix> {
         let places = self.shares.iter().flat_map(Shares::places);
         let mut tries = places.filter_map(|place| self.tries.get(place));

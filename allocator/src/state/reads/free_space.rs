@@ -20,9 +20,8 @@ impl State {
         Ok(self.tables.pool(self.pool_get(tenant, pool)?).family)
     }
 
-    /// Free blocks of a pool: of one length, by address, or the maximal ones, the largest first and
-    /// then by address. At most `limit`, and at most 2,000; none of a length that the family does
-    /// not have.
+    /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
+    /// Returns at most `limit`, capped at 2,000, and none for a length that is invalid in the family.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].

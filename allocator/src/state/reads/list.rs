@@ -17,7 +17,7 @@ use crate::types::{
     Prefix, Rejection, TenantFilter, TenantView,
 };
 
-/// Examines rows until the page is full or the rows are many enough.
+/// Collects rows until the page is full or the limit on examined rows is reached.
 pub(crate) struct Pager<T, K> {
     items: Vec<T>,
     limit: usize,
@@ -26,13 +26,12 @@ pub(crate) struct Pager<T, K> {
     last: Option<K>,
 }
 
-/// Whose list of a tenant's objects it is.
+/// The scope of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Visibility {
-    /// The tenant's own: a pool is named among its own, and what others hold of those is listed too.
+    /// One tenant. A pool name refers to its own pool, and other tenants' allocations in its pools are listed too.
     Tenant,
-    /// One over all tenants: a pool of that name may be anybody's, and what is held is listed once,
-    /// with its holder's tenant.
+    /// All tenants. A pool name matches in any tenant, and each allocation is listed once, under its holder's tenant.
     All,
 }
 
@@ -46,7 +45,7 @@ impl<T, K> Pager<T, K> {
         }
     }
 
-    /// No further row is to be examined.
+    /// Whether no more rows may be examined.
     pub(crate) fn is_full(&self) -> bool {
         self.items.len() >= self.limit || self.rows >= LIST_ROWS_MAX
     }
@@ -57,18 +56,18 @@ impl<T, K> Pager<T, K> {
         self.items.extend(item);
     }
 
-    /// A list that is part of this one has ended, which is a row too: there may be many empty ones.
+    /// Counts the end of a sublist as a row, since there may be many empty ones.
     pub(crate) fn part_ended(&mut self) {
         self.rows = self.rows.saturating_add(1);
         self.last = None;
     }
 
-    /// The items, and the key of the last row of the part that it broke off in, if it had one there.
+    /// The items, and the last key examined in the interrupted sublist, if any.
     pub(crate) fn broken_off(self) -> (Vec<T>, Option<K>) {
         (self.items, self.last)
     }
 
-    /// `more`: there is at least one row that was not examined.
+    /// Finishes the page. `more` means that at least one row was not examined.
     pub(crate) fn page(self, more: bool) -> Page<T, K> {
         Page {
             items: self.items,
@@ -109,7 +108,7 @@ impl State {
         pager.page(more)
     }
 
-    /// The same of these tenants alone.
+    /// Lists only the given tenants, by name.
     pub fn tenants_among(
         &self,
         among: &BTreeSet<&Name>,
@@ -166,7 +165,7 @@ impl State {
         Ok(pager.page(flow.is_break()))
     }
 
-    /// Adds a tenant's pools after a name; breaks off when the page is full.
+    /// Adds a tenant's pools after a name, until the page is full.
     pub(crate) fn pools_of(
         &self,
         tenant: TenantId,
@@ -238,7 +237,7 @@ impl State {
     /// One claim.
     ///
     /// # Errors
-    /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last holding of that name.
+    /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
     pub fn claim(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         match self.claim_find(tenant, claim) {
@@ -264,7 +263,7 @@ impl State {
         Ok(pager.page(flow.is_break()))
     }
 
-    /// Adds a tenant's claims after a name; breaks off when the page is full.
+    /// Adds a tenant's claims after a name, until the page is full.
     pub(crate) fn claims_of(
         &self,
         tenant: TenantId,

@@ -12,8 +12,8 @@ use crate::types::{
 use super::list::{Pager, Visibility, block_passes, owner_passes, passes};
 
 impl State {
-    /// What is held from a tenant's pools, by name of the pool and address, and then what it holds of
-    /// other tenants' pools, by address.
+    /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
+    /// by address.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -30,7 +30,7 @@ impl State {
         Ok(pager.page(flow.is_break()))
     }
 
-    /// Adds a tenant's allocations after a key; breaks off when the page is full.
+    /// Adds a tenant's allocations after a key, until the page is full.
     pub(crate) fn allocations_of(
         &self,
         tenant: TenantId,
@@ -85,7 +85,7 @@ impl State {
         self.allocations_elsewhere(tenant, sight, None, filter, pager)
     }
 
-    /// Adds what a tenant holds of other tenants' pools, after a block; breaks off when the page is full.
+    /// Adds a tenant's allocations in other tenants' pools after a block, until the page is full.
     fn allocations_elsewhere(
         &self,
         tenant: TenantId,
@@ -116,7 +116,7 @@ impl State {
         ControlFlow::Continue(())
     }
 
-    /// Adds the holds of one pool after a block; breaks off when the page is full.
+    /// Adds one pool's allocations after a block, until the page is full.
     fn allocations_of_pool(
         &self,
         pool: PoolId,
@@ -155,7 +155,7 @@ impl State {
         ControlFlow::Continue(())
     }
 
-    /// The tenant whose object a hold is; what is withheld is the pool's.
+    /// The tenant that owns an allocation. A pool's own reservation belongs to the pool's tenant.
     fn holder_tenant(&self, allocation: &Allocation) -> TenantId {
         match &allocation.holder {
             Holder::Claim(claim) => claim.tenant,
@@ -164,8 +164,8 @@ impl State {
         }
     }
 
-    /// Whether an allocation is one of those that are wanted. Owner and labels are the holder's own
-    /// affair: another tenant finds nothing by them.
+    /// Whether an allocation matches the filter. Owner and labels are private to the holder's tenant, so other tenants
+    /// cannot filter by them.
     fn allocation_passes(
         &self,
         viewer: TenantId,
@@ -198,8 +198,7 @@ impl State {
             && filter.labels.matches(label)
     }
 
-    /// The allocation of exactly that block: where it is held on several levels (a claim of a whole
-    /// child pool), the innermost.
+    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, the innermost.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
@@ -231,7 +230,7 @@ fn allocations_pool_passes(pool: &Pool, filter: &AllocationFilter) -> bool {
         && passes(filter.family, |family| pool.family == family)
 }
 
-/// No block stands after it.
+/// The block that sorts last.
 fn last_of_all() -> Prefix {
     Prefix::single(Address::from([u8::MAX; 16]))
 }

@@ -41,9 +41,8 @@ impl State {
         })
     }
 
-    /// What is held in all tenants' pools, by name of the holder's tenant: first from its own pools, by
-    /// name of the pool and address, then from others' pools, by address. What is withheld stands with
-    /// the pool's tenant.
+    /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
+    /// A pool's own reservations are listed under the pool's tenant.
     pub fn allocations_everywhere(
         &self,
         filter: &AllocationFilter,
@@ -55,8 +54,7 @@ impl State {
         })
     }
 
-    /// Makes a page of tenants' lists. `part` adds one tenant's after a key and breaks off when the page
-    /// is full.
+    /// Builds a page from per-tenant lists. `part` adds one tenant's items after a key, until the page is full.
     fn everywhere<T, K>(
         &self,
         after: Option<&TenantKey<K>>,

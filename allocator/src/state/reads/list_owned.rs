@@ -22,15 +22,14 @@ fn owners(owner: Option<&Owner>, prefix: Option<&Owner>) -> Option<OwnerMatch> {
     }
 }
 
-/// All of them, where they are no more than one call may examine.
+/// Collects the ids, unless they are more than one call may examine.
 fn few(ids: impl Iterator<Item = u32>) -> Option<Vec<u32>> {
     let ids: Vec<u32> = ids.take(LIST_ROWS_MAX.saturating_add(1)).collect();
     (ids.len() <= LIST_ROWS_MAX).then_some(ids)
 }
 
 impl State {
-    /// The claims of the owners that a filter names, by name; `None` where they are many, or where it
-    /// names no owner.
+    /// The claims of the filter's owners, by name; `None` if there are too many or the filter has no owner.
     pub(crate) fn few_owned_claims(
         &self,
         tenant: TenantId,
@@ -43,7 +42,7 @@ impl State {
         Some(ids)
     }
 
-    /// The same for pools.
+    /// The pools of the filter's owners, by name; `None` if there are too many or the filter has no owner.
     pub(crate) fn few_owned_pools(
         &self,
         tenant: TenantId,
@@ -56,8 +55,7 @@ impl State {
         Some(ids)
     }
 
-    /// What a tenant's claims of those owners hold, what is kept for them, or carved for child pools of
-    /// them, after a key.
+    /// Those owners' allocations after a key: of claims, grace periods and child pools.
     pub(crate) fn few_owned_allocations(
         &self,
         tenant: TenantId,
@@ -91,7 +89,7 @@ impl State {
         Some(ids)
     }
 
-    /// Where an allocation stands in the order of the list.
+    /// The pagination key of an allocation.
     pub(crate) fn allocation_key(&self, viewer: TenantId, id: AllocationId) -> AllocationKey {
         let allocation = self.tables.allocation(id);
         let pool = self.tables.pool(allocation.pool);

@@ -8,10 +8,9 @@ use crate::state::find::LIST_ROWS_MAX;
 use crate::types::{LookupView, Name, Prefix, Rejection};
 
 impl State {
-    /// Who has that address or block: the pools around it, the root first, and what the innermost of
-    /// them holds there. For exactly a child pool's own block, which the child itself does not hold as
-    /// a whole, that is the child. Where no pool of the space contains it, it is at most held in part:
-    /// by what the first 2,000 root blocks inside it hold.
+    /// Looks up an address or block: the pools that contain it, root first, and its allocation in the innermost pool. A
+    /// child pool's own block yields that child, unless one allocation covers all of it. If no pool contains the block,
+    /// the first 2,000 root CIDRs inside it determine whether it is partly allocated.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -45,8 +44,8 @@ impl State {
         })
     }
 
-    /// Something inside a block is held from the innermost of the pools that contain it, or, where
-    /// none does, from a root inside it; or the tenant holds something there of other tenants' pools.
+    /// Whether anything inside the block is allocated: in the innermost enclosing pool, in a root inside the block if
+    /// there is no such pool, or to this tenant in another tenant's pool.
     fn held_inside(&self, tenant: TenantId, space: &Name, pools: &[PoolId], block: Prefix) -> bool {
         let holds = |pool: PoolId, block: Prefix| {
             let trie = self.pool_index(pool).trie(block);

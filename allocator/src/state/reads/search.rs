@@ -17,7 +17,7 @@ impl Seen<'_> {
         self.name
     }
 
-    /// Whether some text of it passes a test: its name, owner, description, and what its labels and annotations say.
+    /// Whether the test matches its name, owner, description, labels or annotations.
     pub fn any_text(&self, test: &mut impl FnMut(&str) -> bool) -> bool {
         if test(self.name.as_str()) || self.owner.is_some_and(&mut *test) || test(self.description)
         {
@@ -36,7 +36,7 @@ impl Seen<'_> {
         }
     }
 
-    /// Whether some block of it passes a test.
+    /// Whether the test matches any of its blocks.
     pub fn any_block(&self, test: &mut impl FnMut(Prefix) -> bool) -> bool {
         self.first.is_some_and(&mut *test) || self.others.iter().any(|block| test(block.cidr))
     }
@@ -54,8 +54,8 @@ const TENANTS: u8 = 0;
 const POOLS: u8 = 1;
 const CLAIMS: u8 = 2;
 
-/// What a search looks through: the objects of a tenant, or of all, as they were at one moment. As long as it lives, the
-/// state copies each page of theirs before its first change.
+/// A copy-on-write snapshot of the objects to search, of one tenant or all. While it exists, the state copies each of
+/// its pages before changing it.
 #[derive(Debug, Clone)]
 pub struct Searched {
     tenant: Option<TenantId>,
@@ -65,7 +65,7 @@ pub struct Searched {
 }
 
 impl State {
-    /// What there is to be searched. A tenant itself is found only among all.
+    /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -78,7 +78,7 @@ impl State {
         })
     }
 
-    /// What stands at a place by now, if it is that tenant's and matches.
+    /// The object that is currently at a cursor, if it belongs to that tenant and matches.
     pub fn found(
         &self,
         tenant: Option<&Name>,
@@ -112,7 +112,7 @@ impl State {
 }
 
 impl Searched {
-    /// Shows the next `examined` records from a place on, and says where it goes on, if it does.
+    /// Visits the next `examined` records from a cursor, and returns the cursor to continue from, if any.
     pub fn look(
         &self,
         from: SearchCursor,
@@ -179,7 +179,7 @@ fn seen_pool(pool: Option<&Pool>, of: Option<TenantId>) -> Option<Seen<'_>> {
     })
 }
 
-/// What is kept for somebody who left is nobody's.
+/// The allocation's active claim; `None` for a block in its grace period.
 fn claim_of(allocation: &Allocation, of: Option<TenantId>) -> Option<&Claim> {
     let claim = allocation.claim().filter(|_| allocation.kept().is_none())?;
     of.is_none_or(|tenant| tenant == claim.tenant)
@@ -198,7 +198,7 @@ fn seen_claim(claim: &Claim, block: Prefix) -> Seen<'_> {
     }
 }
 
-/// Where a search goes on: the records are looked through in the order of their places, which do not change.
+/// The position of a search. Records are scanned in order of their ids, which do not change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchCursor {
     /// Tenants, pools or claims, in this order.
@@ -207,7 +207,7 @@ pub struct SearchCursor {
     pub index: u32,
 }
 
-/// Something that was found.
+/// A search result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
     /// A tenant.
@@ -218,13 +218,13 @@ pub enum Found {
     Claim(Box<ClaimView>),
 }
 
-/// The labels of an object, as it keeps them.
+/// An object's labels in their stored form.
 pub(crate) enum LabelsSeen<'a> {
     Plain([&'a Labels; 2]),
     Packed(Option<[&'a PackedLabels; 2]>),
 }
 
-/// An object that a search looks at.
+/// An object that a search examines.
 pub struct Seen<'a> {
     pub(crate) name: &'a Name,
     pub(crate) owner: Option<&'a str>,

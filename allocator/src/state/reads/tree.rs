@@ -7,12 +7,12 @@ use crate::state::State;
 use crate::state::views::{capacity, utilization_e4};
 use crate::types::{Name, Rejection, TreeNode, count};
 
-/// Most pools of a tree.
+/// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
 
 impl State {
-    /// A pool with its descendants, at most 1,000 pools: where there are more, those nearer to the
-    /// root come first, and `children_total` tells how many each has.
+    /// A pool with its descendants, truncated to the 1,000 pools nearest to the root. `children_total` has each pool's
+    /// full count.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].

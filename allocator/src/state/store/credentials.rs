@@ -32,7 +32,7 @@ impl State {
         self.note(Undo::CredentialRemoved(id, credential));
     }
 
-    /// Puts a pass in its place that differs only in when it was used.
+    /// Replaces a credential with one that differs only in its time of last use.
     pub(crate) fn credential_replace(&mut self, id: CredentialId, credential: Credential) {
         self.digest_add(table::PASSES, u64::from(id), &credential);
         let before = self.tables.credentials.replace(id, credential, self.epoch);

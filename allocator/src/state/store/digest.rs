@@ -16,7 +16,7 @@ impl State {
             .wrapping_add(Digester::default().record(table::META, 0, &meta))
     }
 
-    /// The counters, with the bounds of the rings as they are now.
+    /// The metadata record, with the current bounds of the history's rings.
     pub(super) fn meta_now(&self) -> Meta {
         Meta {
             events: (self.tables.events.first(), self.tables.events.end()),

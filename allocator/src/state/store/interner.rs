@@ -9,12 +9,12 @@ use crate::record::TextId;
 
 use super::tables::Tables;
 
-/// How often each text is referred to, and where it is.
+/// The ids and reference counts of the interned strings.
 #[derive(Debug, Default)]
 pub(crate) struct TextIndex {
-    /// By place of the text.
+    /// Reference counts by id.
     references: Vec<u32>,
-    /// How many of those are of the past and mean a tenant.
+    /// How many of those references are from history records that use the string as a tenant name.
     past_tenants: Vec<u32>,
     order: OrderedIndex,
 }
@@ -28,7 +28,7 @@ impl TextIndex {
         )
     }
 
-    /// Indexes a text that is about to be put at a place.
+    /// Indexes a string that is about to be stored under an id.
     pub(crate) fn add(&mut self, tables: &Tables, place: u32, text: &Arc<str>) {
         let added = self
             .order
@@ -36,18 +36,18 @@ impl TextIndex {
         assert!(added, "a text is interned once");
     }
 
-    /// Takes a text out of the index; nothing refers to it any more.
+    /// Removes an unreferenced string from the index.
     pub(crate) fn remove(&mut self, place: u32, text: &Arc<str>) {
         let removed = self.order.remove(Key::text(0, text), place);
         assert!(removed, "an interned text is indexed");
     }
 
-    /// One more refers to it.
+    /// Increments a string's reference count.
     pub(crate) fn refer(&mut self, id: TextId) {
         add(&mut self.references, id);
     }
 
-    /// An event or ended holding means a tenant by it, apart from referring to it.
+    /// Counts a history record that uses the string as a tenant name, in addition to its reference.
     pub(crate) fn past_tenant_add(&mut self, id: TextId) {
         add(&mut self.past_tenants, id);
     }
@@ -56,12 +56,12 @@ impl TextIndex {
         subtract(&mut self.past_tenants, id);
     }
 
-    /// How many events and ended holdings mean a tenant by it.
+    /// The number of history records that use the string as a tenant name.
     pub(crate) fn past_tenants(&self, id: TextId) -> u32 {
         of_place(&self.past_tenants, id)
     }
 
-    /// One less refers to it; tells whether none is left.
+    /// Decrements a string's reference count, and returns whether it reached zero.
     pub(crate) fn release(&mut self, id: TextId) -> bool {
         subtract(&mut self.references, id)
     }
@@ -85,7 +85,7 @@ fn add(counts: &mut Vec<u32>, id: TextId) {
     }
 }
 
-/// Tells whether none is left.
+/// Decrements a count, and returns whether it reached zero.
 fn subtract(counts: &mut [u32], id: TextId) -> bool {
     let count = place_of(id).and_then(|place| counts.get_mut(place));
     count.is_some_and(|count| {

@@ -11,14 +11,14 @@ use crate::record::{
 use crate::state::State;
 use crate::types::{EventKind, Swept};
 
-/// Who asked for a change.
+/// Who requested a change.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Actor<'a> {
     pub(crate) actor: &'a str,
     pub(crate) source: &'a str,
 }
 
-/// What an event tells, apart from when and by whom.
+/// The contents of an event, without its time and actor.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Happened {
     pub(crate) kind: EventKind,
@@ -31,7 +31,7 @@ pub(crate) struct Happened {
 }
 
 impl Happened {
-    /// To a tenant, or to a pool of it.
+    /// An event for a tenant or one of its pools.
     pub(crate) fn of(kind: EventKind, tenant: TextId, pool: TextId) -> Self {
         Self {
             kind,
@@ -44,7 +44,7 @@ impl Happened {
     }
 }
 
-/// How to take one write back.
+/// How to undo one write.
 #[derive(Debug)]
 pub(crate) enum Undo {
     TenantInserted(TenantId),
@@ -66,7 +66,7 @@ pub(crate) enum Undo {
     EndedPushed,
 }
 
-/// A moment to which the state can go back while its journal is kept.
+/// A point to which the state can be rolled back.
 #[derive(Debug)]
 pub(crate) struct Savepoint {
     digest: u128,
@@ -74,11 +74,11 @@ pub(crate) struct Savepoint {
     revision_open: bool,
     ordinal: u32,
     swept: Swept,
-    /// The journal of an attempt around this one, and how long it was.
+    /// The journal's length, if this savepoint is nested in another.
     outer: Option<usize>,
 }
 
-/// How to take one write back.
+/// How to undo one write of a scope or suspect.
 #[derive(Debug)]
 pub(crate) enum SuspectUndo {
     ScopeInserted(ScopeId),
@@ -95,7 +95,7 @@ impl State {
         }
     }
 
-    /// From here on writes can be taken back.
+    /// Opens a savepoint: later writes can be rolled back.
     pub(crate) fn savepoint(&mut self) -> Savepoint {
         let outer = self.attempting.then_some(self.journal.len());
         let savepoint = Savepoint {
@@ -110,7 +110,7 @@ impl State {
         savepoint
     }
 
-    /// Keeps what was written since; an attempt around this one can still take it back.
+    /// Keeps the writes since the savepoint. An enclosing savepoint can still roll them back.
     pub(crate) fn savepoint_keep(&mut self, savepoint: &Savepoint) {
         self.attempting = savepoint.outer.is_some();
         if !self.attempting {
@@ -118,7 +118,7 @@ impl State {
         }
     }
 
-    /// Takes back what was written since, the last first.
+    /// Rolls back the writes since the savepoint, in reverse order.
     pub(crate) fn savepoint_restore(&mut self, savepoint: &Savepoint) {
         self.attempting = false;
         let mut journal = take(&mut self.journal);
@@ -140,7 +140,7 @@ impl State {
         );
     }
 
-    /// No attempt is under way here, so that nothing is noted.
+    /// Undoes one write. Journaling is off here, so this is not recorded.
     fn undo(&mut self, undo: Undo) {
         match undo {
             Undo::TenantInserted(id) => self.tenant_remove(id),

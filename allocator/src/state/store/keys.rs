@@ -6,12 +6,12 @@ use crate::record::{
 };
 use crate::types::SuspectHolder;
 
-/// Bits of the number of a release in a key, below the length of the block.
+/// The bits for a release's serial number in a key, below the prefix length.
 pub(super) const SERIAL_BITS: u32 = 56;
 const SERIAL_MASK: u64 = (1 << SERIAL_BITS) - 1;
 
-/// For whom a block is kept: an owner, or where there is none a claim's name. An owner and a claim of
-/// one name are two holders.
+/// The holder that a grace period is for: the owner or, if there is none, the claim's name. An owner and a claim with
+/// the same name are different holders.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Holding<'a> {
     pub(crate) tenant: TenantId,
@@ -62,12 +62,12 @@ pub(super) fn claim_key_of(allocation: &Allocation) -> Key<'_> {
     )
 }
 
-/// The later a release, the smaller.
+/// Inverts a serial number, so that later releases sort first.
 fn lateness(serial: u64) -> u64 {
     SERIAL_MASK.saturating_sub(serial)
 }
 
-/// The key of a kept block by its holder.
+/// The key of a block in a grace period, by its holder.
 pub(crate) fn kept_key(allocation: &Allocation) -> Key<'_> {
     let claim = allocation.claim().expect("only a claim's block is kept");
     let serial = allocation.kept().map_or(0, |kept| kept.serial);
@@ -75,7 +75,7 @@ pub(crate) fn kept_key(allocation: &Allocation) -> Key<'_> {
     Holding::of(allocation.pool, claim).key(length | lateness(serial))
 }
 
-/// The key of a kept block by the name of its claim.
+/// The key of a block in a grace period, by its claim's name.
 pub(crate) fn kept_name_key(allocation: &Allocation) -> Key<'_> {
     let claim = allocation.claim().expect("only a claim's block is kept");
     Key {
@@ -84,7 +84,7 @@ pub(crate) fn kept_name_key(allocation: &Allocation) -> Key<'_> {
     }
 }
 
-/// The key of a hold by when something is to be done about it.
+/// The key of an allocation by its next deadline.
 pub(crate) fn due_key(id: AllocationId, allocation: &Allocation) -> Key<'static> {
     Key {
         // Above 0, so that what is due at the very beginning comes after the lowest key as well.
@@ -93,7 +93,7 @@ pub(crate) fn due_key(id: AllocationId, allocation: &Allocation) -> Key<'static>
     }
 }
 
-/// The key of a hold by pool and when it ends.
+/// The key of an allocation by pool and end time.
 pub(crate) fn end_key(id: AllocationId, allocation: &Allocation) -> Key<'static> {
     let end_ms = allocation.end_ms().unwrap_or(u64::MAX);
     Key {

@@ -30,7 +30,7 @@ use interner::id_of;
 pub(super) use journal::{Actor, Happened, Undo};
 
 impl State {
-    /// The revision of the change at hand: the first change of a command opens it.
+    /// The current command's revision, which its first write creates.
     pub(crate) fn revision_open(&mut self) -> u64 {
         if !self.revision_open {
             self.revision_open = true;
@@ -44,7 +44,7 @@ impl State {
         self.meta.revision
     }
 
-    /// A generation that was never given.
+    /// Issues a new generation.
     pub(crate) fn generation_next(&mut self) -> u64 {
         self.meta.generation = self.meta.generation.saturating_add(1);
         assert!(
@@ -106,7 +106,7 @@ impl State {
         self.text_release(text);
     }
 
-    /// Puts an edited pool in its place: of the same tenant and name.
+    /// Replaces a pool with its edited version, which has the same tenant and name.
     pub(crate) fn pool_replace(&mut self, id: PoolId, pool: Pool) {
         let content = self.tables.contents.get(id);
         let step = (
@@ -122,7 +122,7 @@ impl State {
         self.note(Undo::PoolReplaced(id, before));
     }
 
-    /// Puts an edited tenant in its place: of the same name.
+    /// Replaces a tenant with its edited version, which has the same name.
     pub(crate) fn tenant_replace(&mut self, id: TenantId, tenant: Tenant) {
         self.digest_add(table::TENANTS, u64::from(id), &tenant);
         let before = self.tables.tenants.replace(id, tenant, self.epoch);
@@ -130,12 +130,12 @@ impl State {
         self.note(Undo::TenantReplaced(id, before));
     }
 
-    /// What the pool holds has changed at the revision at hand.
+    /// Records that the pool's allocations changed at the current revision.
     pub(crate) fn content_touch(&mut self, pool: PoolId) {
         self.content_change(pool, None);
     }
 
-    /// The same: a block was handed out that the pool's strategy chose.
+    /// Like `content_touch`, for a block that the pool's strategy chose.
     pub(crate) fn content_hand_out(&mut self, pool: PoolId, block: Prefix) {
         self.content_change(pool, Some(block));
     }
@@ -232,7 +232,7 @@ impl State {
         }
     }
 
-    /// Puts the next state of a claim's hold in its place; block and pool stay what they are.
+    /// Replaces a claim's allocation with its next state. The block and pool must not change.
     pub(crate) fn allocation_replace(&mut self, id: AllocationId, allocation: Allocation) {
         let before = self.tables.allocation(id);
         let same = (before.block, before.pool) == (allocation.block, allocation.pool);
@@ -277,7 +277,7 @@ impl State {
         self.note(Undo::TextRemoved(place, text));
     }
 
-    /// Appends an event of the revision at hand.
+    /// Appends an event at the current revision.
     pub(crate) fn event_push(&mut self, who: Actor<'_>, happened: Happened) {
         let actor = self.text_intern(who.actor);
         let source = self.text_intern(who.source);
@@ -306,7 +306,7 @@ impl State {
         self.note(Undo::EventPushed);
     }
 
-    /// What happened to a claim's hold; whether a holding is gone with it.
+    /// The event contents for a claim's allocation. `ends` says whether the event removes an allocation.
     pub(crate) fn happened(&self, kind: EventKind, id: AllocationId, ends: bool) -> Happened {
         let allocation = self.tables.allocation(id);
         let claim = allocation.claim().expect("a claim's hold has a life");
@@ -319,7 +319,7 @@ impl State {
         }
     }
 
-    /// What the history counts against the bound on bytes.
+    /// The size that the history counts against its byte limit.
     pub(crate) fn events_bytes(&self) -> u64 {
         if self.follows(Rule::HistoryCountsMemory) {
             return self.memory.history_bytes;
@@ -335,7 +335,7 @@ impl State {
         self.meta.bounds.bytes.min(room)
     }
 
-    /// Drops the oldest event if it has passed a bound.
+    /// Drops the oldest event if it exceeds a retention limit.
     fn event_drop_due(&mut self) -> Option<Event> {
         let ring = &self.tables.events;
         let (number, count, bounds) = (ring.first(), ring.len(), &self.meta.bounds);
@@ -358,13 +358,13 @@ impl State {
         }
     }
 
-    /// The text of the routing domain of a pool, for a record that is about to refer to it.
+    /// Interns a pool's routing domain, for a record that is about to refer to it.
     pub(crate) fn space_text(&mut self, pool: PoolId) -> TextId {
         let space = self.tables.pool(pool).space.clone();
         self.text_intern(space.as_str())
     }
 
-    /// Appends the record of a holding that ends.
+    /// Appends the history record of an ended allocation.
     pub(crate) fn ended_push(&mut self, ended: Ended) {
         for text in ended.texts() {
             self.texts.refer(text);
@@ -377,7 +377,7 @@ impl State {
         self.note(Undo::EndedPushed);
     }
 
-    /// Drops the oldest record of an ended holding.
+    /// Drops the oldest history record of an ended allocation.
     pub(crate) fn ended_drop(&mut self) {
         let number = self.tables.ended.first();
         if let Some(ended) = self.tables.ended.pop_oldest(self.epoch) {
@@ -394,7 +394,7 @@ impl State {
         }
     }
 
-    /// An answer at the present revision.
+    /// A result at the current revision.
     pub(crate) fn answer(&self, result: Result<Outcome, Rejection>) -> Answer {
         Answer {
             revision: self.meta.revision,
@@ -411,8 +411,8 @@ impl State {
         self.index.pool(id).expect("each pool is indexed")
     }
 
-    /// Drops events that have passed a bound, the oldest first and at most so many, and with each that
-    /// ended a holding the record of it.
+    /// Drops up to `most` events that exceed a retention limit, oldest first, with the history records of the
+    /// allocations that they ended.
     pub(crate) fn events_drop(&mut self, most: u64) {
         for _ in 0..most {
             let Some(event) = self.event_drop_due() else {

@@ -18,8 +18,8 @@ use super::memory::MemoryCounts;
 use super::tables::{Contradiction, Tables};
 
 impl State {
-    /// Holds the state fast as it is, between two entries. Takes microseconds whatever its size; what
-    /// changes afterwards is copied page by page as long as the cut lives.
+    /// Takes a snapshot between two entries, in microseconds at any size. While the snapshot exists, pages are copied
+    /// before they change.
     pub fn snapshot(&mut self) -> Snapshot {
         let snapshot = self.as_it_is();
         self.epoch = self.epoch.saturating_add(1);
@@ -44,11 +44,10 @@ impl State {
         }
     }
 
-    /// The state that the pages of one cut make, in any order. Everything that is not written is
-    /// built again, and the digest is compared.
+    /// Builds a state from the pages of one snapshot, in any order. Rebuilds the indexes and verifies the digest.
     ///
     /// # Errors
-    /// [`LoadError`]: a page is missing, twice there or damaged.
+    /// [`LoadError`]: a page is missing, duplicated or corrupt.
     pub fn from_pages(pages: impl IntoIterator<Item = (PageKey, Page)>) -> Result<Self, LoadError> {
         let mut state = Self::new();
         let mut counters = None;
@@ -142,14 +141,14 @@ impl State {
             .ok_or_else(|| broken("ended holdings"))
     }
 
-    /// Builds all that follows from the records; what they contradict is told.
+    /// Builds all derived data from the records, and reports any contradiction between them.
     fn index_build(&mut self) -> Result<(), Contradiction> {
         index_present(&self.tables, &mut self.index)?;
         index_past(&self.tables, &mut self.texts, &mut self.index.ended)
     }
 }
 
-/// Indexes what is there now.
+/// Indexes the current objects.
 fn index_present(tables: &Tables, index: &mut Index) -> Result<(), Contradiction> {
     for (id, tenant) in tables.tenants.iter() {
         index.tenant_add(tables, id, tenant)?;
@@ -198,7 +197,7 @@ fn index_present(tables: &Tables, index: &mut Index) -> Result<(), Contradiction
     Ok(())
 }
 
-/// Indexes the texts, what refers to them, and what has ended.
+/// Indexes the interned strings, their references, and the ended allocations.
 pub(crate) fn index_past(
     tables: &Tables,
     texts: &mut TextIndex,
@@ -247,7 +246,7 @@ pub(crate) fn index_past(
     Ok(())
 }
 
-/// The leaf itself; a page that was just decoded is nobody else's.
+/// Marks a leaf as loaded. A page that was just decoded is not shared, so this does not copy it.
 fn owned<T: Clone, const N: usize>(mut leaf: Arc<Leaf<T, N>>) -> Arc<Leaf<T, N>> {
     Arc::make_mut(&mut leaf).loaded();
     leaf

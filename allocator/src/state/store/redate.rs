@@ -12,7 +12,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Gives the right date to times in records, after the events have got theirs.
+/// Corrects the timestamps in records, after the events have been corrected.
 struct Dates<'a> {
     state: &'a State,
     correction: &'a Correction,
@@ -83,7 +83,7 @@ impl State {
 }
 
 impl Dates<'_> {
-    /// The right value of a time that was taken from the state's clock at a revision.
+    /// The corrected value of a time that was read from the state's clock at a revision.
     fn at(&self, at_ms: u64, revision: Option<u64>) -> u64 {
         let ring = &self.state.tables.events;
         let oldest_ms = ring.get(ring.first()).map(|event| event.at_ms);
@@ -102,7 +102,7 @@ impl Dates<'_> {
         event.map_or(shifted.min(oldest_ms), |event| event.at_ms)
     }
 
-    /// The same for the time at which an allocation began.
+    /// The corrected start time of an allocation.
     fn began(&self, at_ms: u64, generation: u64) -> u64 {
         let anchor = self.correction.anchor;
         if anchor.is_some_and(|anchor| at_ms <= anchor.wall_ms) {
@@ -111,7 +111,7 @@ impl Dates<'_> {
         self.at(at_ms, Some(self.state.began(generation).unwrap_or(0)))
     }
 
-    /// The same for a time that a host's own clock gave, which is only known to be wrong if it is in the future.
+    /// The corrected value of a time from a host's own clock, which is known to be wrong only if it is in the future.
     fn of_a_host(&self, at_ms: u64) -> u64 {
         if at_ms > self.correction.at.wall_ms {
             self.at(at_ms, None)

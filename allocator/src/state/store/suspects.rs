@@ -34,7 +34,7 @@ impl State {
         scope
     }
 
-    /// Notes that a scope was named. Its id stays.
+    /// Records a call for a scope, which keeps its id.
     pub(crate) fn scope_seen(&mut self, id: ScopeId, epoch: u64) {
         let scope = self.scope_remove(id);
         let seen = ScopeRecord {
@@ -70,7 +70,7 @@ impl State {
         self.note(Undo::Suspects(SuspectUndo::Removed(id, suspect)));
     }
 
-    /// Puts the next state of a suspect in its place: of the same scope and holder.
+    /// Replaces a suspect with its next state, which has the same scope and holder.
     pub(crate) fn suspect_replace(&mut self, id: SuspectId, suspect: Suspect) {
         let same = {
             let before = self.tables.suspect(id);
@@ -83,7 +83,7 @@ impl State {
         self.note(Undo::Suspects(SuspectUndo::Replaced(id, before)));
     }
 
-    /// No attempt is under way here, so that nothing is noted.
+    /// Undoes one write. Journaling is off here, so this is not recorded.
     pub(crate) fn suspects_undo(&mut self, undo: SuspectUndo) {
         match undo {
             SuspectUndo::ScopeInserted(id) => {
@@ -96,7 +96,7 @@ impl State {
         }
     }
 
-    /// Forgets a scope with its suspects.
+    /// Removes a scope with its suspects.
     pub(crate) fn scope_forget(&mut self, id: ScopeId) {
         let index = &self.index.suspects;
         let suspects: Vec<SuspectId> = index.suspects_of(&self.tables, id).collect();
@@ -106,7 +106,7 @@ impl State {
         self.scope_remove(id);
     }
 
-    /// Forgets the scopes of a tenant that goes.
+    /// Removes the scopes of a tenant that is being deleted.
     pub(crate) fn scopes_forget(&mut self, tenant: TenantId) {
         let index = &self.index.suspects;
         let scopes: Vec<ScopeId> = index.scopes_of(&self.tables, tenant).collect();

@@ -15,7 +15,7 @@ use super::keys::{
     tenant_key,
 };
 
-/// See the module.
+/// The tables of records.
 #[derive(Debug, Default)]
 pub(crate) struct Tables {
     pub(crate) tenants: Slab<Tenant, { size::TENANTS }>,
@@ -31,7 +31,7 @@ pub(crate) struct Tables {
     pub(crate) credentials: Slab<Credential, { size::PASSES }>,
 }
 
-/// How an index gets at the keys of its records.
+/// Defines the functions with which indexes read their records' keys.
 macro_rules! keys {
     ($($keys:ident: $key:ident($record:ident)),* $(,)?) => {
         $(pub(crate) fn $keys<'t>(&'t self) -> impl Fn(u32) -> Key<'t> {

@@ -11,7 +11,7 @@ use crate::types::Phase;
 use super::{VerifyFailure, check, verify_index};
 
 impl State {
-    /// Invariant 13, and 7 for the indexes of kept blocks and of what is due.
+    /// Invariant 13, and 7 for the indexes of grace periods and deadlines.
     pub(crate) fn verify_lifecycle(&self) -> Result<(), VerifyFailure> {
         let (lifecycle, tables) = (&self.index.lifecycle, &self.tables);
         for (_, allocation) in tables.allocations.iter() {

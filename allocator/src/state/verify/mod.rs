@@ -24,7 +24,7 @@ use crate::types::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, count,
 
 use super::State;
 
-/// An invariant that does not hold.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyFailure {
     /// Its number in the list at the top of the module [`crate::state`].
@@ -60,12 +60,12 @@ pub(crate) fn check(
     }
 }
 
-/// The holds of each pool.
+/// The allocations of each pool.
 pub(crate) type AllocationsByPool<'a> = BTreeMap<PoolId, Vec<(AllocationId, &'a Allocation)>>;
 
 impl State {
-    /// Recomputes everything from the records and compares. Costs far more than any command: for
-    /// tests, and for a state made of a cut.
+    /// Recomputes all derived data from the records and compares it. This costs far more than any command, so use it
+    /// only in tests or on a state built from a snapshot.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -94,7 +94,7 @@ impl State {
         })
     }
 
-    /// The audit of a cut, and that its pages make the same state.
+    /// Checks that a snapshot's pages load into the same state, and verifies that state.
     ///
     /// # Errors
     /// The first invariant that does not hold.
@@ -110,7 +110,7 @@ impl State {
         loaded.verify()
     }
 
-    /// Invariants 1, 5 and 8. The holds of each pool, by address.
+    /// Invariants 1, 5 and 8. Returns the allocations of each pool, by address.
     fn verify_allocations(&self) -> Result<AllocationsByPool<'_>, VerifyFailure> {
         let mut pools = AllocationsByPool::new();
         let mut generations = BTreeSet::new();
@@ -315,7 +315,7 @@ impl State {
         Ok(())
     }
 
-    /// Invariant 7: as many entries as records, in order, each leading to a record of its own.
+    /// Invariant 7: each index is sorted and has exactly one entry per record.
     fn verify_indexes(&self) -> Result<(), VerifyFailure> {
         let (index, tables) = (&self.index, &self.tables);
         let of_claims = tables
@@ -380,7 +380,7 @@ impl State {
         })
     }
 
-    /// Invariant 10, and 7 for what has ended.
+    /// Invariant 10, and 7 for ended allocations.
     fn verify_texts(&self) -> Result<(), VerifyFailure> {
         let (mut texts, mut ended) = (TextIndex::default(), EndedIndex::default());
         index_past(&self.tables, &mut texts, &mut ended).map_err(|what| VerifyFailure {
@@ -404,7 +404,7 @@ impl State {
     }
 }
 
-/// The entries of an index are in order and lead to these records.
+/// Checks that an index is sorted and refers to exactly these records.
 pub(crate) fn verify_index<'a>(
     name: &str,
     index: &OrderedIndex,

@@ -77,7 +77,7 @@ impl State {
         Ok(())
     }
 
-    /// Invariant 7, for what tenants hold of other tenants' pools, and for selectors.
+    /// Invariant 7 for the indexes of cross-tenant allocations and of selectors.
     pub(crate) fn verify_pool_indexes(&self) -> Result<(), VerifyFailure> {
         let mut foreign = CrossTenantIndex::default();
         for (id, allocation) in self.tables.allocations.iter() {

@@ -32,79 +32,79 @@ pub(super) use plan::Plan;
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
-    /// `kill -9` of a node
+    /// Kill one node with SIGKILL
     KillOne,
-    /// `kill -9` of the leader
+    /// Kill the leader with SIGKILL
     KillLeader,
-    /// `kill -9` of so many that the others are no majority
+    /// Kill enough nodes to lose the quorum
     KillQuorum,
-    /// `kill -9` of all nodes
+    /// Kill all nodes
     KillAll,
-    /// A node is stopped in its tracks, and goes on later
+    /// Suspend one node, and resume it later
     PauseOne,
-    /// The leader is stopped in its tracks, and goes on later
+    /// Suspend the leader, and resume it later
     PauseLeader,
-    /// A node is cut off from the others, or from everybody
+    /// Isolate one node from its peers, and sometimes from clients too
     IsolateOne,
-    /// The leader is cut off from the others, or from everybody
+    /// Isolate the leader from its peers, and sometimes from clients too
     IsolateLeader,
-    /// The nodes fall into a majority and a minority
+    /// Partition the nodes into a majority and a minority
     Split,
-    /// A node hears nothing, and is heard
+    /// Drop one node's incoming traffic
     OneWayIn,
-    /// A node is not heard, and hears
+    /// Drop one node's outgoing traffic
     OneWayOut,
-    /// Everybody sees a majority, and not everybody the same one
+    /// Partition the nodes into overlapping majorities
     Bridge,
-    /// What peers send each other takes its time
+    /// Delay the traffic between nodes
     SlowNetwork,
-    /// What goes one way between peers stops for seconds
+    /// Stall one direction of the traffic between nodes for seconds
     StalledNetwork,
-    /// Connections between peers are closed again and again
+    /// Repeatedly close the connections between nodes
     ClosedConnections,
-    /// A file system has no room left
+    /// Fill one node's file system
     FullDisk,
-    /// Each sync of a node fails
+    /// Make every sync of one node fail
     FailingFsync,
-    /// Each sync of a node takes up to 3 s
+    /// Delay every sync of one node by up to 3 s
     SlowFsync,
-    /// A disk loses its power
+    /// Cut the power to one node's disk
     PowerLossOne,
-    /// All disks lose their power at one instant
+    /// Cut the power to all disks at once
     PowerLossAll,
-    /// A wall clock is set years ahead, for seconds
+    /// Set a wall clock years ahead for some seconds
     ClockForward,
-    /// A wall clock is set years back, for seconds
+    /// Set a wall clock years back for some seconds
     ClockBack,
-    /// Wall clocks step by years every second
+    /// Make wall clocks jump by years every second
     ClockSteps,
-    /// Each node is stopped in good order and started again, one after the other
+    /// Restart each node gracefully, one at a time
     RollingRestart,
-    /// A node is away until the others have purged what it lacks
+    /// Keep one node down until it needs a snapshot to catch up
     LongAbsence,
 }
 
 impl Kind {
-    /// As on the command line and in the history.
+    /// The fault's name on the command line and in the history.
     pub fn name(self) -> String {
         let value = self.to_possible_value();
         value.map_or_else(String::new, |value| value.get_name().to_owned())
     }
 }
 
-/// For service to come back after a fault.
+/// The deadline for service to resume after a fault.
 const SERVED_WITHIN: Duration = Duration::from_secs(20);
-/// Between two looks whether it has.
+/// The polling interval while waiting for that.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Where faults happen.
+/// The cluster and environment into which faults are injected.
 pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) leaders: Leaders,
     pub(super) proxy: Proxy,
     pub(super) recorder: RunRecorder,
     pub(super) random: StdRng,
-    /// What is broken now.
+    /// The active fault.
     broken: Option<Broken>,
 }
 
@@ -131,10 +131,10 @@ impl Scene {
         }
     }
 
-    /// One fault, from its beginning until all nodes are ready and somebody is served again.
+    /// Runs one fault, and waits until all nodes are ready and a write succeeds.
     ///
     /// # Errors
-    /// The fault could not be done, or a node did not come back.
+    /// The fault could not be injected, or a node did not recover.
     pub(super) async fn strike(&mut self, kind: Kind) -> Result<()> {
         // Whoever is killed next must not have ended before.
         self.cluster.raise("while nothing was broken").await?;
@@ -178,7 +178,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Ends whatever is broken, for the end of the run.
+    /// Removes all faults at the end of the run.
     pub(super) async fn heal(&mut self) -> Result<()> {
         self.proxy.clear();
         self.cluster.heal().await?;
@@ -186,7 +186,7 @@ impl Scene {
         Ok(())
     }
 
-    /// A fault has begun; `how` says more of it to people.
+    /// Records the start of a fault. `how` adds detail for the log.
     fn begins(&mut self, kind: Kind, nodes: &[u64], how: &str) {
         self.recorder.note(What::Fault {
             kind: kind.name(),
@@ -201,7 +201,7 @@ impl Scene {
         });
     }
 
-    /// The fault is over, if there is one.
+    /// Records the end of the active fault, if any.
     fn ends(&mut self) {
         if let Some(Broken { kind, nodes }) = self.broken.take() {
             self.recorder.note(What::Fault {
@@ -212,7 +212,7 @@ impl Scene {
         }
     }
 
-    /// Waits until a write is acknowledged that is asked for from now on.
+    /// Waits until a write that is sent from now on is acknowledged.
     async fn served_again(&self) {
         let since = self.recorder.now_us();
         if let Some(served) = self.served(since).await {
@@ -243,12 +243,12 @@ impl Scene {
         None
     }
 
-    /// Keeps things as they are for a while, drawn between two bounds in milliseconds.
+    /// Waits for a random number of milliseconds in the range.
     async fn hold(&mut self, ms: std::ops::Range<u64>) {
         sleep(Duration::from_millis(self.random.random_range(ms))).await;
     }
 
-    /// So many nodes, drawn.
+    /// Chooses `count` random nodes.
     fn some(&mut self, count: usize) -> Vec<u64> {
         let mut ids = self.cluster.ids();
         ids.shuffle(&mut self.random);
@@ -265,7 +265,7 @@ impl Scene {
         Ok(leader)
     }
 
-    /// The leader every other time, else any node: what it does to the leader differs.
+    /// Chooses the leader half of the time, since faults affect it differently, and otherwise any node.
     async fn one_or_the_leader(&mut self) -> Result<u64> {
         if self.random.random_bool(0.5) {
             self.leader().await
@@ -280,7 +280,7 @@ impl Scene {
         ids
     }
 
-    /// Waits for a node that must end by itself, with the exit code for a failure; whether it did.
+    /// Waits for a node to exit with the failure status, and returns whether it did.
     async fn ends_itself(&mut self, id: u64, within: Duration) -> Result<bool> {
         ensure!(self.cluster.node(id).is_started(), "node {id} is started");
         let node = self.cluster.node_mut(id);

@@ -5,23 +5,23 @@ use serde_json::Value;
 
 use crate::history::{Op, Reply};
 
-/// The header with the revision of the state that an answer shows.
+/// The header with the revision of the state that a response reflects.
 const REVISION: &str = "ipam-revision";
 
-/// What an answer means.
+/// The classification of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Meaning {
     /// The state machine answered.
     Ok(Reply),
-    /// It was not done, and never will be.
+    /// The operation definitely had no effect.
     Fail(String),
-    /// It may have been done, or may be yet.
+    /// The operation may have taken effect, or may do so later.
     Unknown(String),
-    /// No node may answer so.
+    /// No node should ever send this response.
     Absurd(String),
 }
 
-/// The meaning of an answer to `op` (SPEC's table of errors).
+/// Classifies the response to `op` by its status and error code (see `docs/errors.md`).
 pub(super) fn meaning(op: &Op, answer: &Answer) -> Meaning {
     let code = || match answer.code() {
         code if code.is_empty() => answer.status.to_string(),
@@ -109,7 +109,7 @@ fn holding(name: &str, claim: &Value) -> Option<(String, u64)> {
     (claim["name"] == name).then_some((block, generation))
 }
 
-/// What a lookup of a block shows. One that is kept after its release is nobody's.
+/// The result of a lookup. A block in its grace period has no holder.
 fn held_by(block: &str, body: &Value, revision: u64) -> Option<Reply> {
     (body["cidr"] == block).then_some(())?;
     let allocation = &body["allocation"];
@@ -130,7 +130,7 @@ fn held_by(block: &str, body: &Value, revision: u64) -> Option<Reply> {
     })
 }
 
-/// A refusal that the state machine may give to `op`.
+/// A rejection that the state machine may return for `op`.
 fn refused(op: &Op, code: &str, revision: u64) -> Option<Reply> {
     const CLAIM: [&str; 2] = ["pool_exhausted", "address_taken"];
     const HOLDING: [&str; 2] = ["claim_not_found", "generation_stale"];

@@ -28,66 +28,66 @@ use peers::Peer;
 use report::{Report, Table, line};
 use rounds::Rounds;
 
-/// How long the disk has before each benchmark.
+/// How long the disk gets to settle before each benchmark.
 const SETTLES: Duration = Duration::from_secs(3);
 
-/// Measures ipamd on this machine, and its peers
+/// Benchmark ipamd, and comparable systems, on this host
 #[derive(Debug, Parser)]
 #[command(name = "ipam-bench", version)]
 struct Arguments {
-    /// Systems to compare with, as far as they are installed
+    /// Systems to compare with, if they are installed
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',')]
     peers: Vec<Peer>,
-    /// Only these
+    /// Run only these benchmarks
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',')]
     only: Vec<Benchmark>,
-    /// With `--only claims`: claims of this `ipamd` and of another program, in turn
+    /// With `--only claims`: compare this `ipamd` with another `ipamd` binary
     #[arg(long, value_name = "IPAMD")]
     against: Option<PathBuf>,
-    /// Write the figures to this file too, as JSON
+    /// Also write the results to this file, as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// How long each load over HTTP lasts
+    /// Duration of each HTTP load
     #[arg(long, value_name = "SECONDS", default_value_t = 1)]
     seconds: u64,
-    /// How often each load is repeated, systems in turn; the figures are the medians
+    /// Number of rounds of each load; the results are the medians
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// How many minutes `endurance` lasts
+    /// Duration of the `endurance` benchmark, in minutes
     #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u32).range(3..))]
     minutes: u32,
 }
 
-/// What can be measured.
+/// The benchmarks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Benchmark {
-    /// Claims against three nodes, etcd and PostgreSQL
+    /// Claims on three nodes, compared with etcd and PostgreSQL
     Claims,
     /// Ten users that claim and release, as in Datum's load test
     Users,
-    /// Batches of a thousand claims
+    /// Batches of 1,000 claims
     Batches,
-    /// Reads of a claim beside etcd's, and pages of a list
+    /// Reads of one claim, compared with etcd, and list pages
     Reads,
-    /// Claims, memory and a restart with a million held, and host-local
+    /// Claims, memory and restart time with a million allocations, compared with host-local
     Full,
-    /// Searches through a million claims, and claims beside them
+    /// Searches through a million claims, and their effect on concurrent claims
     Search,
-    /// Minutes of claims and releases with a million held: speed, memory, disk
+    /// Throughput, memory and disk use over several minutes, with a million allocations
     Endurance,
-    /// Time without service after the leader is killed
+    /// Failover time after the leader is killed
     LeaderKill,
-    /// More load than three nodes take
+    /// Throughput and latency under overload
     Overload,
-    /// Claims while 100,000 leases are over at one instant
+    /// Claim latency while 100,000 leases expire at once
     Expiry,
-    /// Claims and their events at 1,000 watchers
+    /// Claim latency and event delay with 1,000 watch clients
     Watchers,
-    /// Claims with 20 ms between the nodes
+    /// Claims with a 20 ms round trip between the nodes
     FarApart,
-    /// Addresses of pods by `ipam-cni`, a process for each, beside host-local
+    /// Time to add a pod's address with `ipam-cni`, compared with host-local
     Pods,
-    /// Claims with tokens and TLS, and beside a tenant that floods
+    /// Overhead of tokens and TLS, and latency while another tenant floods the cluster
     Access,
 }
 

@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 use super::SimRng;
 
-/// What a disk writes as a whole.
+/// The unit that a disk writes atomically.
 const SECTOR: usize = 512;
 
-/// How long operations of the disk take, drawn evenly between the bounds, both inclusive.
+/// The latency of disk operations, uniformly distributed between inclusive bounds.
 #[derive(Debug, Clone, Copy)]
 pub struct Latency {
     /// Shortest and longest time of a write.
@@ -45,9 +45,9 @@ pub(super) struct Disk {
     pub(super) syncs_to_fail: u32,
     pub(super) writes_to_fail: u32,
     pub(super) removals_to_fail: u32,
-    /// A core's step is under way.
+    /// Whether a core's step is in progress.
     pub(super) in_step: bool,
-    /// The file whose sync was the last thing that it did.
+    /// The file whose sync was the step's last operation.
     pub(super) unfinished: Option<InodeRef>,
     pub(super) writes_to_cut: u32,
     pub(super) capacity: Option<u64>,
@@ -89,7 +89,7 @@ pub(super) struct Inode {
     pub(super) current: Vec<u8>,
     pub(super) durable: Vec<u8>,
     pub(super) pending: Vec<Change>,
-    /// So many of them are being synced.
+    /// How many of them a sync in progress covers.
     pub(super) syncing: usize,
 }
 
@@ -132,7 +132,7 @@ impl Disk {
         self.journal.push(change);
     }
 
-    /// Whatever comes after a sync comes when it is over.
+    /// Completes a pending sync, since any later operation comes after it.
     pub(super) fn finish_sync(&mut self) {
         if let Some(inode) = self.unfinished.take() {
             inode.lock().sync_begun();
@@ -220,8 +220,8 @@ impl NameChange {
         }
     }
 
-    /// Whether a directory was removed, alone or with one above it. What is made again in its place
-    /// cannot be durable before that: names are paths here, and a removal takes all below along.
+    /// Whether a pending change removes the directory or an ancestor. Anything recreated there cannot become durable
+    /// first, because entries are stored by path and a removal affects the whole subtree.
     pub(super) fn removes(&self, dir: &Path) -> bool {
         matches!(self, Self::Remove(path) if dir.starts_with(path))
     }
@@ -262,7 +262,7 @@ fn write(bytes: &mut Vec<u8>, offset: usize, written: &[u8]) {
 }
 
 impl Inode {
-    /// What was there when the sync began is durable.
+    /// Makes durable the writes that preceded the start of the sync.
     pub(super) fn sync_begun(&mut self) {
         let syncing = std::mem::take(&mut self.syncing).min(self.pending.len());
         for change in self.pending.drain(..syncing) {
@@ -308,7 +308,7 @@ fn tear(target: &mut Vec<u8>, offset: usize, bytes: &[u8], rng: &mut SimRng) {
     }
 }
 
-/// The root is always there; relative paths are read from it.
+/// Whether this is the root, which always exists and is the base of relative paths.
 pub(super) fn is_root(path: &Path) -> bool {
     [Path::new(""), Path::new("/"), Path::new(".")].contains(&path)
 }

@@ -47,13 +47,12 @@ impl SimFs {
         })))
     }
 
-    /// The power goes: what was not synced is lost, in whole, in part or not at all.
+    /// Simulates a power loss, which loses all, some or none of the unsynced data.
     pub fn crash(&self) {
         self.0.lock().crash();
     }
 
-    /// The process dies and the machine lives on: everything written is still there, but the
-    /// process's handles and locks are gone.
+    /// Simulates a process crash: all written data survives, but handles and locks are gone.
     pub fn kill(&self) {
         let mut disk = self.0.lock();
         disk.generation += 1;
@@ -70,7 +69,7 @@ impl SimFs {
         self.0.lock().writes_to_fail = count;
     }
 
-    /// The next `count` writes fail with EIO after a part of their bytes, which the seed draws, is written.
+    /// The next `count` writes fail with EIO after writing a random part of their bytes.
     pub fn cut_writes(&self, count: u32) {
         self.0.lock().writes_to_cut = count;
     }
@@ -80,7 +79,7 @@ impl SimFs {
         self.0.lock().removals_to_fail = count;
     }
 
-    /// Bounds the disk: what would go above it is refused as full. `None` is without bound.
+    /// Limits the disk's size, beyond which writes fail as on a full disk. `None` means unlimited.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.0.lock().capacity = bytes;
     }
@@ -95,7 +94,7 @@ impl SimFs {
         self.0.lock().latency = latency;
     }
 
-    /// A core's step begins: what its operations take is counted, and a sync at its end has not come back yet.
+    /// Begins a core's step, during which latencies accumulate and a final sync stays pending.
     pub(super) fn step_begin(&self) {
         let mut disk = self.0.lock();
         disk.finish_sync();
@@ -103,7 +102,7 @@ impl SimFs {
         disk.in_step = true;
     }
 
-    /// It ends: the time that its operations take, and the sync that is over only then.
+    /// Ends a core's step. Returns its total latency, and the sync that completes after it.
     pub(super) fn step_end(&self) -> (Duration, Option<Unfinished>) {
         let mut disk = self.0.lock();
         disk.in_step = false;
@@ -116,7 +115,7 @@ impl SimFs {
         )
     }
 
-    /// A sync is over, unless a crash came first.
+    /// Completes a pending sync, unless a crash came first.
     pub(super) fn finish(&self, unfinished: Option<Unfinished>) {
         let disk = self.0.lock();
         if let Some(Unfinished { inode, generation }) = unfinished
@@ -131,7 +130,7 @@ impl SimFs {
         self.0.lock().syncs
     }
 
-    /// A copy of this disk as it is, which goes its own way from here on.
+    /// An independent copy of this disk.
     #[must_use]
     pub fn fork(&self, seed: u64) -> Self {
         let disk = self.0.lock();
@@ -162,7 +161,7 @@ impl SimFs {
         })))
     }
 
-    /// Damages a file at rest: the byte at `offset` is combined with `mask` by exclusive or.
+    /// Corrupts a stored file by combining the byte at `offset` with `mask` by exclusive or.
     ///
     /// # Errors
     /// There is no such file or no such byte.
@@ -349,7 +348,7 @@ impl Drop for SimLock {
     }
 }
 
-/// A sync whose time is not over.
+/// A sync that has not completed yet.
 #[derive(Debug)]
 pub(super) struct Unfinished {
     inode: Arc<Mutex<Inode>>,

@@ -22,7 +22,7 @@ use super::{Bell, Core, CoreHandle, Env, Fs, Next};
 /// Wall time at the start of a simulation: 2026-01-01T00:00:00Z.
 const WALL_START_MS: i64 = 1_767_225_600_000;
 
-/// One simulated machine. It outlives crashes of the processes on it; its disk stays.
+/// One simulated host. It and its disk outlive the processes that run on it.
 #[derive(Debug)]
 pub struct SimEnv {
     started: tokio::time::Instant,
@@ -32,8 +32,8 @@ pub struct SimEnv {
 }
 
 impl SimEnv {
-    /// A machine whose randomness and disk faults follow from `seed`. To be called inside the
-    /// runtime whose clock it reads.
+    /// A host whose randomness and disk faults follow from `seed`. Call this inside the runtime whose clock it should
+    /// read.
     pub fn new(seed: u64, fs: SimFs) -> Self {
         Self {
             started: tokio::time::Instant::now(),
@@ -43,7 +43,7 @@ impl SimEnv {
         }
     }
 
-    /// Moves this machine's wall clock, forwards or backwards.
+    /// Moves this host's wall clock forwards or backwards.
     pub fn wall_jump_ms(&self, by: i64) {
         self.wall_offset_ms.fetch_add(by, Ordering::Relaxed);
     }

@@ -24,7 +24,7 @@ use crate::types::{LogId, Vote};
 /// The number of the first segment.
 const FIRST: u64 = 1;
 
-/// A log as it was found. Nothing has been changed yet.
+/// The result of examining a log, before any repair.
 #[derive(Debug)]
 pub(crate) struct Examined {
     place: WalLocation,
@@ -36,13 +36,13 @@ pub(crate) struct Examined {
     capacity: u64,
     rest_end: u64,
     problem: &'static str,
-    /// The last bytes of the log in that file, which are not known to be on disk.
+    /// The last bytes of the log in that file, which are not known to be synced.
     unproven: Vec<u8>,
     /// Segments that are not part of the log, and whether anything was written to them.
     superfluous: Vec<(u64, bool)>,
 }
 
-/// A log ready to be written on.
+/// A recovered log, ready for writing.
 #[derive(Debug)]
 pub(crate) struct Recovered {
     pub(super) entries: Entries,
@@ -56,7 +56,7 @@ pub(crate) struct Recovered {
     pub(super) highest_in_segment: BTreeMap<u64, Option<u64>>,
 }
 
-/// Makes an empty log in an empty directory, durably.
+/// Durably creates an empty log in an empty directory.
 pub(crate) fn create(place: &WalLocation, options: &WalOptions) -> Result<(), WalError> {
     let path = place.segment(FIRST);
     let header = SegmentHeader {
@@ -203,8 +203,7 @@ impl Examined {
         self.entries.id_at(index)
     }
 
-    /// Removes what is not part of the log, so that it is never read as part of what is written
-    /// next, and makes durable what was read.
+    /// Removes the data beyond the log's end, so that it cannot be mistaken for later writes, and syncs the rest.
     pub(crate) fn settle(self) -> Result<Recovered, WalError> {
         let WalLocation { fs, dir, .. } = &self.place;
         for (number, written) in &self.superfluous {
@@ -272,7 +271,7 @@ fn zero(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads a file into `bytes`, in place of what they were.
+/// Reads a file into `bytes`, replacing their contents.
 fn read_whole(
     place: &WalLocation,
     path: &Path,

@@ -12,13 +12,13 @@ use crate::codec::{self, DecodeError, EntryRecord, Record, VoteRecord};
 use crate::env::File;
 use crate::types::{LogEntry, LogId};
 
-/// What the records come to.
+/// The log's contents after the replay.
 pub(super) struct Contents {
     pub(super) entries: Entries,
     pub(super) highest_in_segment: BTreeMap<u64, Option<u64>>,
 }
 
-/// Puts the log's contents together from its records.
+/// Rebuilds the log's contents from its records.
 pub(super) struct Replay<'a> {
     place: &'a WalLocation,
     entries: Entries,
@@ -161,7 +161,7 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// Up to where the log was synced is told by who knows all of it.
+    /// A corruption error. The caller, which has seen the whole log, fills in how far it was synced.
     fn damaged(&self, at: Position, problem: &'static str) -> WalError {
         WalError::Damaged {
             dir: self.place.dir.clone(),

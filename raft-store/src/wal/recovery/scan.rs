@@ -8,26 +8,26 @@ use super::super::{Owner, WalError, WalLocation};
 use super::{FIRST, read_whole};
 use crate::env::File;
 
-/// What can be told of a segment without looking into its records.
+/// What a segment's headers show, without decoding its records.
 pub(super) struct Scan {
     pub(super) number: u64,
-    /// `None` where it is bad: the segment was allocated ahead, or its first write was lost.
+    /// `None` if it is invalid: the segment was only preallocated, or its first write was lost.
     pub(super) header: Option<SegmentHeader>,
-    /// Where the row of good groups ends, and what is wrong there.
+    /// The end of the sequence of valid groups.
     pub(super) end: u64,
     pub(super) problem: &'static str,
-    /// Where the last byte behind the end that is not zero ends; `end` where there is none.
+    /// The end of the last non-zero byte after `end`; `end` if there is none.
     pub(super) rest_end: u64,
-    /// Nothing was ever written to it.
+    /// Whether nothing was ever written to it.
     pub(super) blank: bool,
     /// Size of the file.
     pub(super) size: u64,
-    /// The highest place that anything in the segment says was synced.
+    /// The highest position that the segment marks as synced.
     pub(super) proven: Position,
 }
 
 impl Scan {
-    /// Reads a segment into `bytes`, and shows each of its groups that can be read, up to the first that cannot.
+    /// Reads a segment into `bytes`, and visits its groups up to the first invalid one.
     pub(super) fn of(
         place: &WalLocation,
         number: u64,
@@ -108,7 +108,7 @@ fn check_owner(place: &WalLocation, path: &Path, header: SegmentHeader) -> Resul
     Ok(())
 }
 
-/// Decides where the log ends: at the first place that cannot be read, unless it was synced.
+/// Decides where the log ends: at the first invalid position. That is an error if the position was synced.
 pub(super) fn judge(
     place: &WalLocation,
     scans: &[Scan],
@@ -168,7 +168,7 @@ pub(super) fn judge(
     Ok(end)
 }
 
-/// Up to where there is anything but zeros. Most of a new segment is zeros, which are compared many at a time.
+/// The length without trailing zeros. A new segment is mostly zeros, so they are compared in bulk.
 fn written(bytes: &[u8]) -> usize {
     const ZEROS: [u8; 4_096] = [0; 4_096];
     let blank = |piece: &&[u8]| **piece == ZEROS[..piece.len()];
@@ -182,7 +182,7 @@ fn written(bytes: &[u8]) -> usize {
     end - zeros
 }
 
-/// The bytes from a place to the end of the segment.
+/// The bytes from a position to the end of the segment.
 pub(super) fn tail(segment: &[u8], at: Position) -> &[u8] {
     usize::try_from(at.offset)
         .ok()
@@ -190,7 +190,7 @@ pub(super) fn tail(segment: &[u8], at: Position) -> &[u8] {
         .unwrap_or_default()
 }
 
-/// The group at a place with all of its bytes, or what is wrong there.
+/// The header and bytes of the group at a position, or what is wrong with it.
 fn group_at(segment: &[u8], at: Position) -> Result<(GroupHeader, &[u8]), &'static str> {
     let bytes = tail(segment, at);
     let header = GroupHeader::decode(bytes, at).ok_or("no group's header checks there")?;

@@ -6,13 +6,13 @@ use crate::record::{Credential, CredentialId};
 use crate::state::store::tables::Contradiction;
 use crate::types::{Bearer, CredentialKind, Name};
 
-/// See the module.
+/// The credentials by name, bearer, serial number and expiry time.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct CredentialIndex {
     pub(crate) names: BTreeMap<(CredentialKind, Name), CredentialId>,
     pub(crate) bearers: BTreeMap<Bearer, CredentialId>,
     pub(crate) serials: BTreeMap<u64, CredentialId>,
-    /// By when they end.
+    /// By expiry time.
     pub(crate) ends: BTreeSet<(u64, CredentialId)>,
 }
 

@@ -9,14 +9,14 @@ use crate::types::{Address, Prefix};
 
 use super::usage::Step;
 
-/// Holds of claims and child pools whose tenant is not that of the pool, by holder and block.
+/// The allocations whose holder belongs to another tenant than the pool, by the holder's tenant and block.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct CrossTenantIndex {
     allocations: BTreeSet<(TenantId, Prefix, AllocationId)>,
 }
 
 impl CrossTenantIndex {
-    /// What a tenant holds of a pool comes or goes.
+    /// Adds or removes an allocation.
     pub(crate) fn change(
         &mut self,
         tables: &Tables,
@@ -31,14 +31,14 @@ impl CrossTenantIndex {
         };
     }
 
-    /// A child pool comes or goes, and with it that it holds its block.
+    /// Adds or removes a child pool's allocation.
     pub(crate) fn child_change(&mut self, tables: &Tables, pool: &Pool, step: Step) {
         if let (Some((parent, allocation)), Some(block)) = (pool.parent, pool.blocks.first()) {
             self.change(tables, parent, (pool.tenant, block.cidr, allocation), step);
         }
     }
 
-    /// Those of a tenant after one of them, by address.
+    /// A tenant's allocations after the given one, by address.
     pub(crate) fn after(
         &self,
         tenant: TenantId,
@@ -55,7 +55,7 @@ impl CrossTenantIndex {
             .map(|(_, block, id)| (*block, *id))
     }
 
-    /// Those of a tenant that lie in a block, by address.
+    /// A tenant's allocations inside a block, by address.
     pub(crate) fn inside(
         &self,
         tenant: TenantId,
@@ -67,7 +67,7 @@ impl CrossTenantIndex {
             .map(|(.., id)| *id)
     }
 
-    /// Those of a tenant that contain a block, the widest first: one look for each length.
+    /// A tenant's allocations that contain a block, the widest first. Costs one lookup per prefix length.
     pub(crate) fn around(
         &self,
         tenant: TenantId,

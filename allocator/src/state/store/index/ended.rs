@@ -9,31 +9,31 @@ use crate::record::{Ended, EndedHolder, TextId};
 use crate::state::store::tables::Tables;
 use crate::types::{Address, Name, Prefix};
 
-/// See the module. An ended holding goes by its number in the ring, so that those of one key are in the
-/// order in which they ended.
+/// The ended allocations, identified by their sequence number, so those with one key are in the order in which they
+/// ended.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct EndedIndex {
     /// By the hash of a claim's tenant and name.
     names: BTreeSet<(u64, u64)>,
     generations: BTreeMap<u64, u64>,
     blocks: BTreeSet<(Scope, Prefix, u64)>,
-    /// Those that were of another tenant's pool, by the holder's tenant and block.
+    /// Those in another tenant's pool, by the holder's tenant and block.
     foreign: BTreeSet<(TextId, Prefix, u64)>,
-    /// What the ended holdings count against the bound on bytes.
+    /// The size that they count against the history's byte limit.
     pub(crate) bytes: u64,
 }
 
 /// The tenant and the routing domain of a pool.
 type Scope = (TextId, TextId);
 
-/// Of a tenant, by its serial number, and a name.
+/// The hash of a tenant's serial number and a claim name.
 fn name_hash(serial: u64, name: &Name) -> u64 {
     let hash = XxHash3_128::oneshot_with_seed(serial, name.as_str().as_bytes());
     u64::try_from(hash >> 64_u32).unwrap_or(0)
 }
 
 impl EndedIndex {
-    /// The newest ended holding of a claim's name.
+    /// The newest ended allocation with a claim's name.
     pub(crate) fn newest<'t>(
         &self,
         tables: &'t Tables,
@@ -47,7 +47,7 @@ impl EndedIndex {
             .find(|ended| ended.tenant_serial == serial && ended.name() == name)
     }
 
-    /// The ended holding of a generation.
+    /// The ended allocation with a generation.
     pub(crate) fn of_generation<'t>(
         &self,
         tables: &'t Tables,
@@ -56,7 +56,7 @@ impl EndedIndex {
         tables.ended.get(*self.generations.get(&generation)?)
     }
 
-    /// Adds an ended holding, whose generation is of no other.
+    /// Adds an ended allocation, whose generation must be unique.
     pub(crate) fn add(&mut self, number: u64, ended: &Ended) {
         if let EndedHolder::Claim { name, .. } = &ended.holder {
             self.names
@@ -71,7 +71,7 @@ impl EndedIndex {
         self.bytes = self.bytes.saturating_add(ended.weight());
     }
 
-    /// Takes an ended holding out.
+    /// Removes an ended allocation.
     pub(crate) fn remove(&mut self, number: u64, ended: &Ended) {
         if let EndedHolder::Claim { name, .. } = &ended.holder {
             self.names
@@ -84,7 +84,7 @@ impl EndedIndex {
         self.bytes = self.bytes.saturating_sub(ended.weight());
     }
 
-    /// The ended holdings of a block, from a number on.
+    /// A block's ended allocations, from a sequence number on.
     pub(crate) fn of_block(
         &self,
         scope: Scope,
@@ -96,7 +96,7 @@ impl EndedIndex {
             .map(|(.., number)| *number)
     }
 
-    /// The routing domains in which something of a tenant's pools has ended.
+    /// The routing domains in which allocations in a tenant's pools have ended.
     pub(crate) fn spaces(&self, tenant: TextId) -> impl Iterator<Item = TextId> {
         let last = Prefix::single(Address::from([u8::MAX; 16]));
         let after = move |space: TextId| {
@@ -107,7 +107,7 @@ impl EndedIndex {
         core::iter::successors(after(None), move |space| after(*space))
     }
 
-    /// The ended holdings of a block that a tenant had of other tenants' pools, from a number on.
+    /// A block's ended allocations that a tenant had in other tenants' pools, from a sequence number on.
     pub(crate) fn elsewhere(
         &self,
         tenant: TextId,

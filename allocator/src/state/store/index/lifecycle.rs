@@ -9,22 +9,21 @@ use crate::state::store::keys::{Holding, SERIAL_BITS, due_key, end_key, kept_key
 use crate::state::store::tables::{Contradiction, Tables};
 use crate::types::{Name, Prefix};
 
-/// See the module. Each of these has only the holds that it concerns: a claim that has no lease and is
-/// not kept is in none.
+/// The indexes of leases and grace periods. A claim that has neither is in none of them.
 #[derive(Debug, Default)]
 pub(crate) struct LifecycleIndex {
-    /// Kept blocks by (tenant, pool), holder and length, the one released last first.
+    /// Blocks in a grace period by (tenant, pool), holder and length, the most recently released first.
     pub(crate) kept: OrderedIndex,
-    /// Kept blocks by tenant and name of the claim, the one released last first.
+    /// Blocks in a grace period by tenant and claim name, the most recently released first.
     pub(crate) names: OrderedIndex,
-    /// Kept blocks by generation.
+    /// Blocks in a grace period by generation.
     pub(crate) generations: BTreeMap<u64, AllocationId>,
-    /// Holds that the clock will do something to, by when.
+    /// Allocations by their next deadline.
     pub(crate) due: OrderedIndex,
-    /// Holds that will end, by pool and when.
+    /// Allocations by pool and end time.
     pub(crate) ends: OrderedIndex,
 }
-/// How many of a holder's kept blocks a claim of it looks at, the last released first.
+/// Maximum number of a holder's blocks in a grace period that a claim examines, the most recently released first.
 const LOOKED_AT_MAX: usize = 64;
 
 impl LifecycleIndex {
@@ -81,7 +80,7 @@ impl LifecycleIndex {
         }
     }
 
-    /// The block of a length that the holder released last, of those that will do.
+    /// The holder's most recently released block of this length that is acceptable.
     pub(crate) fn kept_for(
         &self,
         tables: &Tables,
@@ -105,7 +104,7 @@ impl LifecycleIndex {
             .find(|id| will_do(tables.allocation(*id).block))
     }
 
-    /// The block is kept for that holder.
+    /// Whether the block is in a grace period for that holder.
     pub(crate) fn is_kept_for(allocation: &Allocation, holding: &Holding<'_>) -> bool {
         let wanted = holding.key(0);
         allocation.kept().is_some() && {
@@ -114,7 +113,7 @@ impl LifecycleIndex {
         }
     }
 
-    /// The block of a claim's name that was released last.
+    /// The most recently released block of a claim name.
     pub(crate) fn kept_of_name(
         &self,
         tables: &Tables,
@@ -127,12 +126,12 @@ impl LifecycleIndex {
         ((found.head, found.text) == (first.head, first.text)).then_some(id)
     }
 
-    /// The hold that the clock will do something to next.
+    /// The allocation with the earliest deadline.
     pub(crate) fn first_due(&self, tables: &Tables) -> Option<AllocationId> {
         self.due.after(Key::number(0), tables.due_keys()).next()
     }
 
-    /// The holds of a pool that have an end, the first before the others.
+    /// A pool's allocations that have an end time, the earliest first.
     pub(crate) fn ends_of(
         &self,
         tables: &Tables,

@@ -39,7 +39,7 @@ use selectors::SelectorIndex;
 use suspects::SuspectIndex;
 use usage::Step;
 
-/// See the module.
+/// All data that is derived from the records.
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     pub(crate) nodes: FreeNodes,
@@ -51,7 +51,7 @@ pub(crate) struct Index {
     pub(crate) tenant_names: OrderedIndex,
     /// Pools by tenant and name.
     pub(crate) pool_names: OrderedIndex,
-    /// Claims by tenant and name; of what is kept for one that is gone see `lifecycle`.
+    /// Active claims by tenant and name. Those in a grace period are in `lifecycle`.
     pub(crate) claim_names: OrderedIndex,
     pub(crate) ended: EndedIndex,
     pub(crate) lifecycle: LifecycleIndex,
@@ -62,11 +62,11 @@ pub(crate) struct Index {
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
     /// Claims of all tenants.
     pub(crate) claims: u64,
-    /// What tenants hold of other tenants' pools.
+    /// Allocations in other tenants' pools.
     pub(crate) foreign: CrossTenantIndex,
-    /// Pools by what selectors ask for.
+    /// Pools by the attributes that selectors match.
     pub(crate) selectors: SelectorIndex,
-    /// Empty pools that go back to their parents, by when.
+    /// Empty child pools by the time of their automatic deletion.
     pub(crate) empty: BTreeSet<(u64, PoolId)>,
 }
 
@@ -168,7 +168,7 @@ impl Index {
         }
     }
 
-    /// When a pool goes back has changed from the one to the other.
+    /// Updates the time of a pool's automatic deletion.
     pub(crate) fn empty_change(&mut self, id: PoolId, (before, after): (Option<u64>, Option<u64>)) {
         if let Some(due_ms) = before {
             self.empty.remove(&(due_ms, id));
@@ -178,7 +178,7 @@ impl Index {
         }
     }
 
-    /// Takes what is kept of a pool to what it is after an edit.
+    /// Updates a pool's derived data after an edit.
     pub(crate) fn pool_change(&mut self, tables: &Tables, id: PoolId, before: &Pool, after: &Pool) {
         let key = |block: &PoolBlock| (after.tenant, after.space.clone(), block.cidr);
         if after.parent.is_none() {
@@ -209,8 +209,8 @@ impl Index {
         index.policy.withhold(withheld, holders.into_iter());
     }
 
-    /// The block of a root pool of a (tenant, space) that overlaps a block. Those that are there do
-    /// not overlap each other, so that only the neighbours need be asked.
+    /// The root CIDR of a (tenant, space) that overlaps a block. Root CIDRs are disjoint, so only the neighbours need
+    /// checking.
     pub(crate) fn root_overlapping(
         &self,
         tenant: TenantId,
@@ -254,7 +254,7 @@ impl Index {
         self.claim_add(tables, id, allocation)
     }
 
-    /// A hold takes its part of the free space and is counted, or gives it back.
+    /// Adds an allocation to the free-space trie and the counters, or removes it.
     fn space_change(
         &mut self,
         tables: &Tables,
@@ -315,8 +315,7 @@ impl Index {
             .expect("a hold stands in the trie of its pool");
     }
 
-    /// Takes out what is indexed of the life of a claim's hold, which is about to change. The block, the
-    /// pool and the tenant stay what they are.
+    /// Removes an allocation from the lifecycle indexes before it changes. Its block, pool and tenant must not change.
     pub(crate) fn allocation_change_begin(&mut self, id: AllocationId, allocation: &Allocation) {
         let claim = allocation.claim().expect("only a claim's hold has a life");
         self.lifecycle_remove(id, allocation, claim);
@@ -325,7 +324,7 @@ impl Index {
         }
     }
 
-    /// Indexes the life of a claim's hold as it is now.
+    /// Adds an allocation to the lifecycle indexes after it has changed.
     pub(crate) fn allocation_change_end(
         &mut self,
         tables: &Tables,
@@ -339,8 +338,7 @@ impl Index {
         }
     }
 
-    /// Where a claim's hold is found: by its name, its owner and its life. Nothing else of the index is read
-    /// or changed.
+    /// Indexes a claim by name, owner and lifecycle. No other index is read or changed.
     fn claim_add(
         &mut self,
         tables: &Tables,
@@ -376,7 +374,7 @@ impl Index {
         self.lifecycle.remove(id, allocation);
     }
 
-    /// Changes what claims hold below a pool, in it and in those above it; a pool is at most 16 deep.
+    /// Updates the subtree usage of a pool and its ancestors, of which there are at most 16.
     fn held_below_change(&mut self, tables: &Tables, allocation: &Allocation, step: Step) {
         let mut next = Some(allocation.pool);
         while let Some(id) = next {
@@ -392,7 +390,7 @@ impl Index {
     }
 }
 
-/// A claim of a block is counted for its tenant, or not any more.
+/// Adds a claim's block to its tenant's usage, or subtracts it.
 pub(crate) fn usage_change(usage: &mut Usage, block: Prefix, step: Step) {
     let part = usage_of(block);
     step.number(&mut usage.claims, part.claims);

@@ -8,12 +8,12 @@ use crate::record::{Allocation, AllocationId, Pool, PoolId, TenantId};
 use crate::state::store::tables::{Contradiction, Tables};
 use crate::types::{Owner, OwnerMatch};
 
-/// What has an owner. What has none is in no part of it.
+/// The objects that have an owner.
 #[derive(Debug)]
 pub(crate) struct OwnerIndex {
-    /// What claims hold.
+    /// Active claims.
     pub(crate) held: Owned,
-    /// What is kept for claims that are gone.
+    /// Blocks in a grace period.
     pub(crate) kept: Owned,
     /// Child pools.
     pub(crate) pools: Owned,
@@ -132,12 +132,12 @@ impl Owned {
         self.ids.after(first, move |id| key_of(tables, id))
     }
 
-    /// The key of an id that is in it.
+    /// The key of an indexed id.
     pub(crate) fn key<'t>(&self, tables: &'t Tables, id: u32) -> Key<'t> {
         (self.key_of)(tables, id)
     }
 
-    /// What exactly that owner has.
+    /// The ids with exactly that owner.
     pub(crate) fn of_owner<'t>(
         &'t self,
         tables: &'t Tables,
@@ -152,7 +152,7 @@ impl Owned {
         })
     }
 
-    /// What that owner has, and all whose first segments it is, by owner.
+    /// The ids with that owner or an owner that begins with its segments, by owner.
     fn under<'t>(
         &'t self,
         tables: &'t Tables,
@@ -170,7 +170,7 @@ impl Owned {
         self.of_owner(tables, tenant, prefix).chain(ids)
     }
 
-    /// What the owners that are meant have.
+    /// The ids whose owners match.
     pub(crate) fn matching<'t>(
         &'t self,
         tables: &'t Tables,

@@ -8,14 +8,15 @@ use crate::types::Prefix;
 
 use super::usage::Step;
 
-/// Counts of claims and child pools, so that a change of the pool's bounds is told from them.
+/// Counts of claims and child pools by prefix length, from which violations follow without a scan if the pool's limits
+/// change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Policy {
-    /// What the pool withholds, with the reasons: disjoint blocks.
+    /// The pool's excluded blocks, which are disjoint, with their reasons.
     blocks: BTreeMap<Prefix, Arc<str>>,
     /// Holders by length.
     lengths: BTreeMap<u8, u64>,
-    /// The part of them that lies where the pool withholds, in whole or in part.
+    /// The holders that overlap an excluded block, by length.
     withheld: BTreeMap<u8, u64>,
 }
 
@@ -28,7 +29,7 @@ impl Policy {
         }
     }
 
-    /// The same holders where the pool withholds otherwise; `holders` are those that lie there.
+    /// Replaces the excluded blocks. `holders` are the allocations that overlap the new ones.
     pub(crate) fn withhold(
         &mut self,
         withheld: BTreeMap<Prefix, Arc<str>>,
@@ -41,12 +42,12 @@ impl Policy {
         }
     }
 
-    /// A block lies where the pool withholds, in whole or in part.
+    /// Whether the block overlaps an excluded block.
     pub(crate) fn withholds(&self, block: Prefix) -> bool {
         !self.blocks.is_empty() && self.withheld_in(block).next().is_some()
     }
 
-    /// The parts of a block that the pool withholds, by address.
+    /// The excluded parts of a block, by address.
     pub(crate) fn withheld_in(&self, block: Prefix) -> impl Iterator<Item = (Prefix, &Arc<str>)> {
         // Of those that begin at or before the first address only the last one can reach into the block.
         let (first, last) = (Prefix::single(block.first()), Prefix::single(block.last()));
@@ -64,7 +65,7 @@ impl Policy {
             })
     }
 
-    /// A holder comes or goes.
+    /// Adds or removes a holder.
     pub(crate) fn change(&mut self, block: Prefix, step: Step) {
         count(&mut self.lengths, block, step);
         if self.withholds(block) {
@@ -72,7 +73,7 @@ impl Policy {
         }
     }
 
-    /// Holders of a length outside of the bounds, or where the pool withholds.
+    /// The number of holders that are outside the prefix length limits or overlap an excluded block.
     pub(crate) fn broken(&self, min: u8, max: u8) -> u64 {
         let inside = |length: &u8| (min..=max).contains(length);
         let outside = self.lengths.iter().filter(|(length, _)| !inside(length));

@@ -14,19 +14,19 @@ use super::policy::Policy;
 use super::usage::{Held, Step};
 use super::utilization::Shares;
 
-/// What is kept of one pool.
+/// The derived data of one pool.
 #[derive(Debug)]
 pub(crate) struct PoolIndex {
-    /// One for each block, by address.
+    /// One trie for each CIDR, by address.
     pub(crate) tries: Vec<CidrTrie>,
     pub(crate) total: Count,
     pub(crate) held: Held,
-    /// Held by claims in it and in the pools below it.
+    /// The addresses allocated to claims in this pool and its descendants.
     pub(crate) held_below: Count,
-    /// Of a pool with `LeastUtilized`: its CIDRs by the share that is held of each.
+    /// For `LeastUtilized`: the CIDRs by utilization.
     pub(crate) shares: Option<Shares>,
     pub(crate) policy: Policy,
-    /// What is withheld by the pool's own policy.
+    /// The pool's own reservations.
     pub(crate) withheld: BTreeMap<Prefix, AllocationId>,
 }
 
@@ -54,8 +54,7 @@ impl PoolIndex {
         }
     }
 
-    /// Takes the blocks and the strategy of an edited pool. What is held stays as it is: a block that
-    /// goes holds nothing.
+    /// Updates the CIDRs and the strategy after an edit. Allocations are unaffected, because a removed CIDR has none.
     pub(crate) fn blocks_change(&mut self, pool: &Pool) {
         let mut tries: Vec<CidrTrie> = Vec::with_capacity(pool.blocks.len());
         for block in &pool.blocks {
@@ -87,7 +86,7 @@ impl PoolIndex {
         self.tries = tries;
     }
 
-    /// Place of the trie whose CIDR contains a block.
+    /// The index of the trie whose CIDR contains a block.
     fn trie_place(&self, block: Prefix) -> Option<usize> {
         let after = self
             .tries
@@ -104,13 +103,13 @@ impl PoolIndex {
         self.tries.get(self.trie_place(block)?)
     }
 
-    /// The same, to be changed.
+    /// The trie whose CIDR contains a block, for modification.
     pub(crate) fn trie_mut(&mut self, block: Prefix) -> Option<&mut CidrTrie> {
         let place = self.trie_place(block)?;
         self.tries.get_mut(place)
     }
 
-    /// A block is held now, or is not any more.
+    /// Updates a CIDR's utilization when a block is allocated or freed.
     pub(crate) fn share_change(&mut self, block: Prefix, step: Step) {
         if self.shares.is_some()
             && let Some(place) = self.trie_place(block)
@@ -120,14 +119,14 @@ impl PoolIndex {
         }
     }
 
-    /// Addresses that are neither held nor withheld.
+    /// The addresses that are neither allocated nor reserved.
     pub(crate) fn available(&self) -> Count {
         [self.held.allocated, self.held.released, self.held.reserved]
             .into_iter()
             .fold(self.total, minus)
     }
 
-    /// No claim or child pool has anything of it, and nothing is kept for one.
+    /// Whether the pool has no claims, child pools or blocks in a grace period.
     pub(crate) fn holds_nothing(&self) -> bool {
         let Held {
             claims, children, ..
@@ -140,7 +139,7 @@ impl PoolIndex {
         self.tries.iter().filter_map(CidrTrie::largest).min()
     }
 
-    /// A block of the pool's default length is free; where there is no default, an address.
+    /// Whether a block of the default length is free or, without a default, any address.
     pub(crate) fn has_room(&self, pool: &Pool) -> bool {
         let length = pool.default_prefix_length.unwrap_or(pool.family.bits());
         self.tries
@@ -149,21 +148,20 @@ impl PoolIndex {
             .any(|largest| largest <= length)
     }
 
-    /// How many holders the pool's present policy would not have allowed.
+    /// The number of holders that violate the pool's current policy.
     pub(crate) fn out_of_policy(&self, pool: &Pool) -> u64 {
         self.policy
             .broken(pool.min_prefix_length, pool.max_prefix_length)
     }
 
-    /// How many blocks of a length could be taken one after the other.
+    /// How many more blocks of this length could be allocated.
     pub(crate) fn blocks_available(&self, length: u8) -> Count {
         self.tries
             .iter()
             .fold(Count::ZERO, |sum, trie| plus(sum, trie.available(length)))
     }
 
-    /// The blocks of those holds that are wanted and overlap some blocks, which are disjoint; at most
-    /// one more than `most`.
+    /// The blocks of the wanted allocations that overlap the given disjoint blocks; at most `most + 1`.
     pub(crate) fn holders_in<'a>(
         &self,
         nodes: &FreeNodes,

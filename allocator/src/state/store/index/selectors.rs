@@ -9,7 +9,7 @@ use crate::types::{LabelRequirement, Name, PoolSelector};
 /// The order in which pools are tried.
 type PoolRank = (u16, Name, PoolId);
 
-/// Pools by what selectors ask for.
+/// Pools by the attributes that selectors match.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct SelectorIndex {
     all: BTreeMap<TenantId, BTreeSet<PoolRank>>,
@@ -35,7 +35,7 @@ impl SelectorIndex {
         remove(&mut self.all, &pool.tenant, &place);
     }
 
-    /// The fewest pools among which are all that match, in order.
+    /// The smallest indexed set of pools that includes all matches, in order.
     pub(crate) fn around(
         &self,
         tenant: TenantId,

@@ -10,22 +10,22 @@ use crate::state::store::keys::{holder_key, scope_key, suspect_key};
 use crate::state::store::tables::{Contradiction, Tables};
 use crate::types::{Scope, SuspectHolder};
 
-/// See the module.
+/// The scopes and suspects of reconciliation.
 #[derive(Debug, Default)]
 pub(crate) struct SuspectIndex {
-    /// Scopes by tenant and form.
+    /// Scopes by tenant and canonical form.
     pub(crate) scopes: OrderedIndex,
     /// Suspects by scope, kind and key.
     pub(crate) suspects: OrderedIndex,
-    /// Scopes by when they were named last.
+    /// Scopes by time of last use.
     pub(crate) seen: BTreeSet<(u64, ScopeId)>,
     /// How many suspects there are.
     pub(crate) count: usize,
-    /// How many scopes and suspects each tenant has that has any.
+    /// The number of scopes and suspects of each tenant that has any.
     pub(crate) shares: BTreeMap<TenantId, (usize, usize)>,
 }
 
-/// A scope in one form: equal for equal scopes, and for no others.
+/// The canonical form of a scope, which is equal exactly for equal scopes.
 pub(crate) fn scope_form(scope: &Scope) -> String {
     match scope {
         Scope::OwnerPrefix(prefix) => format!("owners {prefix}"),

@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 use crate::record::{Allocation, Holder, PoolId};
 use crate::types::{ClaimCounts, Count, Phase, Prefix, minus, plus};
 
-/// What is counted comes or goes.
+/// Whether an item is added to a count or removed from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     Comes,
@@ -28,10 +28,10 @@ impl Step {
     }
 }
 
-/// What is held of a pool.
+/// The usage counters of a pool.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Held {
-    /// By claims and child pools.
+    /// The addresses allocated to claims and child pools.
     pub(crate) allocated: Count,
     pub(crate) in_use: Count,
     pub(crate) released: Count,

@@ -8,17 +8,17 @@ use crate::types::Count;
 
 use super::usage::Step;
 
-/// See the module. CIDRs go by their place, which is by address.
+/// A pool's CIDRs by utilization. Each is identified by its index in address order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Shares {
-    /// Length of each, and how many of its addresses are held or withheld.
+    /// Each CIDR's prefix length, and its number of allocated or reserved addresses.
     held: Vec<(u8, Count)>,
-    /// The share of each, and its place.
+    /// Each CIDR's utilization and index.
     order: BTreeSet<(Count, usize)>,
 }
 
 impl Shares {
-    /// Of CIDRs of which nothing is held.
+    /// Starts with empty CIDRs.
     pub(crate) fn new(tries: &[CidrTrie]) -> Self {
         Self {
             held: tries
@@ -29,7 +29,7 @@ impl Shares {
         }
     }
 
-    /// What is held of one has changed.
+    /// Updates one CIDR's usage.
     pub(crate) fn change(&mut self, place: usize, size: Count, step: Step) {
         let (length, held) = self
             .held
@@ -41,14 +41,14 @@ impl Shares {
         self.order.insert((share(*length, *held), place));
     }
 
-    /// The places, that of the smallest share first; of equal ones that of the lowest address.
+    /// The indexes, least utilized first, and by address on a tie.
     pub(crate) fn places(&self) -> impl Iterator<Item = usize> {
         self.order.iter().map(|(_, place)| *place)
     }
 }
 
-/// The share of a CIDR that is held, exactly, in units of the family's whole space: sizes are powers of
-/// two, so that `held / 2^(bits - length)` is `held * 2^length` of `2^bits`.
+/// A CIDR's exact utilization, scaled to the family's whole address space: `held / 2^(bits - length)` equals
+/// `held * 2^length` out of `2^bits`.
 fn share(length: u8, held: Count) -> Count {
     held.checked_shl(length)
         .expect("no more is held of a CIDR than it has")

@@ -14,16 +14,16 @@ use clap::ValueEnum;
 /// A system to compare with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Peer {
-    /// Three nodes of etcd; Debian's `etcd-server`
+    /// A three-node etcd cluster (Debian package `etcd-server`)
     Etcd,
-    /// One server of PostgreSQL; Debian's `postgresql`
+    /// A single PostgreSQL server (Debian package `postgresql`)
     Postgres,
-    /// The CNI plugin host-local; Debian's `containernetworking-plugins`
+    /// The CNI plugin host-local (Debian package `containernetworking-plugins`)
     HostLocal,
 }
 
 impl Peer {
-    /// Where its program is, or what has to be installed for it.
+    /// The path of its binary, or the package to install.
     pub(crate) fn program(self) -> Result<PathBuf, String> {
         let (found, package) = match self {
             Self::Etcd => (on_path("etcd"), "etcd-server"),

@@ -101,6 +101,11 @@ pub(super) struct Scan {
 }
 
 impl Scan {
+    /// Whether the items are all that the text can mean.
+    pub(super) fn is_exact(&self) -> bool {
+        self.fault.is_none()
+    }
+
     /// The text consists of addresses, and is no sentence that mentions one.
     pub(super) fn is_addresses(&self) -> bool {
         !self.items.is_empty() && !self.has_words && self.fault.is_none()
@@ -148,6 +153,12 @@ pub(super) fn scan(text: &str) -> Scan {
         };
         rest.push_str(&text[copied..at]);
         rest.push(FOUND);
+        if let Some((second, length)) = partner_at(&text[end..], first) {
+            scan.items
+                .extend([first, second].map(|host| Item::Host(host, None)));
+            (copied, at) = (end + length, end + length);
+            continue;
+        }
         let (length, mut end) = length_at(text, end);
         let subnet = length.and_then(|length| Prefix::around(first, length));
         if let (Some(length), None) = (length, subnet) {
@@ -178,6 +189,50 @@ pub(super) fn scan(text: &str) -> Scan {
         }
     }
     scan
+}
+
+/// The two meanings of `/21` after `10.0.0.20`: a subnet, or the next address. `None` if the number is not a usual prefix length.
+pub(super) fn pair_or_subnet(address: Address) -> Option<(Prefix, Address)> {
+    let (next, octet) = next_of(address).filter(|(_, octet)| *octet >= 8)?;
+    Some((Prefix::around(address, octet)?, next))
+}
+
+/// Whether `text` has this address followed by a slash and the last octet of the next one.
+pub(super) fn may_be_pair(text: &str, address: Address) -> bool {
+    next_of(address).is_some_and(|(_, octet)| {
+        let text = text.replace(' ', "");
+        text.contains(&format!("{address}/{octet}"))
+    })
+}
+
+/// The next IPv4 address in the same /24, and its last octet.
+fn next_of(address: Address) -> Option<(Address, u8)> {
+    let Address::V4(address) = address else {
+        return None;
+    };
+    let [a, b, c, d] = address.octets();
+    let octet = d.checked_add(1).filter(|_| d > 0)?;
+    Some(([a, b, c, octet].into(), octet))
+}
+
+/// The second address of a pair whose `/51` or `/3` cannot be a prefix length, and the bytes that it takes in `after`.
+fn partner_at(after: &str, first: Address) -> Option<(Address, usize)> {
+    let (next, octet) = next_of(first).filter(|_| after.contains('/'))?;
+    let (length, end) = length_at(after, 0);
+    let is_pair = length == Some(octet) && pair_or_subnet(first).is_none();
+    is_pair.then_some((next, end))
+}
+
+/// Whether a text without a readable address starts like a mistyped neighbor of `near`, as `10.0.[1-3].5` does.
+pub(super) fn is_mistyped_neighbor(text: &str, near: Address) -> bool {
+    let (Address::V4(near), true) = (near, text.matches('.').count() >= 3) else {
+        return false;
+    };
+    let [a, b, ..] = near.octets();
+    let last = text.rsplit('.').next().unwrap_or_default();
+    text.replace(' ', "").starts_with(&format!("{a}.{b}."))
+        && last.contains(|one: char| one.is_ascii_digit())
+        && scan(text).items.is_empty()
 }
 
 /// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` for what is no range.
@@ -271,7 +326,8 @@ pub(super) fn is_special(address: Address) -> bool {
 
 /// A text without an address that was probably meant as one, or that a spreadsheet turned into a number.
 pub(super) fn is_malformed(text: &str) -> bool {
-    let has_digits = text.contains(|one: char| one.is_ascii_digit());
+    // Full-width digits count too.
+    let has_digits = text.contains(char::is_numeric);
     let is_dotted = |three: &[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
     let is_number = |one: char| !one.is_alphabetic() || one == 'E';
     has_digits
@@ -294,7 +350,7 @@ fn address_at(text: &str, at: usize) -> Option<(Address, usize)> {
     v6.or_else(|| ipv4_at(text, at).map(|(address, end)| (address.into(), end)))
 }
 
-/// Octets may be padded with zeros, which makes a spreadsheet sort them.
+/// Octets may be padded with zeros or spaces, so that a spreadsheet sorts them. A bracket may open a range: `10.0.0.[10-15]`.
 fn ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
     let bytes = text.as_bytes();
     if matches!(bytes[..at], [.., b'0'..=b'9'] | [.., b'0'..=b'9', b'.']) {
@@ -305,6 +361,10 @@ fn ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
         if index > 0 {
             (bytes.get(end) == Some(&b'.')).then_some(())?;
             end += 1;
+        }
+        if index == 3 {
+            let padding = bytes[end..].iter().take(2);
+            end += padding.take_while(|byte| b" [{".contains(byte)).count();
         }
         (*octet, end) = number_at(text, end)?;
     }
@@ -449,6 +509,11 @@ mod tests {
             ("10.0.0.9\n10.0.0.7", "", "10.0.0.9, 10.0.0.7"),
             ("eth0: 10.0.0.9 eth1: 10.0.0.7", "", "10.0.0.9, 10.0.0.7"),
             ("10.0.0.9 (port 7)", "", "10.0.0.9"),
+            ("10.0.0.[10-15]", "", "10.0.0.10-10.0.0.15"),
+            ("10.0.0.{10..15}", "", "10.0.0.10-10.0.0.15"),
+            ("10.0.0. 9", "", "10.0.0.9"),
+            ("10.0.0.50/51", "", "10.0.0.50, 10.0.0.51"),
+            ("10.0.0.2/3", "", "10.0.0.2, 10.0.0.3"),
             ("Folder A [folder]", "", ""),
             ("12 IPs available", "", ""),
         ] {
@@ -466,6 +531,8 @@ mod tests {
             ("10.0.0.9, 10, 11", "is no address"),
             ("10.0.0.9-1.20", "is no address"),
             ("10.0.0.9 hasta 10.0.0.20", "is no address"),
+            ("10.0.0.[1,2]", "is no address"),
+            ("10.0.0.50/51/52", "is no address"),
             ("fd00::a-f", "is no address"),
             ("10.0.0.300", "is no address"),
             ("10100100100", "is no address"),

@@ -170,7 +170,7 @@ impl Run<'_> {
         };
         let implied = [
             (pools, "pool", "subnets"),
-            (reservations, "reservation", "gateways and ranges"),
+            (reservations, "reservation", "addresses"),
         ];
         for (count, kind, what) in implied.into_iter().filter(|(count, ..)| *count > 0) {
             let count = counted(count, kind);

@@ -1,13 +1,13 @@
 //! Tables in memory, and how the rows of a file divide into them. Every format that is not streamed becomes such tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
 use super::headings::{self, Start};
 use super::step::RowRef;
 use super::{address, native_format};
-use crate::input::table::Row;
+use crate::input::table::{HEAD_ROWS, Row};
 
 /// Most rows of a sheet. Longer lists need ipamd's own headings.
 const ROWS_MAX: usize = 1_000_000;
@@ -90,6 +90,26 @@ impl Grid {
         place
     }
 
+    /// Whether `headings` and the row `next` below them belong to another table: its addresses are in other columns.
+    fn is_other_layout(&self, headings: &[String], next: &[String]) -> bool {
+        let had_addresses = |column: usize| {
+            let mut rows = (0..self.len()).rev().take(HEAD_ROWS);
+            rows.any(|row| {
+                self.cells(row)
+                    .get(column)
+                    .is_some_and(|cell| headings::is_data(&[cell]))
+            })
+        };
+        let mut cells = next.iter().enumerate();
+        let known = headings.iter().filter_map(|cell| headings::meaning(cell));
+        known.count() > 1
+            || (headings.len() == next.len() && next.len() != self.headings.len())
+            || cells.any(|(column, cell)| {
+                let is_address = headings::is_data(&[cell]);
+                (is_address || cell.parse::<u64>().is_ok()) && is_address != had_addresses(column)
+            })
+    }
+
     /// What messages and `--column` call a column.
     pub(super) fn heading(&self, column: usize) -> String {
         match self.headings.get(column) {
@@ -110,16 +130,25 @@ pub(super) fn divide(
     let mut grids = vec![Grid::new(file, Origin::Title, &[TITLE])];
     let (mut kinds, mut kind_column) = (BTreeMap::new(), 0);
     let (mut current, mut count, mut is_limited) = (0, 0, true);
-    for (index, row) in rows.enumerate() {
-        let Row { line, cells } = row?;
+    let mut rows = Lookahead {
+        rows,
+        ahead: VecDeque::new(),
+    };
+    let mut last_data_line = 0;
+    for index in 0.. {
+        let Some(Row { line, cells }) = rows.next()? else {
+            break;
+        };
+        let is_data = headings::is_data(&cells);
+        let is_after_gap = last_data_line > 0 && line > last_data_line + 1;
+        if is_data {
+            last_data_line = line;
+        }
         let is_header = |cell: &String| {
             cell.get(..7)
                 .is_some_and(|it| it.eq_ignore_ascii_case("header-"))
         };
-        let header = cells
-            .iter()
-            .position(is_header)
-            .filter(|_| !headings::is_data(&cells));
+        let header = cells.iter().position(is_header).filter(|_| !is_data);
         kind_column = header.unwrap_or(kind_column);
         let first = cells
             .get(kind_column)
@@ -139,7 +168,18 @@ pub(super) fn divide(
             current = grids.len();
             grids.push(Grid::new(file, Origin::Sheet, &[""]));
         } else if (start == Some(Start::Headings(index)) && kinds.is_empty())
-            || (current > 0 && !kinds.contains_key(&first) && headings::stand_again(&cells, stated))
+            || (current > 0
+                && !is_data
+                && !kinds.contains_key(&first)
+                && headings::stand_again(&cells, stated))
+            || (current > 0
+                && !is_data
+                && is_after_gap
+                && kinds.is_empty()
+                && headings::may_be_headings(&cells)
+                && rows
+                    .next_data()?
+                    .is_some_and(|next| grids[current].is_other_layout(&cells, next)))
         {
             current = grids.len();
             is_limited = !native_format::is_own(&cells);
@@ -168,6 +208,31 @@ pub(super) fn divide(
     }
     grids.retain(|grid| grid.len() > 0);
     Ok(grids)
+}
+
+/// Rows, with a look at the next one that has an address.
+struct Lookahead<I> {
+    rows: I,
+    ahead: VecDeque<Row>,
+}
+
+impl<I: Iterator<Item = io::Result<Row>>> Lookahead<I> {
+    fn next(&mut self) -> io::Result<Option<Row>> {
+        self.ahead
+            .pop_front()
+            .map(Ok)
+            .or_else(|| self.rows.next())
+            .transpose()
+    }
+
+    /// The cells of the first row with an address among the next few.
+    fn next_data(&mut self) -> io::Result<Option<&[String]>> {
+        for row in self.rows.by_ref().take(4 - self.ahead.len()) {
+            self.ahead.push_back(row?);
+        }
+        let mut rows = self.ahead.iter().map(|row| row.cells.as_slice());
+        Ok(rows.find(|cells| headings::is_data(cells)))
+    }
 }
 
 /// Refuses a file with too many rows to hold in memory.

@@ -11,8 +11,8 @@
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-use super::address;
 use super::formula_escape::unescape_formula;
+use super::{address, octets};
 use crate::input::table::Row;
 
 /// What a column of somebody's sheet says.
@@ -51,6 +51,16 @@ pub(super) enum Meaning {
     Nothing,
     /// What nobody has said: the heading is not known.
     Unknown,
+}
+
+impl Meaning {
+    /// Whether the column has free text, which may mention an address.
+    pub(super) fn is_text(&self) -> bool {
+        matches!(
+            self,
+            Self::Name | Self::Description | Self::Owner | Self::Label(_)
+        )
+    }
 }
 
 /// Headings without case, accents, spaces and marks, with what they mean.
@@ -124,6 +134,9 @@ const HINTS: &[(&str, Meaning)] = &[
 
 /// Words that say that the addresses of a range are not to be given to others.
 pub(super) const RESERVING: &str = "dhcp pool scope dynamic reserv exclu";
+
+/// Words for a further address of a host, which is not the end of a range.
+pub(super) const INTERFACES: &str = "ilo idrac drac bmc ipmi oob vip mgmt management secondary";
 
 /// Headings that become labels of the same name.
 const LABELS: &str = "vlan mac duid site role location device port interface tenant rack building room floor department environment type";
@@ -253,7 +266,8 @@ pub(super) fn find(head: &[Row], stated: &[(String, String)]) -> Option<Start> {
     match (known, guessed) {
         // A known word may be a title or a cell, and a table with unknown headings may come first.
         (Some(known), Some(guessed)) if filled(guessed) > 1 + usize::from(counts[known] > 1) => {
-            let is_inside = data.iter().filter(|at| **at < known).count() > 2;
+            let above = data.iter().filter(|at| **at < known).count();
+            let is_inside = above > 2 || (above > 0 && guessed < known && filled(guessed) > 2);
             let is_title = filled(known) == 1 && known < guessed;
             let at = if is_inside || is_title {
                 guessed
@@ -271,23 +285,37 @@ pub(super) fn find(head: &[Row], stated: &[(String, String)]) -> Option<Start> {
 pub(super) fn score(head: &[Row], stated: &[(String, String)]) -> (usize, usize) {
     let known = head.iter().map(|row| known(&row.cells, stated)).max();
     let data = head.iter().filter(|row| is_data(&row.cells));
+    let cells = head.iter().flat_map(|row| &row.cells);
+    let octets = cells.filter(|cell| has(octets::HEADINGS, &plain(cell)));
     match known {
         Some(known @ 1..) => (known, 0),
-        _ => (0, data.map(|row| row.cells.len().min(2)).sum()),
+        _ => (
+            0,
+            data.map(|row| row.cells.len().min(2)).sum::<usize>() + octets.count(),
+        ),
     }
 }
 
-/// Headings between the rows: of another table, or repeated on each page.
+/// Whether a row without addresses has the known headings of another table.
 pub(super) fn stand_again(cells: &[String], stated: &[(String, String)]) -> bool {
-    if is_data(cells) {
-        return false;
-    }
     let known = match known(cells, stated) {
         // Without one for addresses, it takes more to be sure.
         0 => Some(cells.iter().filter_map(|cell| meaning(cell)).count()).filter(|count| *count > 2),
         known => Some(known),
     };
     known.is_some_and(|known| known > 1 && known * 2 > filled(cells))
+}
+
+/// Whether a row without addresses could be unknown headings: it has three or more cells, none empty or a number.
+pub(super) fn may_be_headings(cells: &[String]) -> bool {
+    let count = filled(cells);
+    let is_word = |cell: &String| cell.starts_with(char::is_alphabetic) || cell == "#";
+    count > 2
+        && cells
+            .iter()
+            .skip_while(|cell| cell.is_empty())
+            .take(count)
+            .all(is_word)
 }
 
 /// Some cell is an address.

@@ -17,6 +17,7 @@ mod formula_escape;
 mod grid;
 mod headings;
 mod native_format;
+mod octets;
 mod parsed_row;
 mod plan;
 mod pool_requests;

@@ -135,7 +135,7 @@ impl<'a> Plan<'a> {
         let asked = self
             .sheets
             .plan(&mut self.spaces.pools, &self.import.columns);
-        let mut stops = Vec::new();
+        let mut stops = self.sheets.unreadable();
         for mut finding in self.sheets.audit(&self.spaces.pools) {
             self.forget_allocated(&mut finding).await?;
             let list = if finding.stops {
@@ -231,7 +231,13 @@ impl<'a> Plan<'a> {
         for block in ranges.into_iter().flat_map(covering) {
             let pool = self.spaces.pools.around(space, block);
             if pool.is_none_or(|(_, pool)| !pool.is_planned) {
-                held.extend(self.allocations(space, "within", block.to_string()).await?);
+                // A single address may be inside a larger block.
+                let (relation, addresses) = if block.is_single() {
+                    ("contains", block.first().to_string())
+                } else {
+                    ("within", block.to_string())
+                };
+                held.extend(self.allocations(space, relation, addresses).await?);
             }
         }
         held.sort_by_key(|one| one.cidr.0);

@@ -15,6 +15,7 @@ use super::formats::{self, objects::Objects};
 use super::grid::{self, Grid, Origin};
 use super::headings::{self, Start};
 use super::native_format;
+use super::octets::Octets;
 use super::parsed_row::{ALLOCATIONS_SAY_LESS, ParsedRow, held};
 use super::step::RowRef;
 use super::systems::{self, Foreign};
@@ -114,7 +115,13 @@ fn sheets(
     for sheet in names {
         let file: Arc<str> = format!("{name}, sheet {sheet}").into();
         let wrong = |error| Failure::File(format!("{file}: {error}"));
-        let rows = book.rows(&sheet).map_err(wrong)?;
+        let mut rows = book.rows(&sheet).map_err(wrong)?;
+        let head = &rows[..rows.len().min(HEAD_ROWS)];
+        if let Some(mut octets) = Octets::find(&sheet, head, &reading.columns).map_err(wrong)? {
+            for row in &mut rows {
+                octets.complete(row);
+            }
+        }
         // No delimiter can have moved a cell here, so a cell without a heading is in a column of its own.
         let width = rows.iter().map(|row| row.cells.len()).max();
         let start = headings::find(&rows[..rows.len().min(HEAD_ROWS)], &reading.columns);
@@ -219,6 +226,11 @@ fn contents(
         return Ok(objects.into_grids());
     }
     match formats::recognize(head) {
+        None if has_ending(path, &["json", "jsonl"]) && begin.starts_with(['`', '/', '#']) => {
+            Err(Failure::File(format!(
+                "{name} is not JSON: remove the comment or code fence at its beginning"
+            )))
+        }
         Some(adapter) => adapter(&name, &mut source).map_err(wrong),
         None => table(path, source, reading, each),
     }
@@ -234,7 +246,19 @@ fn table(
     let wrong = |error| unreadable(path, error);
     let mut rows = Table::new(source, |head| headings::score(head, stated)).map_err(wrong)?;
     let head: io::Result<Vec<Row>> = rows.by_ref().take(HEAD_ROWS).collect();
-    let head = head.map_err(wrong)?;
+    let mut head = head.map_err(wrong)?;
+    let file_name = path.file_name().unwrap_or_default().to_string_lossy();
+    let mut octets = Octets::find(&file_name, &head, stated).map_err(wrong)?;
+    let mut complete = |row: &mut Row| {
+        if let Some(octets) = &mut octets {
+            octets.complete(row);
+        }
+    };
+    head.iter_mut().for_each(&mut complete);
+    let rows = rows.map(|mut row| {
+        row.iter_mut().for_each(&mut complete);
+        row
+    });
     let start = headings::find(&head, stated);
     let first = head.first().map(|row| row.cells.join(", "));
     let first = first.unwrap_or_else(|| "nothing".to_owned());

@@ -9,6 +9,7 @@
 pub(crate) mod documents;
 pub(crate) mod json;
 pub(crate) mod list;
+mod ods_merges;
 pub(crate) mod table;
 pub(crate) mod text;
 mod tree;

@@ -1,9 +1,12 @@
 //! Excel and OpenDocument workbooks, sheet by sheet, as rows of text.
 
+use std::collections::HashMap;
 use std::io::{self, Cursor, Read};
+use std::sync::Arc;
 
 use calamine::{Data, DataRef, Dimensions, Reader, Sheets, open_workbook_auto_from_rs};
 
+use super::ods_merges;
 use super::table::Row;
 
 /// The largest file: it is held in memory.
@@ -17,7 +20,11 @@ pub(crate) fn begins(head: &[u8]) -> bool {
 }
 
 /// An open workbook.
-pub(crate) struct Workbook(Sheets<Cursor<std::sync::Arc<[u8]>>>);
+pub(crate) struct Workbook {
+    sheets: Sheets<Cursor<Arc<[u8]>>>,
+    /// The merged cells of an OpenDocument file, by sheet name.
+    ods_merges: HashMap<String, Vec<Dimensions>>,
+}
 
 /// The rows of a sheet so far.
 #[derive(Debug, Default)]
@@ -32,15 +39,20 @@ impl Workbook {
         if source.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
             return Err(invalid("it is larger than 256 MiB: save its sheets as CSV"));
         }
-        let sheets = open_workbook_auto_from_rs(Cursor::new(bytes.into())).map_err(|_| {
+        let bytes: Arc<[u8]> = bytes.into();
+        let sheets = open_workbook_auto_from_rs(Cursor::new(Arc::clone(&bytes))).map_err(|_| {
             invalid("it is not a readable workbook: it is damaged, has a password, or is another kind of archive")
         })?;
-        Ok(Self(sheets))
+        let ods_merges = match sheets {
+            Sheets::Ods(_) => ods_merges::read(&bytes)?,
+            _ => HashMap::new(),
+        };
+        Ok(Self { sheets, ods_merges })
     }
 
     /// The names of the sheets that have cells, hidden ones included.
     pub(crate) fn names(&self) -> Vec<String> {
-        let sheets = self.0.sheets_metadata().iter();
+        let sheets = self.sheets.sheets_metadata().iter();
         let sheets = sheets.filter(|sheet| sheet.typ == calamine::SheetType::WorkSheet);
         sheets.map(|sheet| sheet.name.clone()).collect()
     }
@@ -49,7 +61,7 @@ impl Workbook {
     pub(crate) fn rows(&mut self, name: &str) -> io::Result<Vec<Row>> {
         let mut collected = Collected::default();
         // A range has room for every cell up to the last one, which may be far from all others.
-        if let Sheets::Xlsx(book) = &mut self.0 {
+        if let Sheets::Xlsx(book) = &mut self.sheets {
             let mut cells = book.worksheet_cells_reader(name).map_err(invalid)?;
             let (mut has_formulas, mut has_results) = (false, false);
             while let Some(cell) = cells.next_cell_with_formula().map_err(invalid)? {
@@ -64,17 +76,17 @@ impl Workbook {
                 ));
             }
         } else {
-            let range = self.0.worksheet_range(name).map_err(invalid)?;
+            let range = self.sheets.worksheet_range(name).map_err(invalid)?;
             let (top, left) = range.start().unwrap_or_default();
             for (row, column, value) in range.used_cells() {
                 collected.add(u64::from(top) + row as u64, left as usize + column, value)?;
             }
         }
-        let merged = match &mut self.0 {
+        let merged = match &mut self.sheets {
             Sheets::Xlsx(book) => book.merge_cells_by_sheet_name(name).map_err(invalid)?,
             Sheets::Xls(book) => book.merge_cells_by_sheet_name(name).map_err(invalid)?,
-            // calamine does not report theirs.
-            Sheets::Xlsb(_) | Sheets::Ods(_) => Vec::new(),
+            Sheets::Xlsb(book) => book.merge_cells_by_sheet_name(name).map_err(invalid)?,
+            Sheets::Ods(_) => self.ods_merges.remove(name).unwrap_or_default(),
         };
         for cells in merged {
             collected.fill_down(cells)?;

@@ -288,6 +288,34 @@ async fn a_network_in_the_title_is_a_pool_only_if_there_is_no_other() -> Result<
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_prefix_length_that_other_rows_share_is_not_a_pair() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.0.0.0/8")?;
+    site.write("hosts.csv", "IP,Host\n10.0.8.20/21,a\n10.0.9.7/21,b\n")?;
+    site.import("hosts.csv")?;
+    assert_eq!(site.hosts()?, ["a 10.0.8.20/21", "b 10.0.9.7/21"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_in_a_comment_is_reserved() -> Result<()> {
+    let node = Node::start().await?;
+    let site = node.lan("10.0.0.0/24")?;
+    site.ok("claim create pods --pool lan --cidr 10.0.0.64/26")?;
+    let text = "IP,Host,Comment\n10.0.0.5,a,iLO 10.0.0.7\n10.0.0.6,b,talks to 10.0.0.70\n";
+    site.write("hosts.csv", text)?;
+    site.import("hosts.csv --column Comment=description")?;
+    assert_eq!(site.taken_in([10, 0, 0])?, "5-6 64-127");
+    site.import("hosts.csv")?
+        .says("line 2: 10.0.0.7 is reserved because column \"Comment\" mentions it");
+    assert_eq!(site.taken_in([10, 0, 0])?, "5-7 64-127");
+    site.write("hosts.csv", &format!("{text}10.0.0.7,ilo,\n"))?;
+    let outcome = site.import("hosts.csv --update")?;
+    assert_eq!(outcome.counts(), [3, 0, 2, 0, 1, 0, 0]);
+    Ok(())
+}
+
 /// Files, and the addresses of 10.0.0.0/24 that are taken after their import; none if it must stop.
 const SHAPES: &[(&str, &str)] = &[
     (
@@ -340,7 +368,64 @@ const SHAPES: &[(&str, &str)] = &[
         r#"[{"networkInterfaces":[{"networkIP":"10.0.0.5","aliasIpRanges":[{"ipCidrRange":"10.0.0.64/28"}]}]}]"#,
         "5 64-79",
     ),
-    ("IP,Host,OOB\n10.0.0.6,b,10.0.0.60", ""),
+    // A pair, or a prefix length.
+    ("IP,Host\n10.0.0.20/21,fw", "20-21"),
+    (
+        "IP,Host\n10.0.0.5,a\n10.0.0.24/25,fw\n10.0.0.50/51,lb",
+        "5 24-25 50-51",
+    ),
+    ("Subnet,Gateway\n10.0.0.0/24,10.0.0.253/254", "253-254"),
+    ("IP,Host\n10.0.0.23/24,a\n10.0.0.5,b", "5 23"),
+    ("IP,Host\n10.0.0.29/30,a\n10.0.0.5/24,b", "5 28-29 31"),
+    ("IP,Host\n10.0.0.31/32,vip\n10.0.0.5/24,b", "5 31"),
+    // Last octets.
+    (
+        "Office 10.0.0.0/24\nHost #;Name\n5;web\n6;\n10-12;lb",
+        "5 10-12",
+    ),
+    ("Host #,Name\n5,web", ""),
+    ("10.0.0.0/24\nHost #,Name\n5.0,a\n6,b\n40/41,c", "5-6 40-41"),
+    ("10.0.0.0/24\nHost #,Name\n5,a\n6,b\nca. 7,c", ""),
+    ("IP,Host\n10.0.0.5,a\n１０.０.０.６,b", ""),
+    ("IP,Host #\n10.0.0.9,5", "9"),
+    (
+        "IP,Host,Status\n10.0.0.5,a,Inactive\n10.0.0.6,b,Declined\n10.0.0.7,,free",
+        "5-6",
+    ),
+    (
+        "lease 10.0.0.5 {\n ends 4 2020/01/02 10:00:00;\n binding state abandoned;\n}",
+        "5",
+    ),
+    // Cells that are hard or impossible to read.
+    ("IP,Host\n10.0.0.[10-15],a\n10.0.0. 9,b", "9-15"),
+    ("IP,Host\n10.0.0.5,a\n10.0.0.300,b", ""),
+    ("IP,Host,Spare\n10.0.0.5,a,10.0.[0-1].7", ""),
+    // Comments.
+    (
+        "IP,Host,Comment\n10.0.0.5,a,\"rack 4, iLO 10.0.0.7\"",
+        "5 7",
+    ),
+    (
+        "IP,Host,Comment\n10.0.0.5,a,was 10.0.0.7\n10.0.0.6,b,DNS 10.0.0.53",
+        "5-6",
+    ),
+    (
+        "IP,Host,Comment\n10.0.0.5,a,see 10.0.0.7\n10.0.0.7,free,",
+        "5",
+    ),
+    (
+        "IP,Host,Comment\n10.0.0.5,a,between 10.0.0.7 and 10.0.0.9",
+        "",
+    ),
+    ("IP,Host,Comment\n10.0.0.5,a,\"also 10.0.0.7, 8\"", ""),
+    // Unknown headings.
+    ("Subnet,Brama\n10.0.0.0/24,10.0.0.254", "254"),
+    (
+        "Subnet,Name,VLAN\n10.0.0.0/24,lan,7\n\nNazwa,Adres,Uwagi\nweb,10.0.0.5,x",
+        "5",
+    ),
+    ("IP,Host,OOB\n10.0.0.6,b,10.0.0.60", "6 60"),
+    ("IP,Host,Hasta\n10.0.0.6,b,10.0.0.60", ""),
     ("IP,Host\n\"10.0.0.5, 6\",a\n10.0.0.9,b", ""),
     ("IP,Host\n10.0.0.80 (VIP .81),a", ""),
     ("Router: 10.0.0.1\nSubnet,Note\n10.0.0.0/24,office", ""),

@@ -98,10 +98,14 @@ async fn every_sheet_of_a_workbook_is_read_or_the_one_that_is_named() -> Result<
         assert_eq!(site.taken_in([10, 30, 0])?, "0-1 10-11 100-199 255");
         assert_eq!(site.export("pools")?[0]["labels"]["vlan"], "30");
     }
-    for file in ["merged.xlsx", "merged.xls"] {
+    for file in ["merged.xlsx", "merged.xls", "merged.xlsb", "merged.ods"] {
         let site = node.lan("10.30.0.0/24")?;
         site.import(file)?;
         assert_eq!(site.taken_in([10, 30, 0])?, "10-12", "{file}");
     }
+    // Its sheets are called `10.30.1.0_24` and `Lab 10.30.2.x`, and have a column `Host #`.
+    let site = node.lan("10.30.0.0/16")?;
+    site.import("last-octets.ods")?;
+    assert_eq!(site.hosts()?, ["scope 10.30.2.7/16", "web 10.30.1.5/24"]);
     Ok(())
 }

@@ -39,11 +39,15 @@ const STATE: usize = 8;
 const COMMENT: usize = 9;
 const FILLER: usize = 10;
 
+/// The letters of unknown headings.
+const UNKNOWN: std::ops::RangeInclusive<char> = 'q'..='z';
+
 type Row = [String; HEADINGS.len()];
 
 struct Plan {
     files: Vec<String>,
     used: Vec<u32>,
+    has_unknown_headings: bool,
 }
 
 fn plan(random: &mut StdRng) -> Plan {
@@ -113,7 +117,14 @@ fn plan(random: &mut StdRng) -> Plan {
         1 => vec![table(random, networks) + "\n" + &table(random, hosts)],
         _ => vec![table(random, hosts), table(random, networks)],
     };
-    Plan { files, used }
+    let mut words = files.iter().flat_map(|file| file.split([';', '\n']));
+    let has_unknown_headings =
+        words.any(|word| word.len() == 6 && word.chars().all(|one| UNKNOWN.contains(&one)));
+    Plan {
+        files,
+        used,
+        has_unknown_headings,
+    }
 }
 
 fn table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
@@ -131,7 +142,7 @@ fn table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
         .iter()
         .map(|column| match HEADINGS[*column].choose(random) {
             Some(known) if !random.random_bool(unknown) => (*known).to_owned(),
-            _ => (0..6).map(|_| random.random_range('q'..='z')).collect(),
+            _ => (0..6).map(|_| random.random_range(UNKNOWN)).collect(),
         });
     let mut lines = vec![headings.collect::<Vec<_>>().join(";")];
     for row in rows {
@@ -158,7 +169,11 @@ async fn an_import_stops_or_leaves_no_used_address_free() -> Result<()> {
     let mut imported = 0;
     for seed in 0..plans {
         let mut random = StdRng::seed_from_u64(seed);
-        let Plan { files, used } = plan(&mut random);
+        let Plan {
+            files,
+            used,
+            has_unknown_headings,
+        } = plan(&mut random);
         // With a pool around all networks, whatever is not taken can be claimed.
         let site = node.lan("10.0.0.0/8")?;
         let before = site.taken()?;
@@ -170,6 +185,11 @@ async fn an_import_stops_or_leaves_no_used_address_free() -> Result<()> {
         let outcome = site.run(&line)?;
         let (taken, shown) = (site.taken()?, files.join("\n"));
         if outcome.code != 0 && taken == before && site.pools()?.len() == 1 {
+            ensure!(
+                has_unknown_headings,
+                "seed {seed}: a needless stop\n{shown}\n{}",
+                outcome.stderr
+            );
             continue;
         }
         let is_free = |address: &&u32| {
@@ -187,7 +207,7 @@ async fn an_import_stops_or_leaves_no_used_address_free() -> Result<()> {
     }
     // An importer that always stops must not pass.
     ensure!(
-        imported * 4 > plans,
+        imported * 3 > plans * 2,
         "only {imported} of {plans} plans were imported"
     );
     Ok(())

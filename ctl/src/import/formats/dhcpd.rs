@@ -104,6 +104,7 @@ impl Block {
             // `backup` is free, for the failover peer to lease.
             ["binding", "state", "backup" | "reset"] => "free".clone_into(&mut self.state),
             ["binding", "state", state] => state.clone_into(&mut self.state),
+            ["abandoned"] => "abandoned".clone_into(&mut self.state),
             ["reserved"] => self.is_reserved = true,
             ["ends", "epoch", seconds] => seconds.clone_into(&mut self.expire),
             ["ends", _weekday, date, time] => {

@@ -3,7 +3,7 @@
 use allocator::prefix::{Prefix, address_number};
 
 use super::classify::{Basis, Column};
-use super::status_words::{is_aws_id, is_free, is_no, is_state, is_yes};
+use super::status_words::{is_aws_id, is_conflict, is_free, is_no, is_state, is_yes};
 use super::table::{Cells, Table};
 use crate::clock;
 use crate::import::address::{self, Item, Span};
@@ -29,8 +29,22 @@ pub(super) enum Role {
     Gateway,
     Range,
     Reserved,
+    /// A comment or an unknown column mentions the address, so it may be in use.
+    Mentioned,
     /// The row lists them, and they are not in use.
     Free,
+}
+
+impl Role {
+    /// Whether the addresses have no row of their own, and become reservations.
+    pub(super) fn is_implied(self) -> bool {
+        matches!(self, Self::Gateway | Self::Reserved | Self::Mentioned)
+    }
+
+    /// Whether the addresses are claimed around the allocations that exist in them.
+    pub(super) fn fills_gaps(self) -> bool {
+        matches!(self, Self::Range | Self::Reserved | Self::Mentioned)
+    }
 }
 
 /// Some addresses of a row.
@@ -121,7 +135,11 @@ impl Table {
         }
         let around = own.and_then(|own| own.subnet.or(is_network.then(|| own.span.enclosing())));
         Self::read_gateways(cells, own, around, parts)?;
-        self.read_reserved(cells, around, parts)
+        self.read_reserved(cells, around, parts)?;
+        match own {
+            Some(own) if record.unused.is_none() => self.read_mentions(cells, own, around, parts),
+            _ => Ok(()),
+        }
     }
 
     /// The cells that say which addresses the row is about.
@@ -302,6 +320,9 @@ impl Table {
             (true, "3") => "released",
             _ => state,
         };
+        if is_conflict(state) {
+            return None;
+        }
         if is_free(state) {
             let is_working = plain(state) == "available"
                 && ((is_network && self.is_all_available)
@@ -351,7 +372,9 @@ impl Table {
                 }
                 Meaning::Unknown | Meaning::Other if !columns.tells_who => true,
                 // "Available: no", "In use: 1".
-                Meaning::Unknown if is_no(cell) => is_free(&column.heading),
+                Meaning::Unknown if is_no(cell) => {
+                    is_free(&column.heading) || plain(&column.heading) == "inactive"
+                }
                 Meaning::Unknown if is_yes(cell) && is_state(&column.heading) => {
                     !is_free(&column.heading)
                 }

@@ -10,6 +10,7 @@ use api::views::Allocation;
 use serde_json::{Map, Value};
 
 use super::assignment::without;
+use super::coverage::harmless_field;
 use super::{Entry, Fate, Role, Sheets, Unused, index};
 use crate::import::address::{self, Span};
 use crate::import::grid::Origin;
@@ -33,7 +34,7 @@ impl Sheets {
         let entries = &self.entries[self.entries_of(index(row))];
         let space = entries.first().map_or(0, |entry| entry.space as usize);
         let wanted = entries.iter().filter(|entry| entry.fate == Fate::Wanted);
-        let ranges = wanted.filter(|entry| matches!(entry.role, Role::Range | Role::Reserved));
+        let ranges = wanted.filter(|entry| entry.role.fills_gaps());
         (
             &self.spaces[space],
             ranges.map(|entry| entry.span).collect(),
@@ -63,9 +64,6 @@ impl Sheets {
                 place.clone(),
                 native.read(&table.grid.row(within), tenant),
             )),
-            (None, Some(Unused::Wrong(why))) => {
-                asked.push(Asked::Row(place.clone(), ParsedRow::Wrong(why.clone())));
-            }
             (None, Some(Unused::Free(why) | Unused::Skipped(why))) if self.counts(row) => {
                 asked.push(Asked::Step(Step::skipped(place.clone(), why)));
             }
@@ -75,12 +73,16 @@ impl Sheets {
             let entry = &self.entries[at];
             let place = RowRef {
                 is_of_sheet: true,
-                is_implied: matches!(entry.role, Role::Gateway | Role::Reserved),
+                is_implied: entry.role.is_implied(),
                 ..place.clone()
             };
             let skipped = |reason: &str| Asked::Step(Step::skipped(place.clone(), reason));
             match (entry.role, entry.fate) {
-                (Role::Native | Role::Free, _) | (Role::Network, Fate::Wanted) => {}
+                (Role::Mentioned, Fate::Wanted) => {
+                    self.ask_mentioned(at, &place, pools, held, &mut asked)
+                }
+                (Role::Native | Role::Free | Role::Mentioned, _)
+                | (Role::Network, Fate::Wanted) => {}
                 (Role::Range | Role::Reserved, Fate::Wanted) => {
                     self.ask_range(at, &place, pools, held, &mut asked);
                 }
@@ -143,6 +145,35 @@ impl Sheets {
                 differing.join(", ")
             )
         }
+    }
+
+    /// Reserves an address that a comment mentions, unless it is allocated already.
+    fn ask_mentioned(
+        &self,
+        at: usize,
+        place: &RowRef,
+        pools: &Pools,
+        held: &[Allocation],
+        asked: &mut Vec<Asked>,
+    ) {
+        let entry = &self.entries[at];
+        let (address, block) = (entry.span.first, entry.span.enclosing());
+        let pool = pools.around(&self.spaces[entry.space as usize], block);
+        let is_allocated = held.iter().any(|one| {
+            one.cidr.0.contains(block)
+                && one.purpose != Purpose::Child
+                && one.phase != Phase::Released
+        });
+        if is_allocated || pool.is_some_and(|(_, pool)| pool.withholds(address).is_some()) {
+            return;
+        }
+        let (table, column) = (self.table(entry.row).0, entry.column as usize);
+        let (heading, field) = (table.grid.heading(column), harmless_field(table, column));
+        asked.push(Asked::Step(Step::Note(format!(
+            "{}: {address} is reserved because column {heading:?} mentions it; --column '{heading}={field}' leaves such addresses free",
+            place.at()
+        ))));
+        asked.push(self.claim(entry, place.clone(), block, self.name(entry, block, true)));
     }
 
     /// Claims a range around the addresses that other rows, its pools and earlier claims have.

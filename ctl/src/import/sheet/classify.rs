@@ -4,7 +4,7 @@
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
 //!    has no better column. Otherwise it is [`Meaning::Other`], and the audit decides whether the import may go on.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use allocator::name::LABEL_KEY_BYTES_MAX;
 
@@ -13,6 +13,7 @@ use crate::import::address::{self, Item};
 use crate::import::formula_escape::unescape_formula;
 use crate::import::grid::{Grid, Origin};
 use crate::import::headings::{self, Meaning, RESERVING, has, has_word, plain};
+use crate::import::octets;
 use crate::import::sanitize_names::name_of;
 
 /// Cells of a column from which its content is judged.
@@ -48,7 +49,9 @@ pub(super) struct Content {
     /// Cells that consist of addresses.
     addresses: usize,
     private: usize,
-    bare_hosts: usize,
+    pub(super) bare_hosts: usize,
+    /// The prefix lengths of hosts, except those that may be the second address of a pair.
+    pub(super) host_lengths: BTreeSet<u8>,
     /// Hosts with a subnet that is more than themselves.
     pub(super) masked_hosts: usize,
     /// Networks of more than two addresses.
@@ -245,7 +248,14 @@ impl Column {
     /// Changes the meaning if the content contradicts the heading, or says more.
     fn correct(&mut self, has_networks: bool) {
         let (content, heading) = (&self.content, self.heading.as_str());
-        if self.basis == Basis::Flag || content.cells == 0 {
+        if self.basis == Basis::Flag {
+            return;
+        }
+        if content.cells == 0 {
+            // An empty column must not keep another one from being chosen for the addresses.
+            if self.is_own_by_heading() || self.meaning == Meaning::Last {
+                self.guess(Meaning::Nothing);
+            }
             return;
         }
         let is_for_addresses = self.is_own_by_heading();
@@ -259,7 +269,7 @@ impl Column {
             Meaning::Address if has_lengths && plain(heading) == "cidr" => Meaning::Mask,
             // The last octets of hosts, and of the ends of a range.
             Meaning::Name | Meaning::Unknown
-                if has_octets && has_networks && has("host octet lastoctet", &plain(heading)) =>
+                if has_octets && has_networks && has(octets::HEADINGS, &plain(heading)) =>
             {
                 Meaning::Address
             }
@@ -313,6 +323,14 @@ impl Content {
         let mut seen = vec![HashSet::new(); width];
         for row in 0..grid.len() {
             let cells = grid.cells(row);
+            let mut filled = cells.iter().filter(|cell| !cell.is_empty());
+            if let (Some(only), None) = (filled.next(), filled.next())
+                && width > 1
+                && !only.contains(|one: char| one.is_ascii_digit())
+            {
+                // A section title says nothing about the column that it is in.
+                continue;
+            }
             for (index, content) in all.iter_mut().enumerate() {
                 let cell = cells
                     .get(index)
@@ -358,7 +376,12 @@ impl Content {
         add(&mut self.private, address::is_private(item.span().first));
         match *item {
             Item::Host(_, None) => self.bare_hosts += 1,
-            Item::Host(_, Some(subnet)) => add(&mut self.masked_hosts, !subnet.is_single()),
+            Item::Host(host, Some(subnet)) => {
+                add(&mut self.masked_hosts, !subnet.is_single());
+                if !address::may_be_pair(cell, host) {
+                    self.host_lengths.insert(subnet.length());
+                }
+            }
             Item::Network(block) => add(
                 &mut self.networks,
                 block.length() + 1 < block.family().bits(),

@@ -12,8 +12,10 @@ mod cells;
 mod claims;
 mod classify;
 mod coverage;
+mod mentions;
 mod names;
 mod networks;
+mod pairs;
 mod status_words;
 mod table;
 
@@ -32,6 +34,7 @@ use table::Table;
 use super::address::{self, Span};
 use super::formats::kea;
 use super::grid::{Grid, Origin};
+use super::headings::{INTERFACES, has_word};
 use super::parsed_row::ParsedRow;
 use super::pools::Pools;
 use super::step::RowRef;
@@ -80,6 +83,8 @@ pub(super) struct Sheets {
     entries: Vec<Entry>,
     unused: BTreeMap<u32, Unused>,
     taken: Assignment,
+    /// The addresses that rows list as unused.
+    listed_free: Assignment,
     /// Messages about the whole import.
     pub(super) notes: Vec<String>,
 }
@@ -98,6 +103,7 @@ impl Sheets {
             entries: Vec::new(),
             unused: BTreeMap::new(),
             taken: Assignment::default(),
+            listed_free: Assignment::default(),
             notes: Vec::new(),
         };
         let mut titles = None;
@@ -161,6 +167,7 @@ impl Sheets {
         }
         self.forget_replaced_leases();
         self.settle_native_tables(pools);
+        self.add_partners(pools);
         for table in &self.tables {
             let remarks = table.remarks(stated).into_iter();
             let remarks = remarks.map(|remark| format!("{}: {remark}", table.grid.file));
@@ -234,10 +241,13 @@ impl Sheets {
                 std::cmp::Reverse(entry.span.enclosing().length()),
             )
         });
+        for entry in self.entries.iter().filter(|entry| entry.role == Role::Free) {
+            self.listed_free.fill(entry.space, entry.span, 0);
+        }
         let mut ranges = HashMap::new();
         for at in order {
             let entry = self.entries[at as usize];
-            if matches!(entry.role, Role::Network | Role::Free) {
+            if matches!(entry.role, Role::Network | Role::Free) || entry.fate == Fate::Dropped {
                 continue;
             }
             let earlier = match entry.role {
@@ -278,11 +288,25 @@ impl Sheets {
             Role::Extra | Role::Gateway | Role::Reserved if pool_of(entry).is_none() => {
                 Fate::Outside
             }
+            // A row that calls the address unused outweighs a comment.
+            Role::Mentioned
+                if self.listed_free.holder(entry.space, first).is_some()
+                    || !self.is_imported(entry.row, entry.space, Prefix::single(first), pools) =>
+            {
+                Fate::Dropped
+            }
             // Two addresses of one pool in a row may be the ends of a range.
-            Role::Extra => {
+            Role::Extra
+                if !has_word(
+                    &self.table(entry.row).0.grid.heading(entry.column as usize),
+                    INTERFACES,
+                ) =>
+            {
                 let others = self.entries_of(entry.row).map(|other| &self.entries[other]);
-                let mut others = others
-                    .filter(|other| other.column != entry.column && other.role != Role::Gateway);
+                let mut others = others.filter(|other| {
+                    other.column != entry.column
+                        && !matches!(other.role, Role::Gateway | Role::Mentioned)
+                });
                 if others.any(|other| pool_of(other) == pool_of(entry)) {
                     Fate::Dropped
                 } else {
@@ -291,6 +315,15 @@ impl Sheets {
             }
             _ => Fate::Wanted,
         }
+    }
+
+    /// Whether a block is in a network that the files name, or in the same pool as the address of `row`.
+    fn is_imported(&self, row: u32, space: u32, block: Prefix, pools: &Pools) -> bool {
+        let pool_of = |block| pools.around(&self.spaces[space as usize], block);
+        let own = self.entries[self.entries_of(row)].first();
+        let own = own.and_then(|own| pool_of(own.span.enclosing()));
+        pool_of(block)
+            .is_some_and(|(there, pool)| pool.is_declared || own.is_some_and(|own| own.0 == there))
     }
 
     fn table_index(&self, row: u32) -> usize {

@@ -74,7 +74,7 @@ impl Sheets {
     /// The name of one block of an entry.
     pub(super) fn name(&self, entry: &Entry, block: Prefix, is_first: bool) -> String {
         let (table, row) = self.table(entry.row);
-        let is_mention = matches!(entry.role, Role::Gateway | Role::Reserved);
+        let is_mention = entry.role.is_implied();
         let written = name_of(table.name(row)).filter(|_| !is_mention);
         let name = match (written, entry.role) {
             (Some(name), _) if entry.has_plain_name && is_first => name,

@@ -74,6 +74,11 @@ impl Sheets {
                 let is_read = native.fields[entry.column as usize].is_some();
                 entry.subnet = None;
                 entry.role = match entry.role {
+                    // An export must import as it is.
+                    Role::Mentioned => {
+                        entry.fate = Fate::Dropped;
+                        Role::Mentioned
+                    }
                     _ if is_read && !is_of_pools => Role::Native,
                     Role::Gateway | Role::Reserved if !is_read => entry.role,
                     _ => Role::Free,

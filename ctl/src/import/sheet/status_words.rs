@@ -1,12 +1,15 @@
 //! What the words in a cell say about whether an address is in use.
 
+use crate::import::address;
 use crate::import::headings::{has, plain};
 
 /// Words that say that nobody has an address, without case and spaces.
-const FREE: &str = "free available unused unassigned unallocated vacant notused notinuse notassigned notallocated frei unbenutzt ungenutzt unbelegt nichtbelegt nichtbenutzt nichtvergeben expired declined offered inactive released abandoned decommissioned";
+const FREE: &str = "free available unused unassigned unallocated vacant notused notinuse notassigned notallocated frei unbenutzt ungenutzt unbelegt nichtbelegt nichtbenutzt nichtvergeben expired offered released decommissioned";
 /// Words that make an unknown column one of states. In a known one, any word but those above means in use.
-const USED: &str =
-    "used inuse active reserved allocated assigned offline online dhcp aktiv belegt reserviert";
+const USED: &str = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
+
+/// Words in a comment that say that its address is a former one, or a server that the host only uses.
+const REFERS: &str = "was formerly former previously old replaces replaced moved migrated fruher ehemals vorher dns ntp syslog resolver";
 
 /// People also write a dash or "n/a" for nothing, and spreadsheets `#N/A`.
 pub(super) fn is_nothing(cell: &str) -> bool {
@@ -16,6 +19,21 @@ pub(super) fn is_nothing(cell: &str) -> bool {
 
 pub(super) fn is_free(cell: &str) -> bool {
     (4..=24).contains(&cell.len()) && has(FREE, &plain(cell))
+}
+
+/// A DHCP server found that an unknown device answers at the address. The end of such a lease only says when it tries again.
+pub(super) fn is_conflict(state: &str) -> bool {
+    ["abandoned", "declined"]
+        .iter()
+        .any(|word| state.eq_ignore_ascii_case(word))
+}
+
+/// Whether a comment with one address only refers to it: one of the last three words before the address says so.
+pub(super) fn only_refers(comment: &str) -> bool {
+    let before = comment.split(|one: char| one.is_ascii_digit()).next();
+    let clause = before.and_then(|text| text.rsplit([',', ';', '\n']).next());
+    let mut words = clause.unwrap_or_default().split_whitespace().rev().take(3);
+    words.any(|word| has(REFERS, &plain(word))) && address::scan(comment).items.len() == 1
 }
 
 pub(super) fn is_state(cell: &str) -> bool {

@@ -90,12 +90,12 @@ class Elsewhere:
         """The closest to a killed process that needs no access to the machine."""
         self._kubectl("delete", "pod", self._pod(ordinal), "--force", "--grace-period=0")
 
-    def freeze(self, ordinal):
+    def freeze(self, ordinal, signal="STOP"):
         if not self._is_local:
             raise NotPossible("a process is stopped by a signal on its machine, which kubectl does not reach")
         node = self._kubectl("get", "pod", self._pod(ordinal), "--output=jsonpath={.spec.nodeName}")
         container = self.life(ordinal)[0].removeprefix("containerd://")
-        subprocess.run(["cluster", "on", node, "ctr", "-n", "k8s.io", "task", "kill", "-s", "STOP", container], check=True)
+        subprocess.run(["cluster", "on", node, "ctr", "-n", "k8s.io", "task", "kill", "-s", signal, container], check=True)
 
     def log(self, ordinal):
         command = ["kubectl", "--namespace", self._namespace, "logs", self._pod(ordinal)]

@@ -51,7 +51,7 @@ SUITES = {
         [],
         Cases,
         ["forming", "claiming"],
-        ["rolling", "deleting_all", "killing_the_leader", "losing_a_volume", "freezing", "upgrading"],
+        ["rolling", "deleting_all", "killing_the_leader", "losing_a_volume", "stalling", "freezing", "upgrading"],
     ),
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
     "external": (["--no-pod-network"], External, [], ["installing"]),

@@ -17,7 +17,7 @@ spec:
         app.kubernetes.io/name: ipamd
     spec:
       automountServiceAccountToken: false
-      # A service named `ipamd` would set IPAMD_PORT and others among our own variables.
+      # A Service named `ipamd` would set IPAMD_PORT and other variables with our prefix.
       enableServiceLinks: false
       # 3 s for preStop, at most 60 s until it is this node's turn to stop, 15 s to stop.
       terminationGracePeriodSeconds: 90
@@ -63,7 +63,7 @@ spec:
               containerPort: 7400
             - name: peers
               containerPort: 7401
-          # A node answers only when it has read its log again, which takes long for a large one.
+          # A node answers only after it has replayed its log, which can take minutes.
           startupProbe:
             httpGet:
               path: /livez
@@ -71,14 +71,14 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 3
             failureThreshold: 1800
-          # While a node hangs, the others wait up to 60 s for their turn to stop. It has to be replaced sooner: the rolling
-          # update does not wait for it, and would take the majority away.
+          # An overloaded node must survive: it is killed only after 30 s without an answer. A hung node must be gone within
+          # 45 s: a rolling update does not wait for it, and the next node waits only 60 s before it stops and quorum is lost.
           livenessProbe:
             httpGet:
               path: /livez
               port: http
-            periodSeconds: 5
-            timeoutSeconds: 3
+            periodSeconds: 10
+            timeoutSeconds: 10
             failureThreshold: 3
             terminationGracePeriodSeconds: 5
           readinessProbe:

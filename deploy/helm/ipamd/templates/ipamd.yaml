@@ -58,7 +58,7 @@ data:
   {{ $host }}.toml: node-id = {{ add1 $index }}
   {{- end }}
 {{- else }}
-# A DNS name for each pod. No pod is ready before all have met.
+# A DNS name for each pod. No pod is ready before the cluster has formed.
 apiVersion: v1
 kind: Service
 metadata:
@@ -189,11 +189,12 @@ spec:
             periodSeconds: 1
             timeoutSeconds: 3
             failureThreshold: 1800
-          # A node that hangs must be replaced before the others give up waiting for their turn to stop.
+          # An overloaded node survives 30 s without an answer. A hung one is gone within 45 s, before the next node in a
+          # rolling update stops waiting for it.
           livenessProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
-            periodSeconds: 5
-            timeoutSeconds: 3
+            periodSeconds: 10
+            timeoutSeconds: 10
             failureThreshold: 3
             terminationGracePeriodSeconds: 5
           readinessProbe:

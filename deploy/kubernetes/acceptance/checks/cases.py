@@ -8,6 +8,7 @@ from .requests import TENANT, Failed, Load, claim, claims_at, insist
 
 READY_SECONDS = 120
 ELECTION_SECONDS = 4  # more than clients notice of one
+STALL_SECONDS = 25
 
 TESTED, BEFORE = "tested", "before"  # releases
 
@@ -130,6 +131,18 @@ class Cases:
             self.cluster.lose_volume(lost)
             self.bring_back(lost)
         return f"pod {lost}, " + self.settle(load)
+
+    def stalling(self):
+        """A pod that does not answer for 25 s, as on an overloaded host, is not restarted"""
+        stalled = self.random.choice(self.ordinals())
+        life = self.cluster.life(stalled)
+        self.cluster.freeze(stalled)
+        time.sleep(STALL_SECONDS)
+        self.cluster.freeze(stalled, "CONT")
+        self.wait_until_ready()
+        self.check_claims()
+        if self.cluster.life(stalled) != life:
+            raise Failed(f"the liveness probe killed pod {stalled}")
 
     def freezing(self):
         """One pod hangs, and a rolling restart goes on: the majority stays"""

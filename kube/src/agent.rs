@@ -3,7 +3,7 @@
 //! 1. It deletes only routes that it made, and replaces none that another program made.
 //! 2. It deletes no route while ipamd cannot be read, or while the pool is closed after a restore: ipamd may not know all
 //!    blocks then.
-//! 3. Routes stay when it ends, so that a restart interrupts no traffic.
+//! 3. Routes stay when it exits, so that a restart interrupts no traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -37,13 +37,13 @@ pub(crate) struct Arguments {
     kubernetes: kubernetes::Arguments,
     #[command(flatten)]
     ipamd: ipamd::Arguments,
-    /// The pool from which the blocks are carved
+    /// The parent pool of the hosts' blocks
     #[arg(long, value_name = "NAME", env = "IPAM_CNI_POOL", value_parser = ipamd::name)]
     pool: Name,
     /// Name of this host's Node
     #[arg(long, value_name = "NAME", env = "NODE_NAME")]
     node: String,
-    /// Add no routes, and delete those that were added before
+    /// Add no routes, and delete those that the agent added earlier
     #[arg(long)]
     no_routes: bool,
     /// File that records this host's blocks
@@ -248,7 +248,9 @@ fn add(route: Route, owner: &str) -> Result<(), String> {
         ErrorKind::NetworkUnreachable => format!(
             "{gateway} is not on a link of this host. Put all Kubernetes nodes on one link, or route the blocks by other means and set podNetwork.routes=false"
         ),
-        ErrorKind::AlreadyExists => "another program has made one, which stays".to_owned(),
+        ErrorKind::AlreadyExists => {
+            "a route to it already exists and is not managed by this agent".to_owned()
+        }
         _ => error.to_string(),
     };
     Err(format!(

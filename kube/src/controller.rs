@@ -5,7 +5,7 @@
 //! 2. A Node must be absent from every list for the whole grace period. A restart or a failed read starts the period again.
 //! 3. The revision at the start of the period is a fence. A host with a newer claim is alive, and loses nothing. Claims are
 //!    released by generation, and blocks are deleted only when they are empty.
-//! 4. At most [`NODES_A_ROUND_MAX`] nodes are released in a round.
+//! 4. At most [`NODES_PER_ROUND_MAX`] nodes are released in a round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -25,8 +25,8 @@ use crate::log::{self, Problems};
 
 /// Records the names of this cluster's Nodes.
 const CONFIG_MAP: &str = "ipam-cni-nodes";
-const NODES_A_ROUND_MAX: usize = 3;
-/// Most operations in a batch.
+const NODES_PER_ROUND_MAX: usize = 3;
+/// The maximum number of operations in a batch.
 const RELEASES_MAX: usize = 1_000;
 
 #[derive(Debug, clap::Args)]
@@ -74,7 +74,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         if error.is_some() {
             controller.absences.clear();
         }
-        problems.set(error.map(|error| format!("nothing is released: {error:#}")));
+        problems.set(error.map(|error| format!("releases are paused: {error:#}")));
         sleep(interval).await;
     }
 }
@@ -101,7 +101,7 @@ impl Controller<'_> {
         let revision = client.tenant_show(&ipamd.tenant).await?.revision;
         let now = Absence {
             since: Instant::now(),
-            revision: revision.context("ipamd's answer has no revision")?,
+            revision: revision.context("ipamd's response has no revision")?,
         };
         let mut due = Vec::new();
         for node in deleted {
@@ -115,7 +115,7 @@ impl Controller<'_> {
                 due.push((node, absence.revision));
             }
         }
-        for (node, fence) in due.into_iter().take(NODES_A_ROUND_MAX) {
+        for (node, fence) in due.into_iter().take(NODES_PER_ROUND_MAX) {
             self.absences.remove(&node);
             let claims = claims_of(&client, &ipamd.tenant, &node).await?;
             if claims.iter().any(|claim| claim.status.revision > fence) {
@@ -216,7 +216,7 @@ async fn release(client: &Client, tenant: &Name, node: &str, claims: &[Claim]) -
                 Ok(_) => deleted += 1,
                 // With `keepEmptySeconds` it returns by itself once it is empty.
                 Err(client::Error::Refused(problem)) => {
-                    log::line(&format!("block {} stays: {problem}", block.name));
+                    log::line(&format!("cannot delete block {}: {problem}", block.name));
                 }
                 Err(error) => return Err(error.into()),
             }

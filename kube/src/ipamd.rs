@@ -10,7 +10,7 @@ use client::{Client, Consistency, Filter, Options, Trust};
 
 use crate::kubernetes::read;
 
-/// Where ipamd is.
+/// The flags for connecting to ipamd.
 #[derive(Debug, clap::Args)]
 #[group(id = "ipamd")]
 pub(crate) struct Arguments {
@@ -29,12 +29,12 @@ pub(crate) struct Arguments {
     /// Token for ipamd; the file is read again when it changes
     #[arg(long, value_name = "FILE")]
     token: PathBuf,
-    /// CA of ipamd's certificates
+    /// CA certificate with which to verify ipamd
     #[arg(long, value_name = "FILE")]
     ca: PathBuf,
 }
 
-/// A client that follows its token and CA files.
+/// A client that is rebuilt when its token or CA file changes.
 #[derive(Debug, Default)]
 pub(crate) struct Connection(Option<((String, String), Client)>);
 
@@ -50,7 +50,7 @@ impl Connection {
 }
 
 impl Arguments {
-    /// A client with linearizable reads: a node that is cut off must not answer with old blocks.
+    /// A client with linearizable reads: a partitioned node must not return stale blocks.
     pub(crate) fn client_with(&self, token: String) -> Result<Client> {
         let options = Options {
             token: Some(token),

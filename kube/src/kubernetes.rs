@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// Where the API server is. The defaults are right inside a pod.
+/// The flags for connecting to the API server. The defaults work inside a pod.
 #[derive(Debug, clap::Args)]
 #[group(id = "kubernetes")]
 pub(crate) struct Arguments {

@@ -18,7 +18,7 @@ use anyhow::Result;
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs inside the pods of ipamd's Helm chart and manifests.
+/// Hooks, route agent and controller for the Helm chart and manifests of ipamd.
 #[derive(Debug, Parser)]
 #[command(name = "ipam-kube", version)]
 enum Command {

@@ -1,7 +1,7 @@
 //! `ipam-kube secrets`: the chart's hook before an installation or upgrade.
 //!
 //! The CA and the first token are created once and never replaced. The certificate is issued again, by the same CA, only if
-//! its Secret was deleted or it lacks a name that is needed now. Secrets that somebody else made are left as they are.
+//! its Secret was deleted or it lacks a name that is needed now. Secrets that the operator supplied are not changed.
 
 use std::fs;
 use std::net::IpAddr;

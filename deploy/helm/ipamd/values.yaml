@@ -5,7 +5,7 @@ image:
   # Default: the chart's appVersion. The image of 0.2.0 lacks the hooks, which then use the image of appVersion.
   tag: ""
   pullPolicy: IfNotPresent
-  # Names of Secrets.
+  # Names of image pull Secrets.
   pullSecrets: []
 
 # Number of ipamd nodes; must be odd. With podNetwork, there is one on each of podNetwork.hosts.
@@ -25,11 +25,11 @@ resources:
 storage:
   size: 10Gi
   className: ""
-# More environment variables for `ipamd serve`, such as IPAMD_PROFILE: slow-disk.
+# Extra environment variables for `ipamd serve`, such as IPAMD_PROFILE: slow-disk.
 env: {}
 
 tls:
-  # More host names and addresses by which clients reach ipamd.
+  # Extra host names and IP addresses for the certificate.
   extraNames: []
   # How long the certificate is valid.
   days: 365
@@ -42,18 +42,19 @@ tls:
 # A PodMonitor and alerts for the Prometheus operator.
 monitoring:
   enabled: false
-  # Labels by which your Prometheus selects them.
+  # Labels that your Prometheus selects on.
   labels: {}
 
 # A CronJob that writes backups to a volume.
 backup:
   enabled: false
   schedule: "30 2 * * *"
+  # Number of backups to keep.
   keep: 14
   size: 10Gi
   className: ""
 
-# Be the pod network of this cluster, which must have no other.
+# Provide this cluster's pod network. No other CNI may be installed.
 podNetwork:
   enabled: false
   # The IPv4 addresses of all pods, such as 10.244.0.0/16. It cannot be changed later.
@@ -73,11 +74,12 @@ podNetwork:
 # Install the CNI plugin for networks that Multus attaches. The cluster's own network is not touched.
 secondaryNetworks:
   enabled: false
-  # Address of the Service by which hosts reach ipamd. Required with cert-manager; otherwise Kubernetes chooses one.
+  # Cluster IP of the Service through which hosts reach ipamd. Required with cert-manager; otherwise Kubernetes chooses one.
   clusterIP: ""
 
 # For podNetwork and secondaryNetworks.
 cni:
+  # The ipamd tenant that holds this cluster's addresses. It cannot be changed later.
   tenant: default
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d

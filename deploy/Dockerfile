@@ -14,8 +14,7 @@ RUN PROFILE="$PROFILE" deploy/build-programs /files/system/usr/bin \
 
 FROM scratch
 LABEL org.opencontainers.image.title="ipamd" \
-      org.opencontainers.image.description="Hands out blocks of IP addresses, and never the same one twice" \
-      org.opencontainers.image.source="https://github.com/ipamd/ipamd" \
+      org.opencontainers.image.description="IP address management (IPAM) service, replicated with Raft" \
       org.opencontainers.image.licenses="Apache-2.0 OR MIT"
 COPY --from=files /files/system/ /
 # A new volume takes its owner from here.

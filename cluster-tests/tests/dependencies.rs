@@ -29,6 +29,18 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
         &["ipam-allocator", "ipam-heap", "ipam-raft-store", "ipam-api"],
     ),
     (
+        "ipam-manuals",
+        &[
+            "ipam-allocator",
+            "ipam-heap",
+            "ipam-raft-store",
+            "ipam-api",
+            "ipam-client",
+            "ipamctl",
+            "ipamd",
+        ],
+    ),
+    (
         "ipam-cluster-tests",
         &[
             "ipam-allocator",

@@ -49,3 +49,8 @@ pub async fn run() -> i32 {
         }
     }
 }
+
+/// The commands and flags of `ipamctl`, from which its man pages and shell completions are generated.
+pub fn definition() -> clap::Command {
+    <Cli as clap::CommandFactory>::command()
+}

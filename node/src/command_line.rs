@@ -90,6 +90,11 @@ fn arguments() -> Arguments {
     Arguments::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
 }
 
+/// The commands and flags of `ipamd`, from which its man pages and shell completions are generated.
+pub fn definition() -> clap::Command {
+    Arguments::command()
+}
+
 fn serve(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
     let settings = Settings::resolve(flags).map_err(usage)?;
     let log = Log::start(settings.log_format, &settings.log_filter).map_err(usage)?;

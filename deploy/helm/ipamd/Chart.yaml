@@ -5,5 +5,4 @@ type: application
 version: 0.3.0
 appVersion: 0.3.0
 kubeVersion: ">=1.30.0-0"
-home: https://github.com/ipamd/ipamd
 keywords: [ipam, cni, network]

@@ -47,7 +47,7 @@ class Documents:
         """A new set around running pods, and a machine that is gone"""
         (self._reader.folder / "kustomization.yaml").write_text(SETTINGS)
         self._follow("docs/install.md", "Larger volumes", 1, NO_EXPANSION)
-        self._follow("docs/install.md", "A dead machine", 1, 'kubectl() { command kubectl "${@/MACHINE/node-3}"; }')
+        self._follow("docs/install.md", "A failed host", 1, 'kubectl() { command kubectl "${@/NODE/node-3}"; }')
         self._reader.run("kubectl taint nodes node-3 node.kubernetes.io/out-of-service-")
         self._reader.run("sleep 5; kubectl -n ipam rollout status statefulset/ipamd --timeout 5m")
         self._expect_claims(["early"])

@@ -147,6 +147,8 @@ class PodNetwork:
         wait("ipamd runs there again", lambda: get("daemonset", "ipamd")["status"]["numberReady"] == 3, PATIENCE, 1)
         self._check_traffic()
         check_addresses(self._ipamd)
+        # No agent recovers this pool, so ending a later recovery would ask for confirmation.
+        ipamctl("--tenant=default", "pool", "delete", "taken", "--yes")
         return ", ".join(lost)
 
     def renewing(self) -> None:

@@ -1,5 +1,6 @@
 """The cluster that KUBECONFIG names: the overlay `try` in a namespace of its own, by kubectl."""
 
+import itertools
 import json
 import os
 import secrets
@@ -22,6 +23,7 @@ class Elsewhere:
         self._set, self._service, self._claims, self.replicas = "ipamd", "ipamd", ["data"], 3
         self._namespace = f"ipamd-acceptance-{secrets.token_hex(4)}"
         self._proxy = None
+        self._turns = itertools.count()
 
     def __enter__(self):
         command = ["kubectl", "proxy", "--port=0"]
@@ -111,7 +113,9 @@ class Elsewhere:
 
     def service(self, avoided=None):
         if avoided is not None:
-            return self.endpoint(secrets.choice([ordinal for ordinal in range(self.replicas) if ordinal != avoided]))
+            # In turn: a restarted pod answers only once DNS has its address, and a random choice could hit it many times.
+            others = [ordinal for ordinal in range(self.replicas) if ordinal != avoided]
+            return self.endpoint(others[next(self._turns) % len(others)])
         return Endpoint(f"{self._url}/services/{self._service}:{HTTP_PORT}/proxy")
 
     def _pod(self, ordinal):

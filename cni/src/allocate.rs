@@ -18,7 +18,7 @@ use crate::host::{Host, held};
 use crate::plan::{MIGRATE, Plan, Slot, Target};
 use crate::range_pools::RangePools;
 use crate::shared_space::SharedSpace;
-use crate::state::Held;
+use crate::state::ClaimRecord;
 
 /// One address of the attachment.
 #[derive(Debug)]
@@ -40,11 +40,11 @@ pub(crate) async fn allocate(
 ) -> Result<Vec<Allocated>, Failure> {
     let mut plan = Plan::new(host, addresses)?;
     let has_ranges = !addresses.sets().is_empty();
-    let mut is_resolved = host.reach.sticky || addresses.layout != Layout::default();
+    let mut is_resolved = host.server.sticky || addresses.layout != Layout::default();
     if has_ranges && is_resolved {
         plan.resolve().await?;
     }
-    if host.reach.sticky {
+    if host.server.sticky {
         plan.prefer(&sticky_pools(host, holder).await?);
     }
     let mut exhausted: Option<Problem> = None;
@@ -144,7 +144,7 @@ fn is_unavailable(problem: &Problem) -> bool {
 /// Releases the claims that this call created.
 pub(crate) async fn undo(host: &Host, claims: &[Allocated]) {
     let new = claims.iter().filter(|one| one.is_new);
-    let new: Vec<Held> = new.map(|one| held(&one.claim)).collect();
+    let new: Vec<ClaimRecord> = new.map(|one| held(&one.claim)).collect();
     // If this fails, the agent releases them.
     drop(host.release(&new.iter().collect::<Vec<_>>()).await);
 }
@@ -216,7 +216,7 @@ async fn narrow(
     }
     let claims = claims.iter().enumerate();
     let claims = claims.filter(|(index, one)| one.is_new || wrong.contains(index));
-    let claims: Vec<Held> = claims.map(|(_, one)| held(&one.claim)).collect();
+    let claims: Vec<ClaimRecord> = claims.map(|(_, one)| held(&one.claim)).collect();
     let refusals = host.release(&claims.iter().collect::<Vec<_>>()).await?;
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
 }
@@ -232,7 +232,7 @@ async fn is_foreign_gateway(host: &Host, slot: &Slot, address: Address) -> Resul
         return Ok(false);
     };
     for other in notices.unmigrated().filter(|other| *other != host.network) {
-        crate::note(&format!(
+        crate::log(&format!(
             "warning: network {other} has not been migrated to the shared space {name}, so its pods can get {address} too. {MIGRATE}"
         ));
     }
@@ -356,13 +356,13 @@ async fn apply(
             });
             Ok(Ok(claims.collect()))
         }
-        Err(client::Error::Refused(problem)) => Ok(Err(culprit(*problem))),
+        Err(client::Error::Refused(problem)) => Ok(Err(failed_operation(*problem))),
         Err(error) => Err(error),
     }
 }
 
 /// The operation for which an atomic batch was refused: its index and its problem.
-pub(crate) fn culprit(whole: Problem) -> (usize, Problem) {
+pub(crate) fn failed_operation(whole: Problem) -> (usize, Problem) {
     let found = whole.facts.get("results").and_then(|results| {
         let index = usize::try_from(whole.facts.get("failedIndex")?.as_u64()?).ok()?;
         let result = serde_json::from_value::<BatchResult>(results.get(index)?.clone());

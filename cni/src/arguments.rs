@@ -44,7 +44,7 @@ pub(crate) struct Paths {
 #[derive(Debug, Args)]
 pub(crate) struct Agent {
     #[command(flatten)]
-    pub(crate) places: Paths,
+    pub(crate) paths: Paths,
     /// How often it looks, such as 60s.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = seconds)]
     pub(crate) every: Duration,
@@ -59,7 +59,7 @@ pub(crate) struct Agent {
 #[derive(Debug, Args)]
 pub(crate) struct Install {
     #[command(flatten)]
-    pub(crate) places: Paths,
+    pub(crate) paths: Paths,
     /// Where the runtime looks for plugins.
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     pub(crate) bin_dir: PathBuf,

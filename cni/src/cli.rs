@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use crate::arguments::{Arguments, Command};
-use crate::{agent, install, migrate, note, version};
+use crate::{agent, install, log, migrate, version};
 
 pub(crate) fn run() -> ExitCode {
     let done = match Arguments::parse().command {
@@ -13,11 +13,11 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Install(install)) => install::run(&install),
         Some(Command::Migrate(arguments)) => migrate::run(&arguments),
         None => {
-            note(&format!(
+            log(&format!(
                 "a CNI plugin, version {}, for a container runtime to call; `ipam-cni --help` tells the rest",
                 env!("CARGO_PKG_VERSION")
             ));
-            note(&format!(
+            log(&format!(
                 "CNI protocol versions supported: {}",
                 version::names().join(", ")
             ));
@@ -27,7 +27,7 @@ pub(crate) fn run() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            note(&failure.to_string());
+            log(&failure.to_string());
             ExitCode::FAILURE
         }
     }

@@ -35,7 +35,7 @@ pub(crate) enum Code {
     /// ipamd refuses it, and would again.
     Refused = 100,
     /// What CHECK looks for is not there, or not as it was.
-    Differs = 101,
+    Mismatch = 101,
 }
 
 /// A failure: one sentence of what happened, and what helps.
@@ -119,8 +119,8 @@ impl From<client::Error> for Failure {
                 Self::new(Code::TryAgain, format!("{error}: {cause}")).with(what_to_do)
             }
             client::Error::OutcomeUnknown { problem, .. } => {
-                let told = problem.as_ref().map(|problem| format!(": {problem}"));
-                let message = format!("no node has answered in time{}", told.unwrap_or_default());
+                let detail = problem.as_ref().map(|problem| format!(": {problem}"));
+                let message = format!("no node has answered in time{}", detail.unwrap_or_default());
                 Self::new(Code::TryAgain, message).with(WHAT_TO_DO)
             }
             client::Error::Unexpected { .. } | client::Error::Unwritable(_) => {

@@ -12,8 +12,8 @@ use client::{Answer, Client, Consistency, Filter, Options, Trust};
 use crate::call::Attachment;
 use crate::config::ServerConfig;
 use crate::failure::Failure;
-use crate::identity::{CONTAINER, INTERFACE, MACHINE, NETWORK, POD_OWNER};
-use crate::state::{Held, NetworkState, Record, machine_id, node_file};
+use crate::identity::{CONTAINER, HOST_ID, INTERFACE, NETWORK, POD_OWNER};
+use crate::state::{ClaimRecord, NetworkState, Record, host_id, node_file};
 use crate::token;
 
 /// How long one node may take before the next is asked. A call that has less time asks each of them in it.
@@ -28,12 +28,12 @@ const RELEASES_MAX: usize = 1_000;
 pub(crate) struct Host {
     pub(crate) network: String,
     pub(crate) state: NetworkState,
-    pub(crate) reach: ServerConfig,
+    pub(crate) server: ServerConfig,
     pub(crate) tenant: Name,
     /// The machine's name in the cluster: the first part of its owners.
     pub(crate) node: String,
     /// The machine's id.
-    pub(crate) machine: String,
+    pub(crate) host_id: String,
     pub(crate) client: Client,
     /// The endpoint that is asked first.
     first: String,
@@ -44,27 +44,27 @@ impl Host {
     pub(crate) fn new(
         state_dir: &Path,
         network: &str,
-        reach: ServerConfig,
+        server: ServerConfig,
         deadline: Duration,
     ) -> Result<Self, Failure> {
         let state = NetworkState::new(state_dir, network);
-        let token = reach.token_file.as_deref().map(token::read).transpose()?;
-        let tenant = Name::new(&reach.tenant).map_err(|error| {
-            Failure::config(format!("ipam.tenant is {:?}: {error}", reach.tenant))
+        let token = server.token_file.as_deref().map(token::read).transpose()?;
+        let tenant = Name::new(&server.tenant).map_err(|error| {
+            Failure::config(format!("ipam.tenant is {:?}: {error}", server.tenant))
         })?;
-        let node = node(&reach, token.as_deref(), state_dir)?;
-        let mut endpoints = reach.endpoints.clone();
+        let node = node(&server, token.as_deref(), state_dir)?;
+        let mut endpoints = server.endpoints.clone();
         let last = state.endpoint();
-        if let Some(place) = endpoints.iter().position(|one| Some(one) == last.as_ref()) {
-            endpoints.rotate_left(place);
+        if let Some(index) = endpoints.iter().position(|one| Some(one) == last.as_ref()) {
+            endpoints.rotate_left(index);
         }
-        let client = connect(&endpoints, token, reach.ca_file.as_deref(), deadline)?;
+        let client = connect(&endpoints, token, server.ca_file.as_deref(), deadline)?;
         Ok(Self {
             network: network.to_owned(),
-            machine: machine_id(state_dir)?,
+            host_id: host_id(state_dir)?,
             first: endpoints.into_iter().next().unwrap_or_default(),
             state,
-            reach,
+            server,
             tenant,
             node,
             client,
@@ -72,22 +72,22 @@ impl Host {
     }
 
     /// Remembers which endpoint answers, so that the next call does not begin with a dead one.
-    pub(crate) fn endpoint_remember(&self) {
+    pub(crate) fn endpoint_save(&self) {
         let answering = self.client.endpoint_answering();
         if answering.trim_end_matches('/') != self.first.trim_end_matches('/') {
-            let stated = self.reach.endpoints.iter();
+            let stated = self.server.endpoints.iter();
             let mut stated = stated.filter(|one| one.trim_end_matches('/') == answering);
             // Without it the next call is slower, no more.
-            drop(stated.next().map(|one| self.state.endpoint_remember(one)));
+            drop(stated.next().map(|one| self.state.endpoint_save(one)));
         }
     }
 
     /// Gives holdings back; for each what stood in the way. One that has ended already counts as given back.
     pub(crate) async fn release(
         &self,
-        claims: &[&Held],
+        claims: &[&ClaimRecord],
     ) -> Result<Vec<Option<Failure>>, client::Error> {
-        let mut told = Vec::with_capacity(claims.len());
+        let mut results = Vec::with_capacity(claims.len());
         for some in claims.chunks(RELEASES_MAX) {
             let operations = some.iter().map(|held| BatchOperation {
                 release_claim: Some(ClaimRelease {
@@ -101,9 +101,9 @@ impl Host {
                 operations: operations.collect(),
             };
             let answer = self.client.batch_apply(&self.tenant, &batch).await?;
-            told.extend(answer.body.results.iter().map(refusal));
+            results.extend(answer.body.results.iter().map(refusal));
         }
-        Ok(told)
+        Ok(results)
     }
 
     /// The tenant's recovery state. None if the cluster was never restored, or is a 0.2.0 without this route.
@@ -126,11 +126,11 @@ impl Host {
     }
 
     /// What is held under this machine's name in this network, be it by another machine of that name.
-    pub(crate) async fn under_its_name(&self) -> Result<Vec<Claim>, client::Error> {
+    pub(crate) async fn claims_under_name(&self) -> Result<Vec<Claim>, client::Error> {
         let prefix = format!("{}/{}", self.node, self.network);
         let mut claims = self.claims(Filter::new().by("ownerPrefix", prefix)).await?;
-        if self.reach.sticky {
-            let labels = format!("{MACHINE}={},{NETWORK}={}", self.machine, self.network);
+        if self.server.sticky {
+            let labels = format!("{HOST_ID}={},{NETWORK}={}", self.host_id, self.network);
             let filter = Filter::new().by("ownerPrefix", POD_OWNER);
             claims.extend(self.claims(filter.by("labelSelector", labels)).await?);
         }
@@ -139,7 +139,7 @@ impl Host {
 
     /// What attachments of this very machine hold in this network.
     pub(crate) async fn own(&self) -> Result<Vec<(Attachment, Claim)>, client::Error> {
-        let claims = self.under_its_name().await?.into_iter();
+        let claims = self.claims_under_name().await?.into_iter();
         let own = claims.filter_map(|claim| self.is_own(&claim).map(|own| (own, claim)));
         Ok(own.collect())
     }
@@ -148,8 +148,8 @@ impl Host {
     pub(crate) fn is_own(&self, claim: &Claim) -> Option<Attachment> {
         let label = |key: &str| claim.labels.0.get(key);
         let attachment = attachment_of(claim)?;
-        let is_own = match label(MACHINE) {
-            Some(machine) => *machine == self.machine,
+        let is_own = match label(HOST_ID) {
+            Some(id) => *id == self.host_id,
             None => self.state.held(&attachment).is_some(),
         };
         is_own.then_some(attachment)
@@ -170,7 +170,7 @@ impl Host {
         &self,
         record: &Record,
     ) -> Result<Option<Failure>, client::Error> {
-        let claims: Vec<&Held> = record.claims.iter().collect();
+        let claims: Vec<&ClaimRecord> = record.claims.iter().collect();
         match self.release(&claims).await?.into_iter().flatten().next() {
             Some(failure) => Ok(Some(failure)),
             None => self.release_remaining(record).await,
@@ -190,11 +190,11 @@ impl Host {
         // Without a record the state directory may be new, and the machine's id with it.
         if !record.claims.is_empty() {
             claims.retain(|claim| {
-                let machine = claim.labels.0.get(MACHINE);
-                machine.is_none_or(|machine| *machine == self.machine)
+                let id = claim.labels.0.get(HOST_ID);
+                id.is_none_or(|id| *id == self.host_id)
             });
         }
-        let claims: Vec<Held> = claims.iter().map(held).collect();
+        let claims: Vec<ClaimRecord> = claims.iter().map(held).collect();
         let refusals = self.release(&claims.iter().collect::<Vec<_>>()).await?;
         Ok(refusals.into_iter().flatten().next())
     }
@@ -246,10 +246,10 @@ pub(crate) fn connect(
 }
 
 /// A claim as files remember it.
-pub(crate) fn held(claim: &Claim) -> Held {
+pub(crate) fn held(claim: &Claim) -> ClaimRecord {
     let status = &claim.status;
     let block = || status.allocated_cidr.0.to_string();
-    Held {
+    ClaimRecord {
         name: claim.name.to_string(),
         generation: status.generation,
         address: status.address.clone().unwrap_or_else(block),
@@ -276,13 +276,13 @@ fn refusal(result: &views::BatchResult) -> Option<Failure> {
 }
 
 /// The machine's name: as configured, else as its token says, else as the installer wrote it, else its host name.
-fn node(reach: &ServerConfig, token: Option<&str>, state_dir: &Path) -> Result<String, Failure> {
+fn node(server: &ServerConfig, token: Option<&str>, state_dir: &Path) -> Result<String, Failure> {
     let read = |path: &Path| {
         let text = fs::read_to_string(path).ok()?;
         let text = text.trim();
         (!text.is_empty()).then(|| text.to_owned())
     };
-    let stated = reach.node_name.clone();
+    let stated = server.node_name.clone();
     let node = stated
         .or_else(|| node_of_token(token))
         .or_else(|| read(&node_file(state_dir)))

@@ -13,7 +13,7 @@ use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 
 /// The label with the id of the machine: two machines may have one name.
-pub(crate) const MACHINE: &str = "machine";
+pub(crate) const HOST_ID: &str = "machine";
 pub(crate) const CONTAINER: &str = "container";
 pub(crate) const INTERFACE: &str = "interface";
 pub(crate) const NETWORK: &str = "network";
@@ -27,7 +27,7 @@ pub(crate) const POD_OWNER: &str = "pod";
 pub(crate) struct Holder<'a> {
     pub(crate) network: &'a str,
     pub(crate) node: &'a str,
-    pub(crate) machine: &'a str,
+    pub(crate) host_id: &'a str,
     pub(crate) attachment: &'a Attachment,
 }
 
@@ -77,7 +77,7 @@ impl Holder<'_> {
         let own = [
             (NETWORK, self.network),
             ("node", self.node),
-            (MACHINE, self.machine),
+            (HOST_ID, self.host_id),
             (CONTAINER, &self.attachment.container),
             (INTERFACE, &self.attachment.interface),
         ];
@@ -112,7 +112,7 @@ mod tests {
         let holder = Holder {
             network: "podnet",
             node: "node-1",
-            machine: "m",
+            host_id: "m",
             attachment: &attachment,
         };
         // printf 'podnet\0node-1\0c1\0eth0\0000' | sha256sum

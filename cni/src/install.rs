@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::arguments::{Install, Paths};
 use crate::config::{STATE_DIR, defaults};
 use crate::failure::Failure;
-use crate::note;
+use crate::log;
 use crate::state::{node_file, write_with};
 
 /// The plugin's name for the runtime.
@@ -16,38 +16,31 @@ const TYPE: &str = "ipam-cni";
 
 pub(crate) fn run(install: &Install) -> Result<(), Failure> {
     let configuration = configuration(install)?;
-    credentials(&install.places)?;
+    credentials(&install.paths)?;
     if let Some(name) = &install.node_name {
-        place(
-            &node_file(&install.places.state_dir),
-            name.as_bytes(),
-            0o644,
-        )?;
+        write_if_changed(&node_file(&install.paths.state_dir), name.as_bytes(), 0o644)?;
     }
     if !install.endpoints.is_empty() {
         let mut ipam = Map::new();
         section_fill(&mut ipam, install);
         ipam.retain(|key, _| defaults::KEYS.contains(&key.as_str()));
-        let path = defaults::file(&install.places.state_dir);
-        place(&path, Value::Object(ipam).to_string().as_bytes(), 0o644)?;
+        let path = defaults::file(&install.paths.state_dir);
+        write_if_changed(&path, Value::Object(ipam).to_string().as_bytes(), 0o644)?;
     }
     let own = std::env::current_exe().map_err(|error| Failure::file(Path::new(TYPE), &error))?;
-    place(&install.bin_dir.join(TYPE), &read(&own)?, 0o755)?;
+    write_if_changed(&install.bin_dir.join(TYPE), &read(&own)?, 0o755)?;
     if let Some((path, text)) = configuration {
-        place(&path, text.as_bytes(), 0o644)?;
+        write_if_changed(&path, text.as_bytes(), 0o644)?;
     }
     Ok(())
 }
 
 /// Copies token and authority to where the plugin reads them, if they have changed.
-pub(crate) fn credentials(places: &Paths) -> Result<(), Failure> {
-    let files = [
-        (&places.token, "token", 0o600),
-        (&places.ca, "ca.crt", 0o644),
-    ];
+pub(crate) fn credentials(paths: &Paths) -> Result<(), Failure> {
+    let files = [(&paths.token, "token", 0o600), (&paths.ca, "ca.crt", 0o644)];
     for (from, name, mode) in files {
         if let Some(from) = from {
-            place(&places.state_dir.join(name), &read(from)?, mode)?;
+            write_if_changed(&paths.state_dir.join(name), &read(from)?, mode)?;
         }
     }
     Ok(())
@@ -58,12 +51,12 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Writes a file as a whole, unless it is there as it should be.
-fn place(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
+fn write_if_changed(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
     if fs::read(path).is_ok_and(|there| there == bytes) {
         return Ok(());
     }
     write_with(path, bytes, mode, true).map_err(|error| Failure::file(path, &error))?;
-    note(&format!("wrote {}", path.display()));
+    log(&format!("wrote {}", path.display()));
     Ok(())
 }
 
@@ -107,7 +100,7 @@ fn configuration(install: &Install) -> Result<Option<(std::path::PathBuf, String
     if from == to {
         let before = to.with_added_extension("before-ipam-cni");
         if !before.exists() {
-            place(&before, &text, 0o644)?;
+            write_if_changed(&before, &text, 0o644)?;
         }
     }
     let text = serde_json::to_string_pretty(&document).unwrap_or_default();
@@ -129,7 +122,7 @@ fn sections(document: &mut Value, change: &mut impl FnMut(&mut Map<String, Value
 }
 
 fn section_fill(ipam: &mut Map<String, Value>, install: &Install) {
-    let state_dir = &install.places.state_dir;
+    let state_dir = &install.paths.state_dir;
     let file = |stated: bool, name| stated.then(|| json!(state_dir.join(name)));
     let stated = [
         ("type", Some(json!(TYPE))),
@@ -141,8 +134,8 @@ fn section_fill(ipam: &mut Map<String, Value>, install: &Install) {
             "tenant",
             install.tenant.as_ref().map(|tenant| json!(tenant)),
         ),
-        ("tokenFile", file(install.places.token.is_some(), "token")),
-        ("caFile", file(install.places.ca.is_some(), "ca.crt")),
+        ("tokenFile", file(install.paths.token.is_some(), "token")),
+        ("caFile", file(install.paths.ca.is_some(), "ca.crt")),
         (
             "stateDir",
             (state_dir != Path::new(STATE_DIR)).then(|| json!(state_dir)),

@@ -46,7 +46,7 @@ fn runtime() -> std::io::Result<Runtime> {
 }
 
 /// A line for the log: runtimes keep what a plugin says on stderr.
-fn note(line: &str) {
+fn log(line: &str) {
     // Nobody reads it: then nobody misses it.
     drop(writeln!(std::io::stderr().lock(), "ipam-cni: {line}"));
 }

@@ -17,7 +17,7 @@ use api::views::{Claim, Pool};
 use client::{Consistency, Filter};
 use serde_json::{Value, json};
 
-use crate::allocate::{culprit, taken_by};
+use crate::allocate::{failed_operation, taken_by};
 use crate::arguments::Migrate;
 use crate::config::Config;
 use crate::config::addresses::Addresses;
@@ -26,7 +26,7 @@ use crate::failure::{Code, Failure};
 use crate::host::{all_pages, connect};
 use crate::range_pools::{self, MOVED_LABEL, RangePools, SLICES_LABEL, marker_exclusion};
 use crate::shared_space::{self, SharedSpace};
-use crate::{identity, note, runtime, token};
+use crate::{identity, log, runtime, token};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// Label of a marker pool: the shared space that the network used before.
@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &Migrate) -> Result<(), Failure> {
     let file = &arguments.file;
     let bytes = fs::read(file).map_err(|error| Failure::file(file, &error))?;
     let mut config = Config::from_list(&bytes, Value::Null)?;
-    let (network, reach) = (config.network.clone(), config.reach()?);
+    let (network, server) = (config.network.clone(), config.server()?);
     let addresses = config.static_addresses()?;
     let layout = &addresses.layout;
     let names_pools = addresses.count() > addresses.sets().len();
@@ -52,17 +52,17 @@ pub(crate) fn run(arguments: &Migrate) -> Result<(), Failure> {
             "nothing to migrate: network {network} has no ranges with network_name, enable_overlapping_ranges or node_slice_size"
         )));
     }
-    let token = arguments.token.as_ref().or(reach.token_file.as_ref());
+    let token = arguments.token.as_ref().or(server.token_file.as_ref());
     let token = token.map(|path| token::read(path)).transpose()?;
-    let ca = arguments.ca.as_ref().or(reach.ca_file.as_ref());
+    let ca = arguments.ca.as_ref().or(server.ca_file.as_ref());
     let endpoints = if arguments.endpoints.is_empty() {
-        &reach.endpoints
+        &server.endpoints
     } else {
         &arguments.endpoints
     };
     let client = connect(endpoints, token, ca.map(AsRef::as_ref), DEADLINE)?;
-    let tenant = Name::new(&reach.tenant)
-        .map_err(|error| Failure::config(format!("ipam.tenant is {:?}: {error}", reach.tenant)))?;
+    let tenant = Name::new(&server.tenant)
+        .map_err(|error| Failure::config(format!("ipam.tenant is {:?}: {error}", server.tenant)))?;
     let pools = RangePools {
         client: &client.with_consistency(Consistency::Linearizable),
         tenant: &tenant,
@@ -89,7 +89,7 @@ async fn migrate(pools: &RangePools<'_>, addresses: &Addresses) -> Result<(), Fa
     }
     if conflicts == 0 {
         shared_space::withdraw_unmigrated(pools).await?;
-        note(&format!("network {} is migrated", pools.network));
+        log(&format!("network {} is migrated", pools.network));
         return Ok(());
     }
     let message = format!("{conflicts} addresses were not moved");
@@ -212,7 +212,7 @@ async fn claims_move(
         if let Some(problem) = claim_move(pools, targets, claim).await? {
             conflicts += 1;
             let label = |key: &str| claim.labels.0.get(key).map_or("?", String::as_str);
-            note(&format!(
+            log(&format!(
                 "{} of pod {}/{} (container {} on {}) was not moved: {problem}",
                 claim.status.allocated_cidr.0.first(),
                 label("namespace"),
@@ -223,7 +223,7 @@ async fn claims_move(
         }
     }
     if claims.len() > conflicts {
-        note(&format!(
+        log(&format!(
             "moved {} addresses out of the space {from}",
             claims.len() - conflicts
         ));
@@ -345,7 +345,7 @@ async fn reserve(
             return Err(Failure::problem(&problem));
         };
         if held.purpose != Purpose::Reservation {
-            note(&format!(
+            log(&format!(
                 "warning: the excluded {part} is in use: {problem}"
             ));
         }
@@ -383,7 +383,7 @@ async fn claim_in(
         };
         let problem = match pools.client.batch_apply(pools.tenant, &batch).await {
             Ok(_) => return Ok(None),
-            Err(client::Error::Refused(problem)) => culprit(*problem).1,
+            Err(client::Error::Refused(problem)) => failed_operation(*problem).1,
             Err(error) => return Err(error.into()),
         };
         let around = taken_by(&problem).filter(|held| held.cidr.0.contains(block));
@@ -427,7 +427,7 @@ async fn slices_enable(
     exclude.extend(unused.map(|unused| unused.0.to_string().as_str().into()));
     let sliced = json!({ "exclude": exclude, "labels": { SLICES_LABEL: "true" } });
     edit(pools, pool, &sliced).await?;
-    note(&format!("hosts take slices of the pool {} now", pool.name));
+    log(&format!("hosts take slices of the pool {} now", pool.name));
     Ok(())
 }
 

@@ -6,13 +6,13 @@
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 use crate::host::Host;
-use crate::state::{Held, Record};
+use crate::state::{ClaimRecord, Record};
 
 /// Tells ipamd. An error where no node answers, or where `own` is among them and could not be given back; the others wait for
 /// the next call.
-pub(crate) async fn deliver(host: &Host, own: Option<&Attachment>) -> Result<(), Failure> {
+pub(crate) async fn flush(host: &Host, own: Option<&Attachment>) -> Result<(), Failure> {
     let is_own = |record: &Record| own.is_some_and(|own| record.attachment() == *own);
-    let waiting = host.state.released();
+    let waiting = host.state.pending_deletes();
     if waiting.is_empty() {
         return Ok(());
     }
@@ -22,8 +22,8 @@ pub(crate) async fn deliver(host: &Host, own: Option<&Attachment>) -> Result<(),
         // Somebody else is at it.
         return Ok(());
     };
-    tell(host, &host.state.released()).await?;
-    if must && host.state.released().iter().any(is_own) {
+    release_all(host, &host.state.pending_deletes()).await?;
+    if must && host.state.pending_deletes().iter().any(is_own) {
         let message = "this container's earlier address could not be given back yet";
         return Err(Failure::new(Code::TryAgain, message));
     }
@@ -31,11 +31,11 @@ pub(crate) async fn deliver(host: &Host, own: Option<&Attachment>) -> Result<(),
 }
 
 /// Tells of all, those with known generations in one request.
-async fn tell(host: &Host, waiting: &[Record]) -> Result<(), Failure> {
-    let claims: Vec<&Held> = waiting.iter().flat_map(|record| &record.claims).collect();
-    let mut told = host.release(&claims).await?.into_iter();
+async fn release_all(host: &Host, waiting: &[Record]) -> Result<(), Failure> {
+    let claims: Vec<&ClaimRecord> = waiting.iter().flat_map(|record| &record.claims).collect();
+    let mut results = host.release(&claims).await?.into_iter();
     for record in waiting {
-        let mut refusals = told.by_ref().take(record.claims.len()).flatten();
+        let mut refusals = results.by_ref().take(record.claims.len()).flatten();
         let refusal = refusals.next();
         refusals.for_each(drop);
         let refusal = match refusal {
@@ -45,9 +45,9 @@ async fn tell(host: &Host, waiting: &[Record]) -> Result<(), Failure> {
         match refusal {
             Some(failure) if failure.code == Code::TryAgain => {}
             refusal => {
-                host.state.released_done(&record.attachment());
+                host.state.delete_dequeue(&record.attachment());
                 if let Some(failure) = refusal {
-                    crate::note(&format!("an address was not given back: {failure}"));
+                    crate::log(&format!("an address was not given back: {failure}"));
                 }
             }
         }

@@ -257,18 +257,18 @@ fn usual_target(network: &str, subnets: &[Subnet]) -> Target {
 fn warn_if_outdated(host: &Host, subnet: &Subnet, pool: &Pool) {
     let (network, name, space) = (&host.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {
-        crate::note(&format!(
+        crate::log(&format!(
             "warning: network {network} keeps the space {space} instead of the shared space {shared} (network_name, \
              enable_overlapping_ranges), so other networks can get the same addresses. {MIGRATE}"
         ));
     }
     if subnet.slice.is_some() && !range_pools::has_slices(pool) {
-        crate::note(&format!(
+        crate::log(&format!(
             "warning: node_slice_size does not apply to the existing pool {name} yet. {MIGRATE}"
         ));
     }
-    if host.reach.sticky && pool.grace_seconds.is_none() && pool.reclaim_policy.is_none() {
-        crate::note(&format!(
+    if host.server.sticky && pool.grace_seconds.is_none() && pool.reclaim_policy.is_none() {
+        crate::log(&format!(
             "warning: sticky needs a grace period, and the pool has none. Run `ipamctl pool edit {name} --grace {}`",
             range_pools::STICKY_GRACE_SECONDS
         ));

@@ -15,7 +15,7 @@ pub(crate) fn run() -> ExitCode {
     let (text, code) = match answer(&mut input) {
         Ok(text) => (text, ExitCode::SUCCESS),
         Err(failure) => {
-            let document = Document::new(stated_version(&input), &failure);
+            let document = Document::new(requested_version(&input), &failure);
             let text = serde_json::to_string(&document).unwrap_or_default();
             (text, ExitCode::FAILURE)
         }
@@ -39,7 +39,7 @@ fn answer(input: &mut Vec<u8>) -> Result<String, Failure> {
     }
     if call.command == Command::Version {
         let versions = json!({
-            "cniVersion": stated_version(input),
+            "cniVersion": requested_version(input),
             "supportedVersions": version::names(),
         });
         return Ok(versions.to_string());
@@ -58,7 +58,7 @@ fn answer(input: &mut Vec<u8>) -> Result<String, Failure> {
 }
 
 /// The version in which the runtime speaks, as far as it says so.
-fn stated_version(input: &[u8]) -> &'static str {
+fn requested_version(input: &[u8]) -> &'static str {
     let document = serde_json::from_slice::<Value>(input).unwrap_or_default();
     let stated = document["cniVersion"].as_str();
     let known = version::names()

@@ -101,7 +101,7 @@ impl<'a> RangePools<'a> {
             tenant: &host.tenant,
             network: &host.network,
             template: PoolCreate {
-                grace_seconds: host.reach.sticky.then_some(STICKY_GRACE_SECONDS),
+                grace_seconds: host.server.sticky.then_some(STICKY_GRACE_SECONDS),
                 ..PoolCreate::default()
             },
         }

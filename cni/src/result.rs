@@ -18,7 +18,7 @@ pub(crate) struct Ip {
 
 /// What an attachment got.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Answer {
+pub(crate) struct AddResult {
     pub(crate) ips: Vec<Ip>,
     pub(crate) routes: Vec<Route>,
     pub(crate) dns: Dns,
@@ -43,7 +43,7 @@ struct DocumentIp<'a> {
     gateway: Option<Address>,
 }
 
-impl Answer {
+impl AddResult {
     /// As that version writes it.
     pub(crate) fn write(&self, version: Version) -> String {
         if version < Version::V0_3_0 {

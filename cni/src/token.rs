@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_token_names_its_machine() {
+    fn a_bound_token_names_its_kubernetes_node() {
         let token = |claims: &str| format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(claims));
         let bound =
             token(r#"{"kubernetes.io":{"namespace":"ipam","node":{"name":"worker-1","uid":"u"}}}"#);

@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 /// What a call printed, and whether it succeeded.
-struct Called {
+struct Outcome {
     ok: bool,
     stdout: String,
     stderr: String,
 }
 
-fn call(variables: &[(&str, &str)], input: &str) -> Called {
+fn call(variables: &[(&str, &str)], input: &str) -> Outcome {
     let mut child = Command::new(env!("CARGO_BIN_EXE_ipam-cni"))
         .env_clear()
         .envs(variables.iter().copied())
@@ -26,7 +26,7 @@ fn call(variables: &[(&str, &str)], input: &str) -> Called {
     drop(child.stdin.take().unwrap().write_all(input.as_bytes()));
     let output = child.wait_with_output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Called {
+    Outcome {
         ok: output.status.success(),
         stdout: text(output.stdout),
         stderr: text(output.stderr),
@@ -52,9 +52,9 @@ fn variables<'a>(changes: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
 
 /// Code and message of a failure.
 fn refused(variables: &[(&str, &str)], input: &str) -> String {
-    let called = call(variables, input);
-    assert!(!called.ok, "{}", called.stdout);
-    let document: Value = serde_json::from_str(&called.stdout).unwrap();
+    let outcome = call(variables, input);
+    assert!(!outcome.ok, "{}", outcome.stdout);
+    let document: Value = serde_json::from_str(&outcome.stdout).unwrap();
     let details = document["details"]
         .as_str()
         .map(|text| format!(" | {text}"));
@@ -76,7 +76,7 @@ fn config(ipam: &Value) -> String {
 }
 
 #[test]
-fn a_call_that_makes_no_sense_is_refused_by_its_variables() {
+fn invalid_environment_variables_are_rejected() {
     for (changes, expected) in [
         (
             &[
@@ -131,7 +131,7 @@ fn a_call_that_makes_no_sense_is_refused_by_its_variables() {
 }
 
 #[test]
-fn a_configuration_that_makes_no_sense_is_refused_with_its_cause() {
+fn an_invalid_configuration_is_rejected_with_its_cause() {
     let supported = "plugin supports [0.1.0 0.2.0 0.3.0 0.3.1 0.4.0 1.0.0 1.1.0]";
     for (command, input, expected) in [
         (
@@ -174,12 +174,15 @@ fn a_configuration_that_makes_no_sense_is_refused_with_its_cause() {
         let variables = variables(&[("CNI_COMMAND", command)]);
         assert_eq!(refused(&variables, input), expected);
     }
-    let told = refused(&variables(&[]), r#"{"name":"a","cniVersion":"1.0.0"}"#);
-    assert!(told.starts_with("7 ipam.endpoints is missing"), "{told}");
+    let message = refused(&variables(&[]), r#"{"name":"a","cniVersion":"1.0.0"}"#);
+    assert!(
+        message.starts_with("7 ipam.endpoints is missing"),
+        "{message}"
+    );
 }
 
 #[test]
-fn addresses_that_make_no_sense_are_refused_with_their_cause() {
+fn invalid_address_settings_are_rejected_with_their_cause() {
     for (ipam, expected) in [
         (json!({}), "7 no IP ranges specified"),
         (
@@ -247,8 +250,11 @@ fn addresses_that_make_no_sense_are_refused_with_their_cause() {
             "5 /proc/none/machine: No such file",
         ),
     ] {
-        let told = refused(&variables(&[]), &config(&ipam));
-        assert!(told.starts_with(expected), "{ipam}\n{told}\n{expected}");
+        let message = refused(&variables(&[]), &config(&ipam));
+        assert!(
+            message.starts_with(expected),
+            "{ipam}\n{message}\n{expected}"
+        );
     }
     let old = json!({ "name": "a", "cniVersion": "0.2.0", "ipam": {
         "endpoints": ["http://127.0.0.1:1"],
@@ -261,18 +267,22 @@ fn addresses_that_make_no_sense_are_refused_with_their_cause() {
 }
 
 #[test]
-fn a_container_that_never_got_an_address_can_end() {
+fn del_succeeds_for_a_container_without_an_address() {
     let del = variables(&[("CNI_COMMAND", "DEL"), ("CNI_NETNS", "")]);
     for input in [
         r#"{"name":"a","cniVersion":"1.0.0"}"#.to_owned(),
         config(&json!({ "ranges": 5 })),
     ] {
-        let called = call(&del, &input);
-        assert!(called.ok && called.stdout.is_empty(), "{}", called.stdout);
+        let outcome = call(&del, &input);
         assert!(
-            called.stderr.contains("nobody was asked"),
+            outcome.ok && outcome.stdout.is_empty(),
             "{}",
-            called.stderr
+            outcome.stdout
+        );
+        assert!(
+            outcome.stderr.contains("nobody was asked"),
+            "{}",
+            outcome.stderr
         );
     }
 }
@@ -287,23 +297,23 @@ fn version_answers_in_the_version_of_the_runtime() {
         ("", "1.1.0"),
         (r#"{"cniVersion":"9.0.0"}"#, "1.1.0"),
     ] {
-        let called = call(&[("CNI_COMMAND", "VERSION")], input);
-        assert!(called.ok);
-        let document: Value = serde_json::from_str(&called.stdout).unwrap();
+        let outcome = call(&[("CNI_COMMAND", "VERSION")], input);
+        assert!(outcome.ok);
+        let document: Value = serde_json::from_str(&outcome.stdout).unwrap();
         let expected = json!({ "cniVersion": expected, "supportedVersions": versions });
         assert_eq!(document, expected);
     }
 }
 
 #[test]
-fn somebody_who_starts_it_by_hand_is_told_what_it_is() {
-    let called = call(&[], "");
-    assert!(called.ok && called.stdout.is_empty());
+fn without_a_command_it_prints_the_supported_versions() {
+    let outcome = call(&[], "");
+    assert!(outcome.ok && outcome.stdout.is_empty());
     assert!(
-        called
+        outcome
             .stderr
             .contains("CNI protocol versions supported: 0.1.0, "),
         "{}",
-        called.stderr
+        outcome.stderr
     );
 }

@@ -78,7 +78,7 @@ fn config(endpoints: &[&str], state_dir: &Path, ipam: &Value) -> Value {
 }
 
 #[test]
-fn a_block_for_the_machine_is_asked_for_with_the_address() {
+fn a_host_block_is_requested_with_the_address() {
     let folder = tempfile::tempdir().unwrap();
     let answer = json!({ "results": [claim("10.1.0.2/32", "10.1.0.2/16")] });
     let (url, asked) = node(&answer);
@@ -95,7 +95,7 @@ fn a_block_for_the_machine_is_asked_for_with_the_address() {
 }
 
 #[test]
-fn the_next_call_begins_where_the_last_one_was_answered() {
+fn the_endpoint_that_responded_is_saved() {
     let folder = tempfile::tempdir().unwrap();
     let answer = json!({ "results": [claim("10.1.0.2/32", "10.1.0.2/16")] });
     let (url, asked) = node(&answer);

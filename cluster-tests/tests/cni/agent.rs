@@ -16,12 +16,12 @@ use serde_json::{Value, json};
 use crate::harness::{Container, Host, call, held, holders, ipam, migrate, one_node};
 
 /// A machine whose runtime keeps its namespaces in a folder.
-struct Machine {
+struct AgentHost {
     host: Host,
     config: Value,
 }
 
-impl Machine {
+impl AgentHost {
     fn new(cluster: &TestCluster, node: &str) -> Result<Self> {
         let host = Host::new(cluster, node)?;
         fs::create_dir(host.folder.path().join("netns"))?;
@@ -43,7 +43,7 @@ impl Machine {
         if !container.namespace.exists() {
             symlink("/proc/self/ns/net", &container.namespace)?;
         }
-        call(&binary::ipam_cni()?, "ADD", &container, &self.config)?.good()?;
+        call(&binary::ipam_cni()?, "ADD", &container, &self.config)?.success()?;
         Ok(())
     }
 
@@ -92,8 +92,8 @@ async fn the_agent_frees_what_is_left_behind_and_nothing_in_use() -> Result<()> 
     let mut connection = cluster.connection(1);
     // Two clusters of one tenant have a machine of that name each.
     let (one, other) = (
-        Machine::new(&cluster, "worker-1")?,
-        Machine::new(&cluster, "worker-1")?,
+        AgentHost::new(&cluster, "worker-1")?,
+        AgentHost::new(&cluster, "worker-1")?,
     );
     for container in ["lives", "lost"] {
         one.add(container)?;
@@ -142,7 +142,7 @@ async fn the_agent_frees_what_is_left_behind_and_nothing_in_use() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Result<()> {
     let mut cluster = TestCluster::three().await?;
-    let machine = Machine::new(&cluster, "worker-1")?;
+    let machine = AgentHost::new(&cluster, "worker-1")?;
     for container in ["a", "b", "c"] {
         machine.add(container)?;
     }
@@ -154,7 +154,7 @@ async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Resu
         &machine.container("a"),
         &machine.config,
     )?
-    .good()?;
+    .success()?;
     cluster.start_all()?;
     cluster.ready_all().await?;
     machine.restart()?;
@@ -188,11 +188,11 @@ async fn gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks()
     };
     let cluster = one_node().await?;
     let mut connection = cluster.connection(1);
-    let mut machine = Machine::new(&cluster, "worker-1")?;
+    let mut machine = AgentHost::new(&cluster, "worker-1")?;
     machine.config["ipam"]["network_name"] = json!("storage");
     let old = |command: &str, id: &str| {
         let container = machine.container(id);
-        call(&released.ipam_cni(), command, &container, &machine.config)?.good()
+        call(&released.ipam_cni(), command, &container, &machine.config)?.success()
     };
     symlink("/proc/self/ns/net", machine.container("lives").namespace)?;
     for id in ["by-agent", "by-gc", "lives"] {
@@ -208,7 +208,7 @@ async fn gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks()
     let mut gc = machine.config.clone();
     let valid = ["by-agent", "lives"].map(|id| json!({ "containerID": id, "ifname": "eth0" }));
     gc["cni.dev/valid-attachments"] = json!(valid);
-    ipam("GC", "", &gc)?.good()?;
+    ipam("GC", "", &gc)?.success()?;
     ensure!(holders(&mut connection).await? == ["by-agent", "lives"]);
     let agent = machine.agent("0s")?;
     wait::until("the agent frees it", Duration::from_secs(30), || async {
@@ -287,14 +287,14 @@ fn the_plugin_is_installed_into_a_configuration_that_is_there() -> Result<()> {
     without.args([Path::new("--bin-dir"), &at("bin")]);
     without.args([Path::new("--conf-dir"), &at("net.d")]);
     let refused = without.output()?;
-    let told = String::from_utf8(refused.stderr)?;
-    ensure!(told.contains("add --endpoint URL"), "{told}");
+    let message = String::from_utf8(refused.stderr)?;
+    ensure!(message.contains("add --endpoint URL"), "{message}");
     ensure!(fs::read_to_string(at("net.d/12-other.conflist"))? == before.to_string());
     let refused = install("11-none.conflist")?;
-    let told = String::from_utf8(refused.stderr)?;
+    let message = String::from_utf8(refused.stderr)?;
     ensure!(
-        !refused.status.success() && told.contains("11-none.conflist: No such file"),
-        "{told}"
+        !refused.status.success() && message.contains("11-none.conflist: No such file"),
+        "{message}"
     );
     Ok(())
 }

@@ -10,11 +10,11 @@ use cluster_tests::TestCluster;
 use cluster_tests::requirements::{Requirement, skipped};
 use serde_json::{Value, json};
 
-use crate::harness::{Called, Container, Host, PLUGINS, addresses, call, holders, ipam};
-use crate::machine::Namespace;
+use crate::harness::{Container, Host, Outcome, PLUGINS, addresses, call, holders, ipam};
+use crate::netns::Namespace;
 
 /// Runs a test with its nodes and plugins in a machine's namespace.
-pub(crate) fn on_a_machine(test: impl AsyncFnOnce(TestCluster) -> Result<()>) -> Result<()> {
+pub(crate) fn in_host_namespace(test: impl AsyncFnOnce(TestCluster) -> Result<()>) -> Result<()> {
     let machine = Namespace::new()?;
     // This thread is the test's own, and all that it starts follows it.
     machine.enter()?;
@@ -43,7 +43,7 @@ impl Pod {
         })
     }
 
-    fn call(&self, command: &str, config: &Value) -> Result<Called> {
+    fn call(&self, command: &str, config: &Value) -> Result<Outcome> {
         let plugin = config["type"].as_str().context("a plugin")?;
         call(
             &Path::new(PLUGINS).join(plugin),
@@ -87,7 +87,7 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
     if is_skipped("containers_of_a_bridge_get_addresses_while_the_leader_dies") {
         return Ok(());
     }
-    on_a_machine(async |mut cluster| {
+    in_host_namespace(async |mut cluster| {
         let host = Host::new(&cluster, "worker-1")?;
         let ranges = json!({ "ranges": [[{ "subnet": "10.22.0.0/24" }]], "routes": [{ "dst": "0.0.0.0/0" }] });
         let mut config = host.config("podnet", &ranges);
@@ -96,8 +96,8 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
         config["isGateway"] = json!(true);
 
         let (a, b) = (Pod::new("a")?, Pod::new("b")?);
-        let of_a = a.call("ADD", &config)?.good()?;
-        let of_b = b.call("ADD", &config)?.good()?;
+        let of_a = a.call("ADD", &config)?.success()?;
+        let of_b = b.call("ADD", &config)?.success()?;
         ensure!(addresses(&of_a) == ["10.22.0.2"] && addresses(&of_b) == ["10.22.0.3"]);
         a.is_reached_by(&b, "10.22.0.2")?;
         b.is_reached_by(&a, "10.22.0.3")?;
@@ -106,34 +106,34 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
 
         let mut check = config.clone();
         check["prevResult"] = of_a.clone();
-        a.call("CHECK", &check)?.good()?;
+        a.call("CHECK", &check)?.success()?;
 
         let (leader, _) = cluster.leader().await?;
         cluster.kill(leader)?;
         let c = Pod::new("c")?;
-        let of_c = c.call("ADD", &config)?.good()?;
+        let of_c = c.call("ADD", &config)?.success()?;
         ensure!(addresses(&of_c) == ["10.22.0.4"]);
         c.is_reached_by(&a, "10.22.0.4")?;
 
         let follower = cluster.ids().into_iter().find(|id| *id != leader);
         let mut connection = cluster.connection(follower.context("a node")?);
-        b.call("DEL", &config)?.good()?;
-        b.call("DEL", &config)?.good()?;
+        b.call("DEL", &config)?.success()?;
+        b.call("DEL", &config)?.success()?;
         ensure!(holders(&mut connection).await? == ["a", "c"]);
 
         // `bridge` of that version does not speak of GC: the runtime's word goes to the plugin itself.
         let mut collect = host.config("podnet", &ranges);
         collect["cni.dev/valid-attachments"] = json!([{ "containerID": "a", "ifname": "eth0" }]);
-        ipam("GC", "", &collect)?.good()?;
+        ipam("GC", "", &collect)?.success()?;
         ensure!(holders(&mut connection).await? == ["a"]);
-        let (code, told) = ipam("CHECK", "c", &{
+        let (code, message) = ipam("CHECK", "c", &{
             let mut check = host.config("podnet", &ranges);
             check["prevResult"] = of_c;
             check
         })?
         .refused()?;
-        ensure!(code == 101, "{told}");
-        a.call("DEL", &config)?.good()?;
+        ensure!(code == 101, "{message}");
+        a.call("DEL", &config)?.success()?;
         ensure!(holders(&mut connection).await?.is_empty());
         Ok(())
     })
@@ -144,7 +144,7 @@ fn a_ptp_container_gets_an_address_of_each_family() -> Result<()> {
     if is_skipped("a_ptp_container_gets_an_address_of_each_family") {
         return Ok(());
     }
-    on_a_machine(async |cluster| {
+    in_host_namespace(async |cluster| {
         let mut connection = cluster.connection(1);
         let post =
             async |connection: &mut cluster_tests::http::Connection, path: &str, body: Value| {
@@ -161,19 +161,19 @@ fn a_ptp_container_gets_an_address_of_each_family() -> Result<()> {
         config["cniVersion"] = json!("0.4.0");
         config["type"] = json!("ptp");
         let pod = Pod::new("a")?;
-        let answer = pod.call("ADD", &config)?.good()?;
+        let answer = pod.call("ADD", &config)?.success()?;
         ensure!(
             addresses(&answer) == ["10.23.0.2", "fd00:23::2"],
             "{answer}"
         );
         config["prevResult"] = answer;
-        pod.call("CHECK", &config)?.good()?;
+        pod.call("CHECK", &config)?.success()?;
         let shown = pod.namespace.run("ip", &["address", "show", "eth0"])?;
         ensure!(
             shown.contains("10.23.0.2/24") && shown.contains("fd00:23::2/64"),
             "{shown}"
         );
-        pod.call("DEL", &config)?.good()?;
+        pod.call("DEL", &config)?.success()?;
         ensure!(holders(&mut connection).await?.is_empty());
         Ok(())
     })

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::harness::{Container, Host, addresses, call, held, holders, ipam, tenant_with_pools};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn addresses_come_all_or_none_and_a_repeat_gets_the_same() -> Result<()> {
+async fn add_is_atomic_and_idempotent() -> Result<()> {
     let cluster = TestCluster::three().await?;
     let mut connection = cluster.connection(1);
     let pools = [
@@ -25,7 +25,7 @@ async fn addresses_come_all_or_none_and_a_repeat_gets_the_same() -> Result<()> {
     let host = Host::new(&cluster, "worker-1")?;
     let both = host.config("podnet", &json!({ "pools": ["pods-4", "pods-6"] }));
 
-    let first = ipam("ADD", "a", &both)?.good()?;
+    let first = ipam("ADD", "a", &both)?.success()?;
     let expected = json!({
         "cniVersion": "1.1.0",
         "ips": [
@@ -36,46 +36,48 @@ async fn addresses_come_all_or_none_and_a_repeat_gets_the_same() -> Result<()> {
         "dns": { "nameservers": ["10.1.0.1"] },
     });
     ensure!(first == expected, "{first:#}");
-    ensure!(ipam("ADD", "a", &both)?.good()? == first);
+    ensure!(ipam("ADD", "a", &both)?.success()? == first);
     // What the machine has noted may be lost.
     fs::remove_dir_all(host.state_dir().join("networks"))?;
-    ensure!(ipam("ADD", "a", &both)?.good()? == first);
+    ensure!(ipam("ADD", "a", &both)?.success()? == first);
     let changed = host.config(
         "podnet",
         &json!({ "pools": ["pods-4", "pods-6"], "sticky": "pod" }),
     );
-    let (code, told) = ipam("ADD", "a", &changed)?.refused()?;
-    ensure!(code == 4 && told.contains("K8S_POD_NAME"), "{told}");
+    let (code, message) = ipam("ADD", "a", &changed)?.refused()?;
+    ensure!(code == 4 && message.contains("K8S_POD_NAME"), "{message}");
 
     // One address of IPv6 is left: the second of these gets none of IPv4 either.
-    ipam("ADD", "b", &both)?.good()?;
-    let (code, told) = ipam("ADD", "c", &both)?.refused()?;
+    ipam("ADD", "b", &both)?.success()?;
+    let (code, message) = ipam("ADD", "c", &both)?.refused()?;
     ensure!(
-        code == 11 && told.contains("pods-6") && told.contains("pods-6 has 4 addresses: 2 held"),
-        "{told}"
+        code == 11
+            && message.contains("pods-6")
+            && message.contains("pods-6 has 4 addresses: 2 held"),
+        "{message}"
     );
     ensure!(holders(&mut connection).await? == ["a", "a", "b", "b"]);
 
     let blocks = host.config("podnet", &json!({ "pools": ["pods-4", "blocks"] }));
-    let (code, told) = ipam("ADD", "d", &blocks)?.refused()?;
+    let (code, message) = ipam("ADD", "d", &blocks)?.refused()?;
     ensure!(
-        code == 7 && told.contains("the pool blocks hands out blocks (10.2.0.0/24)"),
-        "{told}"
+        code == 7 && message.contains("the pool blocks hands out blocks (10.2.0.0/24)"),
+        "{message}"
     );
     ensure!(holders(&mut connection).await? == ["a", "a", "b", "b"]);
 
     let selector = json!({ "poolSelector": { "matchLabels": { "net": "pods" } } });
-    let selected = ipam("ADD", "e", &host.config("other", &selector))?.good()?;
+    let selected = ipam("ADD", "e", &host.config("other", &selector))?.success()?;
     ensure!(addresses(&selected) == ["10.1.0.4"], "{selected}");
     for container in ["a", "b", "never"] {
-        ipam("DEL", container, &both)?.good()?;
+        ipam("DEL", container, &both)?.success()?;
     }
     ensure!(holders(&mut connection).await? == ["e"]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_stateful_pod_keeps_its_address_on_any_machine() -> Result<()> {
+async fn a_sticky_pod_keeps_its_address_on_any_host() -> Result<()> {
     let cluster = TestCluster::three().await?;
     let pool = json!({ "name": "pods", "cidrs": ["10.1.0.0/24"], "graceSeconds": 600 });
     tenant_with_pools(&mut cluster.connection(1), &[pool]).await?;
@@ -94,11 +96,11 @@ async fn a_stateful_pod_keeps_its_address_on_any_machine() -> Result<()> {
             "K8S_POD_NAMESPACE=web;K8S_POD_NAME={pod};K8S_POD_INFRA_CONTAINER_ID=x;IgnoreUnknown=1"
         );
         let program = binary::ipam_cni()?;
-        let answer = call(&program, "ADD", &container, &config)?.good()?;
+        let answer = call(&program, "ADD", &container, &config)?.success()?;
         given.extend(addresses(&answer));
         // Even if nothing is remembered of it.
         fs::remove_dir_all(hosts[host].state_dir().join("networks"))?;
-        call(&program, "DEL", &container, &config)?.good()?;
+        call(&program, "DEL", &container, &config)?.success()?;
     }
     ensure!(
         given == ["10.1.0.0", "10.1.0.1", "10.1.0.0", "10.1.0.1"],
@@ -108,7 +110,7 @@ async fn a_stateful_pod_keeps_its_address_on_any_machine() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_machines_pods_have_addresses_of_its_own_blocks() -> Result<()> {
+async fn pods_get_addresses_from_the_blocks_of_their_host() -> Result<()> {
     let cluster = TestCluster::three().await?;
     let mut connection = cluster.connection(1);
     let pools = [
@@ -125,7 +127,7 @@ async fn a_machines_pods_have_addresses_of_its_own_blocks() -> Result<()> {
         let host = Host::new(&cluster, node)?;
         let config = host.config("podnet", &blocks);
         for _ in 0..pods {
-            let answer = ipam("ADD", &format!("c{}", given.len()), &config)?.good()?;
+            let answer = ipam("ADD", &format!("c{}", given.len()), &config)?.success()?;
             given.push(addresses(&answer).join(" "));
         }
     }
@@ -138,8 +140,8 @@ async fn a_machines_pods_have_addresses_of_its_own_blocks() -> Result<()> {
     ];
     ensure!(given == expected, "{given:?}");
     let host = Host::new(&cluster, "worker-1")?;
-    let (code, told) = ipam("ADD", "full", &host.config("podnet", &blocks))?.refused()?;
-    ensure!(code == 11 && told.contains("pods-4"), "{told}");
+    let (code, message) = ipam("ADD", "full", &host.config("podnet", &blocks))?.refused()?;
+    ensure!(code == 11 && message.contains("pods-4"), "{message}");
     Ok(())
 }
 
@@ -176,53 +178,53 @@ async fn an_address_can_be_asked_for_in_three_ways() -> Result<()> {
             ["10.1.0.6", "fd00:1::6"],
         ),
     ] {
-        let answer = ipam("ADD", container, &config)?.good()?;
+        let answer = ipam("ADD", container, &config)?.success()?;
         ensure!(addresses(&answer) == expected, "{answer}");
     }
     let taken = with("runtimeConfig", json!({ "ips": ["10.1.0.6"] }));
-    let (code, told) = ipam("ADD", "c", &taken)?.refused()?;
-    ensure!(code == 11 && told.contains("10.1.0.6"), "{told}");
+    let (code, message) = ipam("ADD", "c", &taken)?.refused()?;
+    ensure!(code == 11 && message.contains("10.1.0.6"), "{message}");
     let too_many = with("runtimeConfig", json!({ "ips": ["10.1.0.7", "10.1.0.8"] }));
-    let (code, told) = ipam("ADD", "c", &too_many)?.refused()?;
+    let (code, message) = ipam("ADD", "c", &too_many)?.refused()?;
     ensure!(
-        code == 7 && told.contains("failed to allocate all requested IPs: 10.1.0.8"),
-        "{told}"
+        code == 7 && message.contains("failed to allocate all requested IPs: 10.1.0.8"),
+        "{message}"
     );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_pod_ends_while_no_node_answers_and_its_address_comes_back() -> Result<()> {
+async fn a_del_during_an_outage_is_completed_later() -> Result<()> {
     let mut cluster = TestCluster::three().await?;
     let host = Host::new(&cluster, "worker-1")?;
     let config = host.config("podnet", &json!({ "subnet": "10.1.0.0/24" }));
     for container in ["a", "b"] {
-        ipam("ADD", container, &config)?.good()?;
+        ipam("ADD", container, &config)?.success()?;
     }
     cluster.kill_all()?;
-    ipam("DEL", "a", &config)?.good()?;
-    ipam("DEL", "unknown", &config)?.good()?;
+    ipam("DEL", "a", &config)?.success()?;
+    ipam("DEL", "unknown", &config)?.success()?;
     let status = Instant::now();
-    let (code, told) = ipam("STATUS", "", &config)?.refused()?;
+    let (code, message) = ipam("STATUS", "", &config)?.refused()?;
     // Sooner than any other command gives up, with room for a process to start on a busy machine.
     ensure!(
         code == 50 && status.elapsed() < Duration::from_secs(1),
-        "{told} {:?}",
+        "{message} {:?}",
         status.elapsed()
     );
     let mut indifferent = config.clone();
     indifferent["ipam"]["statusFails"] = json!([]);
-    ipam("STATUS", "", &indifferent)?.good()?;
+    ipam("STATUS", "", &indifferent)?.success()?;
 
     cluster.start_all()?;
     cluster.ready_all().await?;
-    ipam("STATUS", "", &config)?.good()?;
+    ipam("STATUS", "", &config)?.success()?;
     let mut connection = cluster.connection(1);
     ensure!(holders(&mut connection).await? == ["a", "b"]);
     // The same container again: what it had is given back first, so that nothing late frees what it gets now.
-    let again = ipam("ADD", "a", &config)?.good()?;
+    let again = ipam("ADD", "a", &config)?.success()?;
     ensure!(addresses(&again) == ["10.1.0.4"], "{again}");
-    ipam("DEL", "b", &config)?.good()?;
+    ipam("DEL", "b", &config)?.success()?;
     ensure!(
         held(&mut connection, "default").await? == [("a".to_owned(), "10.1.0.4/24".to_owned())]
     );
@@ -234,19 +236,19 @@ async fn without_a_quorum_an_add_says_what_to_do_in_time() -> Result<()> {
     let mut cluster = TestCluster::three().await?;
     let host = Host::new(&cluster, "worker-1")?;
     let config = host.config("podnet", &json!({ "subnet": "10.1.0.0/30" }));
-    ipam("ADD", "a", &config)?.good()?;
-    let (code, told) = ipam("STATUS", "", &config)?.refused()?;
+    ipam("ADD", "a", &config)?.success()?;
+    let (code, message) = ipam("STATUS", "", &config)?.refused()?;
     ensure!(
-        code == 50 && told.contains("is full: 4 addresses"),
-        "{told}"
+        code == 50 && message.contains("is full: 4 addresses"),
+        "{message}"
     );
     cluster.kill(1)?;
     cluster.kill(2)?;
     let began = Instant::now();
-    let (code, told) = ipam("ADD", "b", &config)?.refused()?;
+    let (code, message) = ipam("ADD", "b", &config)?.refused()?;
     ensure!(
-        code == 11 && told.contains("ipamctl cluster status"),
-        "{told}"
+        code == 11 && message.contains("ipamctl cluster status"),
+        "{message}"
     );
     ensure!(
         began.elapsed() < Duration::from_secs(13),
@@ -257,7 +259,7 @@ async fn without_a_quorum_an_add_says_what_to_do_in_time() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_machines_token_serves_that_machine_alone() -> Result<()> {
+async fn a_node_token_works_only_for_its_host() -> Result<()> {
     let (cluster, _folder) = closed(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
     tenant_with_pools(&mut admin, &[]).await?;
@@ -280,18 +282,18 @@ async fn a_machines_token_serves_that_machine_alone() -> Result<()> {
         Ok((host, config))
     };
     let (_host, own) = with_token("worker-1")?;
-    let answer = ipam("ADD", "a", &own)?.good()?;
+    let answer = ipam("ADD", "a", &own)?.success()?;
     let mut check = own.clone();
     check["prevResult"] = answer;
-    ipam("CHECK", "a", &check)?.good()?;
-    ipam("STATUS", "", &own)?.good()?;
+    ipam("CHECK", "a", &check)?.success()?;
+    ipam("STATUS", "", &own)?.success()?;
     let (_other_host, other) = with_token("worker-2")?;
-    let (code, told) = ipam("ADD", "b", &other)?.refused()?;
-    ensure!(code == 100 && told.contains("role"), "{told}");
+    let (code, message) = ipam("ADD", "b", &other)?.refused()?;
+    ensure!(code == 100 && message.contains("role"), "{message}");
     let mut collect = own.clone();
     // So a runtime in Go writes a list that it has never filled.
     collect["cni.dev/valid-attachments"] = Value::Null;
-    ipam("GC", "", &collect)?.good()?;
+    ipam("GC", "", &collect)?.success()?;
     let path = "/v1/tenants/default/claims";
     let left = admin.get(path).await?.expect(200)?;
     ensure!(left["items"] == json!([]), "{left}");

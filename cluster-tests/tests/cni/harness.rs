@@ -31,15 +31,15 @@ pub(crate) struct Container {
 
 /// What a call printed.
 #[derive(Debug)]
-pub(crate) struct Called {
+pub(crate) struct Outcome {
     pub(crate) ok: bool,
     pub(crate) document: Value,
     pub(crate) stderr: String,
 }
 
-impl Called {
+impl Outcome {
     /// What it answered.
-    pub(crate) fn good(self) -> Result<Value> {
+    pub(crate) fn success(self) -> Result<Value> {
         ensure!(self.ok, "refused: {} {}", self.document, self.stderr);
         Ok(self.document)
     }
@@ -97,7 +97,7 @@ pub(crate) fn call(
     command: &str,
     container: &Container,
     config: &Value,
-) -> Result<Called> {
+) -> Result<Outcome> {
     let own = binary::ipam_cni()?;
     let beside = own.parent().context("the folder of ipam-cni")?;
     let mut child = Command::new(program)
@@ -122,7 +122,7 @@ pub(crate) fn call(
         serde_json::from_slice(&output.stdout)
             .with_context(|| String::from_utf8_lossy(&output.stdout).into_owned())?
     };
-    Ok(Called {
+    Ok(Outcome {
         ok: output.status.success(),
         document,
         stderr: String::from_utf8(output.stderr)?,
@@ -130,7 +130,7 @@ pub(crate) fn call(
 }
 
 /// Calls `ipam-cni` itself.
-pub(crate) fn ipam(command: &str, container: &str, config: &Value) -> Result<Called> {
+pub(crate) fn ipam(command: &str, container: &str, config: &Value) -> Result<Outcome> {
     call(
         &binary::ipam_cni()?,
         command,
@@ -192,7 +192,7 @@ pub(crate) async fn one_node() -> Result<TestCluster> {
 
 /// The first address of an ADD, with its prefix length.
 pub(crate) fn add(container: &str, config: &Value) -> Result<String> {
-    Ok(first(&ipam("ADD", container, config)?.good()?))
+    Ok(first(&ipam("ADD", container, config)?.success()?))
 }
 
 pub(crate) fn first(answer: &Value) -> String {

@@ -172,7 +172,7 @@ fn answers(
     case: &Case,
     mut ask: impl FnMut(&str, &Container) -> Result<Value>,
 ) -> Result<(String, Vec<Value>)> {
-    let mut told = Vec::new();
+    let mut message = Vec::new();
     let mut documents = Vec::new();
     for step in case.calls.split(' ') {
         if let Some(container) = step.strip_prefix('-') {
@@ -186,7 +186,7 @@ fn answers(
         }
         let answer = ask("ADD", &container)?;
         let ips = answer["ips"].as_array();
-        told.push(match ips {
+        message.push(match ips {
             None => "!".to_owned(),
             Some(ips) => {
                 let ips: Vec<&str> = ips.iter().filter_map(|ip| ip["address"].as_str()).collect();
@@ -197,7 +197,7 @@ fn answers(
             documents.push(answer);
         }
     }
-    Ok((told.join(" "), documents))
+    Ok((message.join(" "), documents))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -248,7 +248,7 @@ async fn host_local_and_ipam_cni_answer_the_same() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn every_version_has_its_form() -> Result<()> {
+async fn every_version_has_its_result_format() -> Result<()> {
     if skipped("every_version_has_its_form", &[Requirement::CniPlugins]) {
         return Ok(());
     }
@@ -265,13 +265,13 @@ async fn every_version_has_its_form() -> Result<()> {
     for version in ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0"] {
         let mut config = host.config(&format!("v{version}"), &ranges);
         config["cniVersion"] = json!(version);
-        let own = ipam("ADD", "a", &config)?.good()?;
+        let own = ipam("ADD", "a", &config)?.success()?;
         config["ipam"]["type"] = json!("host-local");
         config["ipam"]["dataDir"] = json!(host.folder.path().join("host-local"));
-        let theirs = call(&host_local, "ADD", &Container::new("a"), &config)?.good()?;
+        let theirs = call(&host_local, "ADD", &Container::new("a"), &config)?.success()?;
         ensure!(own == theirs, "{version}: {own:#}\nand not {theirs:#}");
     }
-    let newest = ipam("ADD", "a", &host.config("newest", &ranges))?.good()?;
+    let newest = ipam("ADD", "a", &host.config("newest", &ranges))?.success()?;
     let version = newest["cniVersion"].as_str().context("a version")?;
     ensure!(version == "1.1.0" && newest["ips"][0]["version"].is_null());
     Ok(())

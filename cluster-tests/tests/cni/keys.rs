@@ -11,11 +11,11 @@ use cluster_tests::released::Released;
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Called, Container, Host, add, addresses, call, first, holders, ipam, migrate, one_node,
+    Container, Host, Outcome, add, addresses, call, first, holders, ipam, migrate, one_node,
     tenant_with_pools,
 };
 
-fn sticky(command: &str, container: &str, config: &Value) -> Result<Called> {
+fn sticky(command: &str, container: &str, config: &Value) -> Result<Outcome> {
     let container = Container {
         args: "K8S_POD_NAMESPACE=ns;K8S_POD_NAME=db-0".to_owned(),
         ..Container::new(container)
@@ -23,7 +23,7 @@ fn sticky(command: &str, container: &str, config: &Value) -> Result<Called> {
     call(&binary::ipam_cni()?, command, &container, config)
 }
 
-fn add_by(program: &Path, container: &str, config: &Value) -> Result<Called> {
+fn add_by(program: &Path, container: &str, config: &Value) -> Result<Outcome> {
     call(program, "ADD", &Container::new(container), config)
 }
 
@@ -88,7 +88,7 @@ async fn networks_with_one_network_name_share_their_addresses() -> Result<()> {
         let got = add(&container, &config)?;
         ensure!(got == expected, "{network}: {got}");
         ensure!(add(&container, &config)? == expected);
-        ipam("STATUS", "", &config)?.good()?;
+        ipam("STATUS", "", &config)?.success()?;
     }
     Ok(())
 }
@@ -106,12 +106,12 @@ async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated()
     let host = Host::new(&cluster, "worker-1")?;
     let section = json!({ "range": "10.82.0.0/24", "network_name": "storage" });
     let [a, b, c] = ["team-a", "team-b", "team-c"].map(|name| host.config(name, &section));
-    let a1 = add_by(&old, "a1", &a)?.good()?;
+    let a1 = add_by(&old, "a1", &a)?.success()?;
     let kept = add_by(&new, "a2", &a)?;
     ensure!(kept.stderr.contains("ipam-cni migrate"), "{kept:?}");
-    ensure!(first(&kept.good()?) == "10.82.0.2/24");
-    ensure!(first(&add_by(&old, "a3", &a)?.good()?) == "10.82.0.3/24");
-    ensure!(first(&add_by(&old, "b1", &b)?.good()?) == first(&a1));
+    ensure!(first(&kept.success()?) == "10.82.0.2/24");
+    ensure!(first(&add_by(&old, "a3", &a)?.success()?) == "10.82.0.3/24");
+    ensure!(first(&add_by(&old, "b1", &b)?.success()?) == first(&a1));
     let exclude = r#"{"exclude": ["10.82.0.4/31"]}"#;
     let path = "/v1/tenants/default/pools/cni-team-a.10.82.0.0-24";
     connection
@@ -126,12 +126,12 @@ async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated()
         !ok && printed.contains("10.82.0.1 of pod") && printed.contains("b1"),
         "{printed}"
     );
-    ipam("DEL", "b1", &b)?.good()?;
+    ipam("DEL", "b1", &b)?.success()?;
     let (ok, printed) = migrate(&host, &b)?;
     ensure!(ok, "{printed}");
     let shared = add_by(&new, "b2", &b)?;
     ensure!(shared.stderr.is_empty(), "{shared:?}");
-    ensure!(first(&shared.good()?) == "10.82.0.6/24");
+    ensure!(first(&shared.success()?) == "10.82.0.6/24");
     ensure!(add("c1", &c)? == "10.82.0.7/24");
     // The previous plugin would allocate in the network's own space.
     add_by(&old, "late", &a)?.refused()?;
@@ -139,19 +139,19 @@ async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated()
 
     let mut check = a.clone();
     check["prevResult"] = a1;
-    ipam("CHECK", "a1", &check)?.good()?;
-    ipam("DEL", "a1", &a)?.good()?;
-    call(&old, "DEL", &Container::new("c1"), &c)?.good()?;
+    ipam("CHECK", "a1", &check)?.success()?;
+    ipam("DEL", "a1", &a)?.success()?;
+    call(&old, "DEL", &Container::new("c1"), &c)?.success()?;
     ensure!(holders(&mut connection).await? == ["", "a2", "a3", "b2"]);
 
     let sliced = host.config(
         "sliced",
         &json!({ "range": "10.85.0.0/24", "node_slice_size": "/26" }),
     );
-    ensure!(first(&add_by(&old, "s1", &sliced)?.good()?) == "10.85.0.1/24");
+    ensure!(first(&add_by(&old, "s1", &sliced)?.success()?) == "10.85.0.1/24");
     let kept = add_by(&new, "s2", &sliced)?;
     ensure!(kept.stderr.contains("node_slice_size"), "{kept:?}");
-    ensure!(first(&kept.good()?) == "10.85.0.2/24");
+    ensure!(first(&kept.success()?) == "10.85.0.2/24");
     let (ok, printed) = migrate(&host, &sliced)?;
     ensure!(ok, "{printed}");
     ensure!(add("s3", &sliced)? == "10.85.0.64/24");
@@ -174,7 +174,7 @@ async fn a_range_grows_and_shrinks_while_pods_hold_addresses() -> Result<()> {
     // 14 hosts, less the one above and the former broadcast address.
     let mut given = BTreeSet::new();
     for number in 0..12 {
-        ipam("STATUS", "", &wide)?.good()?;
+        ipam("STATUS", "", &wide)?.success()?;
         let container = format!("c{number}");
         let address = add(&container, &wide)?;
         ensure!(
@@ -197,11 +197,11 @@ async fn a_sticky_pod_waits_for_its_address() -> Result<()> {
     let host = Host::new(&cluster, "worker-1")?;
     let range = |range: &str| host.config("keep", &json!({ "range": range, "sticky": "pod" }));
     let config = range("10.94.0.0/25");
-    ensure!(first(&sticky("ADD", "e", &config)?.good()?) == "10.94.0.1/25");
-    sticky("DEL", "e", &config)?.good()?;
-    ensure!(first(&sticky("ADD", "f", &config)?.good()?) == "10.94.0.1/25");
-    sticky("DEL", "f", &config)?.good()?;
-    ensure!(first(&sticky("ADD", "g", &range("10.94.0.0/24"))?.good()?) == "10.94.0.1/24");
+    ensure!(first(&sticky("ADD", "e", &config)?.success()?) == "10.94.0.1/25");
+    sticky("DEL", "e", &config)?.success()?;
+    ensure!(first(&sticky("ADD", "f", &config)?.success()?) == "10.94.0.1/25");
+    sticky("DEL", "f", &config)?.success()?;
+    ensure!(first(&sticky("ADD", "g", &range("10.94.0.0/24"))?.success()?) == "10.94.0.1/24");
 
     let pool = json!({ "name": "pods", "cidrs": ["10.92.0.0/24"], "graceSeconds": 600 });
     cluster
@@ -210,15 +210,15 @@ async fn a_sticky_pod_waits_for_its_address() -> Result<()> {
         .await?
         .expect(201)?;
     let config = host.config("keep2", &json!({ "pools": ["pods"], "sticky": "pod" }));
-    let old = sticky("ADD", "old", &config)?.good()?;
-    ensure!(sticky("ADD", "old", &config)?.good()? == old);
+    let old = sticky("ADD", "old", &config)?.success()?;
+    ensure!(sticky("ADD", "old", &config)?.success()? == old);
     let (code, message) = sticky("ADD", "new", &config)?.refused()?;
     ensure!(
         code == 11 && message.contains("still holds 10.92.0.0"),
         "{message}"
     );
-    sticky("DEL", "old", &config)?.good()?;
-    ensure!(sticky("ADD", "new", &config)?.good()? == old);
+    sticky("DEL", "old", &config)?.success()?;
+    ensure!(sticky("ADD", "new", &config)?.success()? == old);
     Ok(())
 }
 
@@ -261,7 +261,7 @@ async fn addresses_can_be_requested_from_a_shared_pool() -> Result<()> {
         fs::write(&file, token(&mut admin, name, json!([role])).await?)?;
         config["runtimeConfig"] = json!({ "ips": requested });
         for _ in 0..2 {
-            let answer = ipam("ADD", name, &config)?.good()?;
+            let answer = ipam("ADD", name, &config)?.success()?;
             ensure!(addresses(&answer) == expected, "{answer}");
         }
     }
@@ -326,7 +326,7 @@ async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() ->
         ),
     ];
     for (number, (section, expected)) in cases.iter().enumerate() {
-        let answer = ipam("ADD", "a", &host.config(&format!("n{number}"), section))?.good()?;
+        let answer = ipam("ADD", "a", &host.config(&format!("n{number}"), section))?.success()?;
         let got = format!("{} {}", first(&answer), answer["ips"][0]["gateway"]);
         ensure!(got == *expected, "{section}: {got}");
     }
@@ -353,7 +353,7 @@ async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() ->
     let mut dynamic = host.config("dynamic", &json!({}));
     ensure!(ipam("STATUS", "", &dynamic)?.refused()?.0 == 7);
     dynamic["capabilities"] = json!({ "ipRanges": true });
-    ipam("STATUS", "", &dynamic)?.good()?;
+    ipam("STATUS", "", &dynamic)?.success()?;
     Ok(())
 }
 
@@ -372,7 +372,7 @@ async fn a_changed_network_name_applies_after_a_migration() -> Result<()> {
     let changed = config("r", "bb");
     let kept = ipam("ADD", "b", &changed)?;
     ensure!(kept.stderr.contains("ipam-cni migrate"), "{kept:?}");
-    ensure!(first(&kept.good()?) == "10.31.0.3/26");
+    ensure!(first(&kept.success()?) == "10.31.0.3/26");
     for _ in 0..2 {
         let (ok, printed) = migrate(&host, &changed)?;
         ensure!(ok, "{printed}");

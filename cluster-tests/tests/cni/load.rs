@@ -30,7 +30,7 @@ async fn a_hundred_pods_at_once_get_a_hundred_addresses() -> Result<()> {
     let mut pods = JoinSet::new();
     for number in 0..100 {
         let config = config.clone();
-        pods.spawn_blocking(move || ipam("ADD", &format!("c{number}"), &config)?.good());
+        pods.spawn_blocking(move || ipam("ADD", &format!("c{number}"), &config)?.success());
     }
     let mut given = BTreeSet::new();
     while let Some(answer) = pods.join_next().await {
@@ -55,15 +55,15 @@ async fn pods_come_and_go_on_three_hosts_while_nodes_die() -> Result<()> {
         .map(|node| Host::new(&cluster, node))
         .collect::<Result<_>>()?;
     let ranges = json!({ "ranges": [[{ "subnet": "10.1.0.0/26" }]] });
-    let living = Arc::new(Mutex::new(BTreeMap::new()));
+    let in_use = Arc::new(Mutex::new(BTreeMap::new()));
     let mut workers = JoinSet::new();
-    for (place, host) in hosts.iter().enumerate() {
+    for (index, host) in hosts.iter().enumerate() {
         let host = Worker {
-            name: format!("h{place}"),
+            name: format!("h{index}"),
             config: host.config("podnet", &ranges),
-            living: Arc::clone(&living),
+            in_use: Arc::clone(&in_use),
         };
-        let random = StdRng::seed_from_u64(seed.wrapping_add(place as u64));
+        let random = StdRng::seed_from_u64(seed.wrapping_add(index as u64));
         workers.spawn_blocking(move || host.work(pods / 3, random));
     }
     let mut random = StdRng::seed_from_u64(seed);
@@ -79,10 +79,10 @@ async fn pods_come_and_go_on_three_hosts_while_nodes_die() -> Result<()> {
     }
     // What ended while no node answered is told by the next call of its host.
     for host in &hosts {
-        ipam("DEL", "none", &host.config("podnet", &ranges))?.good()?;
+        ipam("DEL", "none", &host.config("podnet", &ranges))?.success()?;
     }
-    let living = std::mem::take(&mut *living.lock().expect("the workers are done"));
-    let mut expected: Vec<(String, String)> = living
+    let in_use = std::mem::take(&mut *in_use.lock().expect("the workers are done"));
+    let mut expected: Vec<(String, String)> = in_use
         .into_iter()
         .map(|(address, container)| (container, address))
         .collect();
@@ -97,7 +97,7 @@ struct Worker {
     name: String,
     config: Value,
     /// The addresses in use on all hosts, and whose they are.
-    living: Arc<Mutex<BTreeMap<String, String>>>,
+    in_use: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl Worker {
@@ -106,16 +106,16 @@ impl Worker {
         for number in 0..pods {
             while own.len() > 12 || (!own.is_empty() && random.random_bool(0.4)) {
                 let (container, address) = own.swap_remove(random.random_range(0..own.len()));
-                self.living
+                self.in_use
                     .lock()
                     .expect("no worker panics")
                     .remove(&address);
-                ipam("DEL", &container, &self.config)?.good()?;
+                ipam("DEL", &container, &self.config)?.success()?;
             }
             let container = format!("{}-{number}", self.name);
             let address = self.add(&container)?;
-            let mut living = self.living.lock().expect("no worker panics");
-            let before = living.insert(address.clone(), container.clone());
+            let mut in_use = self.in_use.lock().expect("no worker panics");
+            let before = in_use.insert(address.clone(), container.clone());
             ensure!(
                 before.is_none(),
                 "{address} is {container}'s and {before:?}'s"
@@ -128,9 +128,9 @@ impl Worker {
     /// Asks until there is an address, as a kubelet does.
     fn add(&self, container: &str) -> Result<String> {
         loop {
-            let called = ipam("ADD", container, &self.config)?;
-            if called.ok || called.document["code"] != 11 {
-                let answer = called.good()?;
+            let outcome = ipam("ADD", container, &self.config)?;
+            if outcome.ok || outcome.document["code"] != 11 {
+                let answer = outcome.success()?;
                 let address = answer["ips"][0]["address"].as_str();
                 return Ok(address.context("an address")?.to_owned());
             }

@@ -7,6 +7,6 @@ mod harness;
 mod host_local;
 mod keys;
 mod load;
-mod machine;
+mod netns;
 mod recovery;
 mod shared_space;

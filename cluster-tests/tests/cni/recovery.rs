@@ -16,12 +16,12 @@ use cluster_tests::released::Released;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
-use crate::harness::{Called, Container, Host, call, held};
+use crate::harness::{Container, Host, Outcome, call, held};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_MAX: Duration = Duration::from_secs(90);
 
 /// One node with access control, some hosts, and the ledger. The name of a pod is `NETWORK-SUFFIX`.
-struct World {
+struct Fixture {
     cluster: TestCluster,
     folder: tempfile::TempDir,
     hosts: Vec<Host>,
@@ -31,7 +31,7 @@ struct World {
     ledger: BTreeMap<String, String>,
 }
 
-impl World {
+impl Fixture {
     async fn new(hosts: usize, role: &str) -> Result<Self> {
         let (cluster, folder) = closed(1, &[]).await?;
         let mut admin = cluster.connection(1).with_token(FIRST_TOKEN);
@@ -51,7 +51,7 @@ impl World {
                 .await?
                 .expect(201)?;
         }
-        let mut world = Self {
+        let mut fixture = Self {
             cluster,
             folder,
             hosts: Vec::new(),
@@ -60,7 +60,7 @@ impl World {
         };
         for number in 0..hosts {
             let node = format!("worker-{number}");
-            let host = Host::new(&world.cluster, &node)?;
+            let host = Host::new(&fixture.cluster, &node)?;
             let roles = match role {
                 "node" => {
                     json!([{ "role": "node", "tenant": "default", "node": node, "makePools": true }])
@@ -73,9 +73,9 @@ impl World {
             )?;
             fs::create_dir(host.folder.path().join("netns"))?;
             fs::create_dir(host.folder.path().join("results"))?;
-            world.hosts.push(host);
+            fixture.hosts.push(host);
         }
-        Ok(world)
+        Ok(fixture)
     }
 
     fn admin(&self) -> Connection {
@@ -104,7 +104,7 @@ impl World {
         self.hosts[host].config(network, &section)
     }
 
-    fn call(&self, command: &str, host: usize, pod: &str, config: &Value) -> Result<Called> {
+    fn call(&self, command: &str, host: usize, pod: &str, config: &Value) -> Result<Outcome> {
         let container = Container {
             id: pod.to_owned(),
             namespace: self.path(host, "netns").join(pod),
@@ -122,7 +122,7 @@ impl World {
         symlink("/proc/self/ns/net", self.path(host, "netns").join(pod))?;
         let answer = self
             .call("ADD", host, pod, &self.config(host, pod))?
-            .good()?;
+            .success()?;
         let address = answer["ips"][0]["address"].as_str().context("an address")?;
         let other = self.ledger.iter().find(|(_, used)| *used == address);
         ensure!(other.is_none(), "{pod} got the address of {other:?}");
@@ -132,7 +132,7 @@ impl World {
 
     fn delete(&mut self, host: usize, pod: &str) -> Result<()> {
         self.call("DEL", host, pod, &self.config(host, pod))?
-            .good()?;
+            .success()?;
         self.lose(host, pod)
     }
 
@@ -202,7 +202,7 @@ impl World {
     /// Waits until the hosts have reported these numbers of recovered addresses and conflicts.
     async fn reported(&self, tenant: &str, expected: &[(u64, u64)]) -> Result<Value> {
         let path = format!("/v1/tenants/{tenant}/recovery");
-        let reports = wait::until("the hosts have reported", PATIENCE, || async {
+        let reports = wait::until("the hosts have reported", WAIT_MAX, || async {
             let status = self.admin().get(&path).await.ok()?.json();
             let counts = |host: &Value| {
                 host["recovered"]
@@ -225,7 +225,7 @@ impl World {
         let ledger: Vec<_> = ledger
             .filter(|(pod, _)| !pod.starts_with("tenant"))
             .collect();
-        let agrees = wait::until("ipamd agrees with the ledger", PATIENCE, || async {
+        let agrees = wait::until("ipamd agrees with the ledger", WAIT_MAX, || async {
             (held(&mut self.admin(), "default").await.ok()? == ledger).then_some(())
         });
         let agrees = agrees.await;
@@ -243,38 +243,43 @@ impl World {
 }
 
 /// Addresses and blocks change hands after a backup, which is then restored twice.
-async fn hosts_recover(world: &mut World, networks: &[&str]) -> Result<()> {
+async fn hosts_recover(fixture: &mut Fixture, networks: &[&str]) -> Result<()> {
     for pod in ["named-stays", "named-ends", "blocks-stays", "blocks-ends"] {
-        world.add(0, pod)?;
+        fixture.add(0, pod)?;
     }
-    world.add(2, "named-only")?;
-    world.backup().await?;
-    world.delete(0, "named-ends")?;
-    world.delete(0, "blocks-ends")?;
-    world.delete(2, "named-only")?;
+    fixture.add(2, "named-only")?;
+    fixture.backup().await?;
+    fixture.delete(0, "named-ends")?;
+    fixture.delete(0, "blocks-ends")?;
+    fixture.delete(2, "named-only")?;
     for network in networks {
         for number in 0..3 {
-            world.add(1, &format!("{network}-b{number}"))?;
-            world.add(0, &format!("{network}-a{number}"))?;
+            fixture.add(1, &format!("{network}-b{number}"))?;
+            fixture.add(0, &format!("{network}-a{number}"))?;
         }
     }
-    world.add(1, "named-lost")?;
-    world.lose(1, "named-lost")?;
-    world.add(1, "named-pending")?;
-    world.cluster.kill_all()?;
-    world
-        .call("DEL", 1, "named-pending", &world.config(1, "named-pending"))?
-        .good()?;
+    fixture.add(1, "named-lost")?;
+    fixture.lose(1, "named-lost")?;
+    fixture.add(1, "named-pending")?;
+    fixture.cluster.kill_all()?;
+    fixture
+        .call(
+            "DEL",
+            1,
+            "named-pending",
+            &fixture.config(1, "named-pending"),
+        )?
+        .success()?;
     // Its namespace outlives the DEL.
-    world.ledger.remove("named-pending");
-    world.plugin = binary::ipam_cni()?;
+    fixture.ledger.remove("named-pending");
+    fixture.plugin = binary::ipam_cni()?;
 
     let each = 3 * networks.len() as u64;
     for _ in 0..2 {
-        world.restore().await?;
+        fixture.restore().await?;
         for pod in ["named-early", "blocks-early"] {
-            let (code, message) = world
-                .call("ADD", 1, pod, &world.config(1, pod))?
+            let (code, message) = fixture
+                .call("ADD", 1, pod, &fixture.config(1, pod))?
                 .refused()?;
             ensure!(
                 code == 11 && message.contains("closed after a restore"),
@@ -282,36 +287,36 @@ async fn hosts_recover(world: &mut World, networks: &[&str]) -> Result<()> {
             );
         }
         let _agents = [
-            world.agent(0, "0s")?,
-            world.agent(1, "120s")?,
-            world.agent(2, "0s")?,
+            fixture.agent(0, "0s")?,
+            fixture.agent(1, "120s")?,
+            fixture.agent(2, "0s")?,
         ];
-        world
+        fixture
             .reported("default", &[(each + 2, 0), (each, 0), (0, 0)])
             .await?;
-        world.agrees().await?;
-        world.cluster.kill_all()?;
+        fixture.agrees().await?;
+        fixture.cluster.kill_all()?;
     }
-    world.cluster.start(1)?;
-    world.cluster.ready(1).await?;
-    world.open().await?;
+    fixture.cluster.start(1)?;
+    fixture.cluster.ready(1).await?;
+    fixture.open().await?;
     for network in networks {
         for number in 0..3 {
-            world.add(2, &format!("{network}-c{number}"))?;
+            fixture.add(2, &format!("{network}-c{number}"))?;
         }
-        world.add(1, &format!("{network}-new"))?;
-        world.delete(1, &format!("{network}-b0"))?;
+        fixture.add(1, &format!("{network}-new"))?;
+        fixture.delete(1, &format!("{network}-b0"))?;
     }
-    world.agrees().await?;
+    fixture.agrees().await?;
     // The records have the generations of the restored cluster.
     let record = fs::read(
-        world.hosts[1]
+        fixture.hosts[1]
             .state_dir()
             .join("networks/blocks/held/blocks-b1:eth0"),
     )?;
     let record: Value = serde_json::from_slice(&record)?;
     let name = record["claims"][0]["name"].as_str().context("a name")?;
-    let claim = world
+    let claim = fixture
         .admin()
         .get(&format!("/v1/tenants/default/claims/{name}"))
         .await?
@@ -328,8 +333,8 @@ async fn hosts_recover(world: &mut World, networks: &[&str]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn hosts_recover_their_pods_and_blocks_with_the_role_node() -> Result<()> {
-    let mut world = World::new(3, "node").await?;
-    hosts_recover(&mut world, &["named", "blocks", "range", "shared"]).await
+    let mut fixture = Fixture::new(3, "node").await?;
+    hosts_recover(&mut fixture, &["named", "blocks", "range", "shared"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -338,116 +343,122 @@ async fn hosts_recover_from_the_records_of_the_previous_plugin() -> Result<()> {
     else {
         return Ok(());
     };
-    let mut world = World::new(3, "node").await?;
-    world.plugin = released.ipam_cni();
-    hosts_recover(&mut world, &["named", "blocks", "range"]).await
+    let mut fixture = Fixture::new(3, "node").await?;
+    fixture.plugin = released.ipam_cni();
+    hosts_recover(&mut fixture, &["named", "blocks", "range"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> Result<()> {
-    let mut world = World::new(2, "admin").await?;
-    world.add(0, "sticky-db-1")?;
-    world.backup().await?;
-    world.delete(0, "sticky-db-1")?;
-    let answer = world.add(1, "sticky-db-2")?;
-    world.add(1, "tenant-a")?;
+    let mut fixture = Fixture::new(2, "admin").await?;
+    fixture.add(0, "sticky-db-1")?;
+    fixture.backup().await?;
+    fixture.delete(0, "sticky-db-1")?;
+    let answer = fixture.add(1, "sticky-db-2")?;
+    fixture.add(1, "tenant-a")?;
     let pool = json!({ "name": "fresh", "cidrs": ["10.7.0.0/24"] });
-    world
+    fixture
         .admin()
         .post("/v1/tenants/default/pools", &pool)
         .await?
         .expect(201)?;
-    world.add(1, "fresh-a")?;
+    fixture.add(1, "fresh-a")?;
     // Only the runtime's cache knows this one.
-    let cached = world.add(1, "fresh-cached")?;
-    world.cache(1, "fresh-cached", &world.config(1, "fresh"), &cached)?;
+    let cached = fixture.add(1, "fresh-cached")?;
+    fixture.cache(1, "fresh-cached", &fixture.config(1, "fresh"), &cached)?;
     fs::remove_file(
-        world.hosts[1]
+        fixture.hosts[1]
             .state_dir()
             .join("networks/fresh/held/fresh-cached:eth0"),
     )?;
     // host-local gave this one its address.
-    world.add(1, "named-a")?;
-    symlink("/proc/self/ns/net", world.path(1, "netns/named-imported"))?;
+    fixture.add(1, "named-a")?;
+    symlink("/proc/self/ns/net", fixture.path(1, "netns/named-imported"))?;
     let host_local = json!({ "name": "named", "ipam": { "type": "host-local" } });
-    world.cache(
+    fixture.cache(
         1,
         "named-imported",
         &host_local,
         &json!({ "ips": [{ "address": "10.1.0.77/24" }] }),
     )?;
-    world
+    fixture
         .ledger
         .insert("named-imported".to_owned(), "10.1.0.77/24".to_owned());
     // The last pod of its host: no other namespace proves that it is gone.
-    world.add(0, "named-lost")?;
-    world.lose(0, "named-lost")?;
-    world.add(1, "named-collected")?;
-    world.cluster.kill_all()?;
-    world.restore().await?;
+    fixture.add(0, "named-lost")?;
+    fixture.lose(0, "named-lost")?;
+    fixture.add(1, "named-collected")?;
+    fixture.cluster.kill_all()?;
+    fixture.restore().await?;
 
-    let mut gc = world.config(1, "named");
+    let mut gc = fixture.config(1, "named");
     gc["cni.dev/valid-attachments"] = json!([{ "containerID": "named-a", "ifname": "eth0" }, { "containerID": "named-imported", "ifname": "eth0" }]);
-    world.call("GC", 1, "named", &gc)?.good()?;
-    world.ledger.remove("named-collected");
-    let mut check = world.config(1, "sticky");
+    fixture.call("GC", 1, "named", &gc)?.success()?;
+    fixture.ledger.remove("named-collected");
+    let mut check = fixture.config(1, "sticky");
     check["prevResult"] = answer;
-    ensure!(world.call("CHECK", 1, "sticky-db-2", &check)?.refused()?.0 == 11);
+    ensure!(
+        fixture
+            .call("CHECK", 1, "sticky-db-2", &check)?
+            .refused()?
+            .0
+            == 11
+    );
 
-    let _agents = [world.agent(0, "120s")?, world.agent(1, "120s")?];
-    let status = world.reported("default", &[(0, 0), (3, 2)]).await?;
+    let _agents = [fixture.agent(0, "120s")?, fixture.agent(1, "120s")?];
+    let status = fixture.reported("default", &[(0, 0), (3, 2)]).await?;
     ensure!(
         status["hosts"][1]["conflicts"][0]
             .to_string()
             .contains("fresh"),
         "{status}"
     );
-    world.reported("late", &[(1, 0)]).await?;
-    world
+    fixture.reported("late", &[(1, 0)]).await?;
+    fixture
         .admin()
         .post("/v1/tenants/default/pools?recovery=true", &pool)
         .await?
         .expect(201)?;
-    world.reported("default", &[(0, 0), (5, 0)]).await?;
-    world.agrees().await?;
-    world.call("CHECK", 1, "sticky-db-2", &check)?.good()?;
-    world.open().await?;
+    fixture.reported("default", &[(0, 0), (5, 0)]).await?;
+    fixture.agrees().await?;
+    fixture.call("CHECK", 1, "sticky-db-2", &check)?.success()?;
+    fixture.open().await?;
     for pod in ["tenant-b", "fresh-b", "sticky-web-1"] {
-        world.add(0, pod)?;
+        fixture.add(0, pod)?;
     }
-    world.delete(1, "named-imported")?;
-    world.agrees().await
+    fixture.delete(1, "named-imported")?;
+    fixture.agrees().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_late_host_recovers_what_it_can_and_reports_the_rest() -> Result<()> {
-    let mut world = World::new(2, "node").await?;
-    world.add(1, "named-first")?;
-    world.add(0, "named-old")?;
-    world.delete(1, "named-first")?;
-    world.backup().await?;
-    world.delete(0, "named-old")?;
+    let mut fixture = Fixture::new(2, "node").await?;
+    fixture.add(1, "named-first")?;
+    fixture.add(0, "named-old")?;
+    fixture.delete(1, "named-first")?;
+    fixture.backup().await?;
+    fixture.delete(0, "named-old")?;
     // `heir` gets the address that the backup has for `old`.
     for pod in ["named-taken", "named-heir", "named-free"] {
-        world.add(0, pod)?;
+        fixture.add(0, pod)?;
     }
-    world.cluster.kill_all()?;
-    world.restore().await?;
-    world.open().await?;
-    let taken = world.ledger.remove("named-taken").context("an address")?;
-    world.add(1, "named-new")?;
-    ensure!(world.ledger["named-new"] == taken);
+    fixture.cluster.kill_all()?;
+    fixture.restore().await?;
+    fixture.open().await?;
+    let taken = fixture.ledger.remove("named-taken").context("an address")?;
+    fixture.add(1, "named-new")?;
+    ensure!(fixture.ledger["named-new"] == taken);
 
-    let _agent = world.agent(0, "120s")?;
-    let status = world.reported("default", &[(2, 1)]).await?;
+    let _agent = fixture.agent(0, "120s")?;
+    let status = fixture.reported("default", &[(2, 1)]).await?;
     let conflict = status["hosts"][0]["conflicts"][0].to_string();
     ensure!(
         conflict.contains(&taken) && conflict.contains("pod ns/taken"),
         "{conflict}"
     );
-    world.agrees().await?;
+    fixture.agrees().await?;
     // Its DEL has a generation of the lost cluster, and must not release the other pod's address.
-    world.delete(0, "named-taken")?;
-    world.reported("default", &[(2, 0)]).await?;
-    world.agrees().await
+    fixture.delete(0, "named-taken")?;
+    fixture.reported("default", &[(2, 0)]).await?;
+    fixture.agrees().await
 }

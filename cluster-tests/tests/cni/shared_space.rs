@@ -52,7 +52,7 @@ async fn no_pod_gets_the_gateway_of_another_network() -> Result<()> {
             "{message}"
         );
         ensure!(holders(&mut admin).await? == ["a1", "b1", "c1"]);
-        ipam("DEL", "b1", &b)?.good()?;
+        ipam("DEL", "b1", &b)?.success()?;
         ensure!(add("a2", &a)? == "10.9.0.3/29");
     }
     Ok(())
@@ -69,7 +69,7 @@ async fn a_network_waits_while_a_pod_has_its_gateway() -> Result<()> {
         code == 11 && message.contains("worker-1/a/early/eth0"),
         "{message}"
     );
-    ipam("DEL", "early", &a)?.good()?;
+    ipam("DEL", "early", &a)?.success()?;
     ensure!(add("b1", &b)? == "10.9.0.2/29");
     Ok(())
 }
@@ -111,10 +111,10 @@ async fn both_networks_warn_until_the_older_one_is_migrated() -> Result<()> {
     ensure!(add("o1", &own_space)? == "10.9.0.1/29");
     ensure!(add("n1", &network(&host, "first", ""))? == "10.9.0.1/29");
     for (container, config) in [("o2", &old), ("n2", &new)] {
-        let called = ipam("ADD", container, config)?;
+        let outcome = ipam("ADD", container, config)?;
         ensure!(
-            called.ok && called.stderr.contains("network old "),
-            "{called:?}"
+            outcome.ok && outcome.stderr.contains("network old "),
+            "{outcome:?}"
         );
     }
     // Two markers and two notices are full, and the exhaustion alert ignores only single blocks.
@@ -137,13 +137,13 @@ async fn both_networks_warn_until_the_older_one_is_migrated() -> Result<()> {
         "{printed}"
     );
     for container in ["o1", "o2"] {
-        ipam("DEL", container, &old)?.good()?;
+        ipam("DEL", container, &old)?.success()?;
     }
     let (ok, printed) = migrate(&host, &old)?;
     ensure!(ok, "{printed}");
     for (container, config) in [("o3", &old), ("n3", &new)] {
-        let called = ipam("ADD", container, config)?;
-        ensure!(called.ok && called.stderr.is_empty(), "{called:?}");
+        let outcome = ipam("ADD", container, config)?;
+        ensure!(outcome.ok && outcome.stderr.is_empty(), "{outcome:?}");
     }
     Ok(())
 }

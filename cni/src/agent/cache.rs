@@ -72,12 +72,12 @@ struct Document {
     #[serde(default)]
     netns: String,
     #[serde(default)]
-    result: Answer,
+    result: CachedResult,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Answer {
+struct CachedResult {
     interfaces: Vec<Interface>,
 }
 
@@ -88,8 +88,8 @@ struct Interface {
 }
 
 /// Reads all that can be read.
-pub(super) fn read(folder: &Path) -> Vec<Cached> {
-    let listed = fs::read_dir(folder).into_iter().flatten().flatten();
+pub(super) fn read(dir: &Path) -> Vec<Cached> {
+    let listed = fs::read_dir(dir).into_iter().flatten().flatten();
     listed
         .filter_map(|entry| parse(entry.path(), &fs::read(entry.path()).ok()?))
         .collect()
@@ -122,8 +122,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_stands_in_the_file_or_in_the_result() {
-        let told = |rest: &str| {
+    fn the_namespace_comes_from_netns_or_from_the_result() {
+        let namespace_of = |rest: &str| {
             let text = format!(
                 r#"{{"kind":"cniCacheV1","containerId":"c","ifName":"eth0","networkName":"n","config":"e30=",{rest}}}"#
             );
@@ -131,12 +131,12 @@ mod tests {
         };
         let result =
             r#""result":{"interfaces":[{"name":"cni0"},{"name":"eth0","sandbox":"/run/netns/b"}]}"#;
-        assert_eq!(told(result).as_deref(), Some("/run/netns/b"));
+        assert_eq!(namespace_of(result).as_deref(), Some("/run/netns/b"));
         assert_eq!(
-            told(&format!(r#""netns":"/run/netns/a",{result}"#)).as_deref(),
+            namespace_of(&format!(r#""netns":"/run/netns/a",{result}"#)).as_deref(),
             Some("/run/netns/a")
         );
-        assert_eq!(told(r#""result":{}"#), None);
+        assert_eq!(namespace_of(r#""result":{}"#), None);
         assert_eq!(parse(PathBuf::new(), b"{"), None);
     }
 }

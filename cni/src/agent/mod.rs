@@ -24,17 +24,17 @@ use crate::arguments::Agent;
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 use crate::host::{Host, attachment_of, held};
-use crate::state::{Held, NetworkState, Record, boot_id};
-use crate::{install, note, pending_deletes, runtime};
+use crate::state::{ClaimRecord, NetworkState, Record, boot_id};
+use crate::{install, log, pending_deletes, runtime};
 
 use self::cache::Cached;
-use self::namespaces::{Look, Namespaces};
+use self::namespaces::{Namespaces, Presence};
 
 /// How long one request may take.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Since when an attachment's holding is seen to be left behind: by network, claim and generation.
-type Sightings = BTreeMap<(String, String, u64), Instant>;
+type OrphanedSince = BTreeMap<(String, String, u64), Instant>;
 
 pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
     let failed = |error: std::io::Error| {
@@ -46,10 +46,10 @@ pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
     runtime().map_err(failed)?.block_on(async {
         let mut end = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        let mut sightings = Sightings::new();
+        let mut orphaned_since = OrphanedSince::new();
         let mut reports = recovery::Reports::default();
         loop {
-            round(arguments, &mut sightings, &mut reports).await;
+            round(arguments, &mut orphaned_since, &mut reports).await;
             let stopped = async {
                 tokio::select! {
                     _ = end.recv() => {}
@@ -64,42 +64,48 @@ pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
 }
 
 /// Looks once at all networks. What fails is said, and tried again the next time.
-async fn round(arguments: &Agent, sightings: &mut Sightings, reports: &mut recovery::Reports) {
-    if let Err(failure) = install::credentials(&arguments.places) {
-        note(&failure.to_string());
+async fn round(
+    arguments: &Agent,
+    orphaned_since: &mut OrphanedSince,
+    reports: &mut recovery::Reports,
+) {
+    if let Err(failure) = install::credentials(&arguments.paths) {
+        log(&failure.to_string());
     }
-    let state_dir = &arguments.places.state_dir;
+    let state_dir = &arguments.paths.state_dir;
     let networks = match NetworkState::all(state_dir) {
         Ok(networks) => networks,
-        Err(error) => return note(&Failure::file(state_dir, &error).to_string()),
+        Err(error) => return log(&Failure::file(state_dir, &error).to_string()),
     };
     let cached = cache::read(&arguments.results_dir);
     let mut known: Vec<String> = cached.iter().map(|one| one.namespace.clone()).collect();
     for (_, state) in &networks {
         known.extend(state.all_held().into_iter().map(|record| record.namespace));
     }
-    let machine = Machine {
+    let pods = LocalPods {
         boot: boot_id(),
         namespaces: Namespaces::seen(known.iter().map(Path::new)),
         cached,
     };
-    recovery::recover(state_dir, &networks, &machine, reports).await;
+    recovery::recover(state_dir, &networks, &pods, reports).await;
     for (network, state) in networks {
-        let Some(reach) = state.reach() else { continue };
+        let Some(server) = state.server() else {
+            continue;
+        };
         let swept = async {
-            let host = Host::new(state_dir, &network, reach, DEADLINE)?;
-            pending_deletes::deliver(&host, None).await?;
-            sweep(&host, &machine, arguments.grace, sightings).await
+            let host = Host::new(state_dir, &network, server, DEADLINE)?;
+            pending_deletes::flush(&host, None).await?;
+            sweep(&host, &pods, arguments.grace, orphaned_since).await
         };
         if let Err(failure) = swept.await {
-            note(&format!("network {network}: {failure}"));
+            log(&format!("network {network}: {failure}"));
         }
     }
 }
 
 /// What lives on the machine.
 #[derive(Debug)]
-struct Machine {
+struct LocalPods {
     boot: String,
     namespaces: Namespaces,
     cached: Vec<Cached>,
@@ -107,36 +113,41 @@ struct Machine {
 
 /// What became of an attachment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Liveness {
     /// It lives, or nobody can tell.
-    Lives,
+    Running,
     /// Its network namespace is gone.
     Gone,
     /// It is from before the machine's last start.
-    FromBefore,
+    PreviousBoot,
 }
 
-impl Machine {
-    fn fate(&self, network: &str, attachment: &Attachment, record: Option<&Record>) -> Fate {
+impl LocalPods {
+    fn liveness(
+        &self,
+        network: &str,
+        attachment: &Attachment,
+        record: Option<&Record>,
+    ) -> Liveness {
         let of = |cached: &&Cached| cached.network == network && cached.attachment == *attachment;
         let cached = self.cached.iter().find(of);
-        let cached = cached.map(|cached| self.namespaces.look(Path::new(&cached.namespace)));
-        if cached == Some(Look::There) {
-            return Fate::Lives;
+        let cached = cached.map(|cached| self.namespaces.presence(Path::new(&cached.namespace)));
+        if cached == Some(Presence::Present) {
+            return Liveness::Running;
         }
         let seen = match record {
             Some(record) if !record.boot.is_empty() && record.boot != self.boot => {
-                return Fate::FromBefore;
+                return Liveness::PreviousBoot;
             }
-            Some(record) => self.namespaces.look(Path::new(&record.namespace)),
+            Some(record) => self.namespaces.presence(Path::new(&record.namespace)),
             // An ADD whose answer never came, or one whose end was noted and not told.
-            None if self.namespaces.are_seen() => Look::Gone,
-            None => Look::Unknown,
+            None if self.namespaces.are_visible() => Presence::Gone,
+            None => Presence::Unknown,
         };
-        if seen == Look::Gone && cached.is_none_or(|cached| cached == Look::Gone) {
-            Fate::Gone
+        if seen == Presence::Gone && cached.is_none_or(|cached| cached == Presence::Gone) {
+            Liveness::Gone
         } else {
-            Fate::Lives
+            Liveness::Running
         }
     }
 }
@@ -144,56 +155,57 @@ impl Machine {
 /// Frees what is left behind in one network.
 async fn sweep(
     host: &Host,
-    machine: &Machine,
+    pods: &LocalPods,
     grace: Duration,
-    sightings: &mut Sightings,
+    orphaned_since: &mut OrphanedSince,
 ) -> Result<(), Failure> {
     let now = Instant::now();
-    let mut left: Vec<(Attachment, Held)> = Vec::new();
-    let mut seen = Sightings::new();
+    let mut left: Vec<(Attachment, ClaimRecord)> = Vec::new();
+    let mut seen = OrphanedSince::new();
     let mut known: Vec<Record> = host.state.all_held();
-    let listed = host.under_its_name().await?;
+    let listed = host.claims_under_name().await?;
     for claim in &listed {
         let Some(attachment) = host.is_own(claim) else {
-            adopt(host, machine, claim);
+            adopt(host, pods, claim);
             continue;
         };
         known.retain(|record| record.attachment() != attachment);
         let record = host.state.held(&attachment);
-        let fate = machine.fate(&host.network, &attachment, record.as_ref());
-        if fate == Fate::Lives {
+        let liveness = pods.liveness(&host.network, &attachment, record.as_ref());
+        if liveness == Liveness::Running {
             continue;
         }
         let held = held(claim);
         let key = (host.network.clone(), held.name.clone(), held.generation);
-        let before = sightings.get(&key).copied();
+        let before = orphaned_since.get(&key).copied();
         seen.insert(key, before.unwrap_or(now));
-        if fate == Fate::FromBefore || before.is_some_and(|before| now - before >= grace) {
+        if liveness == Liveness::PreviousBoot || before.is_some_and(|before| now - before >= grace)
+        {
             left.push((attachment, held));
         }
     }
     // Somebody else has freed what these held.
     for record in known {
         let attachment = record.attachment();
-        if machine.fate(&host.network, &attachment, Some(&record)) != Fate::Lives {
+        if pods.liveness(&host.network, &attachment, Some(&record)) != Liveness::Running {
             host.state.forget(&attachment);
         }
     }
-    sightings.retain(|(network, ..), _| *network != host.network);
-    sightings.extend(seen);
-    let claims: Vec<&Held> = left.iter().map(|(_, held)| held).collect();
-    let told = host.release(&claims).await?;
-    for ((attachment, held), refusal) in left.iter().zip(told) {
+    orphaned_since.retain(|(network, ..), _| *network != host.network);
+    orphaned_since.extend(seen);
+    let claims: Vec<&ClaimRecord> = left.iter().map(|(_, held)| held).collect();
+    let results = host.release(&claims).await?;
+    for ((attachment, held), refusal) in left.iter().zip(results) {
         let (address, container) = (&held.address, &attachment.container);
         match refusal {
             None => {
                 host.state.forget(attachment);
-                note(&format!(
+                log(&format!(
                     "freed {address}, left behind by container {container} in network {}",
                     host.network
                 ));
             }
-            Some(failure) => note(&format!(
+            Some(failure) => log(&format!(
                 "{address} of container {container} was not freed: {failure}"
             )),
         }
@@ -202,8 +214,8 @@ async fn sweep(
 }
 
 /// A claim that was imported says of no machine. If its container lives here, it is this machine's from now on.
-fn adopt(host: &Host, machine: &Machine, claim: &api::views::Claim) {
-    if claim.labels.0.contains_key(crate::identity::MACHINE) {
+fn adopt(host: &Host, pods: &LocalPods, claim: &api::views::Claim) {
+    if claim.labels.0.contains_key(crate::identity::HOST_ID) {
         return;
     }
     let Some(attachment) = attachment_of(claim) else {
@@ -212,19 +224,19 @@ fn adopt(host: &Host, machine: &Machine, claim: &api::views::Claim) {
     let lives = |cached: &&Cached| {
         cached.network == host.network
             && cached.attachment == attachment
-            && machine.namespaces.look(Path::new(&cached.namespace)) == Look::There
+            && pods.namespaces.presence(Path::new(&cached.namespace)) == Presence::Present
     };
-    let Some(cached) = machine.cached.iter().find(lives) else {
+    let Some(cached) = pods.cached.iter().find(lives) else {
         return;
     };
     let owner = claim.owner.as_ref().map(ToString::to_string);
     // The sweep adds its claims afterwards: there may be several.
     let record = Record {
         namespace: cached.namespace.clone(),
-        boot: machine.boot.clone(),
+        boot: pods.boot.clone(),
         ..Record::new(&attachment, owner.unwrap_or_default())
     };
     if let Err(error) = host.state.hold(&record) {
-        note(&format!("an imported address was not noted: {error}"));
+        log(&format!("an imported address was not noted: {error}"));
     }
 }

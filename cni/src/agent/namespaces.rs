@@ -15,12 +15,12 @@ use rustix::fs::statfs;
 /// The file system of namespaces (`NSFS_MAGIC` in linux/magic.h).
 const NSFS: i64 = 0x6e73_6673;
 /// The first namespace of processes: `PROC_PID_INIT_INO` in the kernel's sources.
-const FIRST_PROCESSES: &str = "pid:[4026531836]";
+const HOST_PID_NAMESPACE: &str = "pid:[4026531836]";
 
 /// What is seen at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Look {
-    There,
+pub(super) enum Presence {
+    Present,
     Gone,
     Unknown,
 }
@@ -28,9 +28,9 @@ pub(super) enum Look {
 /// The folders that are seen to have living namespaces.
 #[derive(Debug, Default)]
 pub(super) struct Namespaces {
-    folders: BTreeSet<PathBuf>,
+    dirs: BTreeSet<PathBuf>,
     /// Processes have the numbers here that the runtime knows.
-    sees_processes: bool,
+    in_host_pid_namespace: bool,
 }
 
 impl Namespaces {
@@ -39,31 +39,32 @@ impl Namespaces {
         let living = paths.filter(|path| is_namespace(path));
         let processes = fs::read_link("/proc/self/ns/pid");
         Self {
-            folders: living.filter_map(folder).collect(),
-            sees_processes: processes.is_ok_and(|link| link == Path::new(FIRST_PROCESSES)),
+            dirs: living.filter_map(dir).collect(),
+            in_host_pid_namespace: processes
+                .is_ok_and(|link| link == Path::new(HOST_PID_NAMESPACE)),
         }
     }
 
     /// At least one namespace of the machine is seen.
-    pub(super) fn are_seen(&self) -> bool {
-        !self.folders.is_empty()
+    pub(super) fn are_visible(&self) -> bool {
+        !self.dirs.is_empty()
     }
 
-    pub(super) fn look(&self, path: &Path) -> Look {
+    pub(super) fn presence(&self, path: &Path) -> Presence {
         if is_namespace(path) {
-            return Look::There;
+            return Presence::Present;
         }
         let is_missing =
             fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         let is_proven = if path.starts_with("/proc") {
-            self.sees_processes
+            self.in_host_pid_namespace
         } else {
-            folder(path).is_some_and(|folder| self.folders.contains(&folder))
+            dir(path).is_some_and(|dir| self.dirs.contains(&dir))
         };
         if is_missing && is_proven {
-            Look::Gone
+            Presence::Gone
         } else {
-            Look::Unknown
+            Presence::Unknown
         }
     }
 }
@@ -73,7 +74,7 @@ fn is_namespace(path: &Path) -> bool {
 }
 
 /// The folder of a path by its real name: `/var/run` is `/run`.
-fn folder(path: &Path) -> Option<PathBuf> {
+fn dir(path: &Path) -> Option<PathBuf> {
     fs::canonicalize(path.parent()?).ok()
 }
 
@@ -84,23 +85,23 @@ mod tests {
     #[test]
     fn a_namespace_is_gone_only_where_others_are_seen() {
         let own = Path::new("/proc/self/ns/net");
-        let folder = tempfile::tempdir().unwrap();
-        let (missing, empty) = (folder.path().join("a"), folder.path().join("b"));
+        let dir = tempfile::tempdir().unwrap();
+        let (missing, empty) = (dir.path().join("a"), dir.path().join("b"));
         fs::write(&empty, "").unwrap();
         let blind = Namespaces::seen([missing.as_path(), &empty].into_iter());
-        assert!(!blind.are_seen());
-        assert_eq!(blind.look(own), Look::There);
-        assert_eq!(blind.look(&missing), Look::Unknown);
+        assert!(!blind.are_visible());
+        assert_eq!(blind.presence(own), Presence::Present);
+        assert_eq!(blind.presence(&missing), Presence::Unknown);
         let seeing = Namespaces {
-            folders: BTreeSet::from([folder.path().canonicalize().unwrap()]),
-            sees_processes: false,
+            dirs: BTreeSet::from([dir.path().canonicalize().unwrap()]),
+            in_host_pid_namespace: false,
         };
-        assert_eq!(seeing.look(&missing), Look::Gone);
-        assert_eq!(seeing.look(&empty), Look::Unknown);
+        assert_eq!(seeing.presence(&missing), Presence::Gone);
+        assert_eq!(seeing.presence(&empty), Presence::Unknown);
         assert_eq!(
-            seeing.look(Path::new("/proc/4194305/ns/net")),
-            Look::Unknown
+            seeing.presence(Path::new("/proc/4194305/ns/net")),
+            Presence::Unknown
         );
-        assert_eq!(seeing.look(Path::new("")), Look::Unknown);
+        assert_eq!(seeing.presence(Path::new("")), Presence::Unknown);
     }
 }

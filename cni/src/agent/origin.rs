@@ -15,11 +15,11 @@ use crate::config::addresses::{NodeBlock, Origin};
 use crate::config::subnet::{Subnet, is_range_space};
 use crate::failure::{Code, Failure};
 use crate::host::{Host, all_pages, attachment_of, held};
-use crate::note;
+use crate::log;
 use crate::plan::Target;
 use crate::range_pools::{RangePools, has_address, own_space, pool_name};
 use crate::shared_space::NOTICE_LABEL;
-use crate::state::Held;
+use crate::state::ClaimRecord;
 
 /// Annotation of a pool that was created from a guess.
 const GUESSED: &str = "cni.guessed";
@@ -33,7 +33,7 @@ pub(super) async fn claim_for(
     listed: &[Claim],
     cached: Option<&Cached>,
     index: usize,
-    one: &Held,
+    one: &ClaimRecord,
 ) -> Result<(ClaimCreate, bool), Failure> {
     let length = one
         .address
@@ -74,7 +74,7 @@ pub(super) async fn claim_for(
                 && let Err(failure) = shared.protect_gateway(gateway, &roots, &host.node).await
             {
                 // The pod's own address must be recovered in any case.
-                note(&format!("warning: {failure}"));
+                log(&format!("warning: {failure}"));
             }
             let pool = roots.iter().find(|pool| has_address(pool, address));
             let pool = pool.ok_or_else(|| Failure::config("no pool of its range has it"))?;
@@ -127,7 +127,7 @@ pub(super) async fn complete_records(host: &Host, listed: &[Claim]) -> Result<()
             };
             let status = &claim.status;
             one.origin = of_pool(host, &status.pool, status.allocated_cidr.0.first()).await?;
-            if record.labels.is_empty() && claim.labels.0.contains_key(crate::identity::MACHINE) {
+            if record.labels.is_empty() && claim.labels.0.contains_key(crate::identity::HOST_ID) {
                 record.labels.clone_from(&claim.labels.0);
             }
         }
@@ -136,7 +136,7 @@ pub(super) async fn complete_records(host: &Host, listed: &[Claim]) -> Result<()
             && host.state.held(&attachment) == Some(stored)
             && let Err(error) = host.state.hold(&record)
         {
-            note(&format!("a record could not be completed: {error}"));
+            log(&format!("a record could not be completed: {error}"));
         }
     }
     Ok(())
@@ -246,7 +246,7 @@ async fn guess(host: &Host, address: Address, subnet: Prefix) -> Result<Origin, 
     fitting.retain(|pool| !parents.contains(&pool.name.as_str()));
     let pool = match fitting.as_slice() {
         [] => {
-            note(&format!(
+            log(&format!(
                 "no record names the pool of {address}; assuming the range {subnet} of network {}",
                 host.network
             ));
@@ -263,7 +263,7 @@ async fn guess(host: &Host, address: Address, subnet: Prefix) -> Result<Origin, 
         }
     };
     let name = PoolRef::from(pool.name.as_str());
-    note(&format!(
+    log(&format!(
         "no record names the pool of {address}; assuming {name}"
     ));
     let mut blocks = pools

@@ -13,15 +13,15 @@ use api::requests::{ClaimCreate, RecoveryReport};
 use api::views::{Claim, TenantRecovery};
 
 use super::cache::Cached;
-use super::namespaces::Look;
-use super::{DEADLINE, Fate, Machine, origin};
+use super::namespaces::Presence;
+use super::{DEADLINE, Liveness, LocalPods, origin};
 use crate::allocate::taken_by;
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 use crate::host::{Host, attachment_of, held, is_tenant_missing};
 use crate::identity::Holder;
-use crate::state::{Held, LOCK_POLL, NetworkState, Record};
-use crate::{note, pending_deletes};
+use crate::state::{ClaimRecord, LOCK_POLL, NetworkState, Record};
+use crate::{log, pending_deletes};
 
 /// For each request under the lock, which pods wait for.
 const LOCKED_DEADLINE: Duration = Duration::from_secs(5);
@@ -43,16 +43,18 @@ struct Outcome {
 pub(super) async fn recover(
     state_dir: &Path,
     networks: &[(String, NetworkState)],
-    machine: &Machine,
+    pods: &LocalPods,
     reports: &mut Reports,
 ) {
     let mut groups: BTreeMap<_, (TenantRecovery, Vec<Host>)> = BTreeMap::new();
     let mut unreachable: Vec<(String, String)> = Vec::new();
     for (network, state) in networks {
-        let Some(reach) = state.reach() else { continue };
-        let tenant = reach.tenant.clone();
+        let Some(server) = state.server() else {
+            continue;
+        };
+        let tenant = server.tenant.clone();
         let asked = async {
-            let host = Host::new(state_dir, network, reach, DEADLINE)?;
+            let host = Host::new(state_dir, network, server, DEADLINE)?;
             Ok::<_, Failure>((host.recovery().await?, host))
         };
         match asked.await {
@@ -70,21 +72,21 @@ pub(super) async fn recover(
                 let records = state.all_held();
                 if records
                     .iter()
-                    .any(|record| is_in_use(machine, network, record))
+                    .any(|record| is_in_use(pods, network, record))
                 {
                     unreachable.push((tenant, format!("network {network}: {failure}")));
                 }
             }
         }
     }
-    for ((tenant, ..), (status, sites)) in groups {
+    for ((tenant, ..), (status, hosts)) in groups {
         let others = unreachable.iter().filter(|(other, _)| *other == tenant);
         let outcome = Outcome {
             conflicts: others.map(|(_, text)| text.clone()).collect(),
             ..Outcome::default()
         };
-        if let Err(failure) = recover_tenant(&sites, &status, machine, outcome, reports).await {
-            note(&format!(
+        if let Err(failure) = recover_tenant(&hosts, &status, pods, outcome, reports).await {
+            log(&format!(
                 "tenant {tenant}: the recovery will be retried: {failure}"
             ));
         }
@@ -92,23 +94,23 @@ pub(super) async fn recover(
 }
 
 async fn recover_tenant(
-    sites: &[Host],
+    hosts: &[Host],
     status: &TenantRecovery,
-    machine: &Machine,
+    pods: &LocalPods,
     mut outcome: Outcome,
     reports: &mut Reports,
 ) -> Result<(), Failure> {
-    let (Some(first), Some(restore_revision)) = (sites.first(), status.restore_revision) else {
+    let (Some(first), Some(restore_revision)) = (hosts.first(), status.restore_revision) else {
         return Ok(());
     };
-    if sites
+    if hosts
         .iter()
         .all(|host| host.state.recovered() == Some(restore_revision))
     {
         return Ok(());
     }
-    for host in sites {
-        recover_network(host, machine, &mut outcome).await?;
+    for host in hosts {
+        recover_network(host, pods, &mut outcome).await?;
     }
     let report = RecoveryReport {
         node: first.node.clone(),
@@ -127,9 +129,9 @@ async fn recover_tenant(
             sent => drop(sent?),
         }
         for conflict in &report.conflicts {
-            note(&format!("conflict: {conflict}"));
+            log(&format!("conflict: {conflict}"));
         }
-        note(&format!(
+        log(&format!(
             "tenant {}: recovered {} addresses after a restore, {} conflicts",
             first.tenant,
             report.recovered,
@@ -138,8 +140,8 @@ async fn recover_tenant(
     }
     // A guess is corrected if the operator creates the right pool during the recovery.
     if report.conflicts.is_empty() && !(outcome.has_guessed && status.active) {
-        for host in sites {
-            host.state.recovered_remember(restore_revision)?;
+        for host in hosts {
+            host.state.recovered_save(restore_revision)?;
         }
     }
     reports.0.insert(key, report);
@@ -149,26 +151,23 @@ async fn recover_tenant(
 /// Fails if it should be tried again soon. What needs an operator becomes a conflict.
 async fn recover_network(
     host: &Host,
-    machine: &Machine,
+    pods: &LocalPods,
     outcome: &mut Outcome,
 ) -> Result<(), Failure> {
-    pending_deletes::deliver(host, None).await?;
-    let listed = match host.under_its_name().await {
+    pending_deletes::flush(host, None).await?;
+    let listed = match host.claims_under_name().await {
         Err(error) if is_tenant_missing(&error) => Vec::new(),
         listed => listed?,
     };
     let records = host.state.all_held();
-    let cached = machine
-        .cached
-        .iter()
-        .filter(|one| one.network == host.network);
+    let cached = pods.cached.iter().filter(|one| one.network == host.network);
     let attachments: BTreeSet<Attachment> = records
         .iter()
         .map(Record::attachment)
         .chain(cached.map(|one| one.attachment.clone()))
         .collect();
     for attachment in &attachments {
-        recover_attachment(host, machine, &listed, attachment, outcome).await?;
+        recover_attachment(host, pods, &listed, attachment, outcome).await?;
         // Lets waiting calls take the lock.
         tokio::time::sleep(LOCK_POLL * 2).await;
     }
@@ -177,16 +176,16 @@ async fn recover_network(
 
 async fn recover_attachment(
     host: &Host,
-    machine: &Machine,
+    pods: &LocalPods,
     listed: &[Claim],
     attachment: &Attachment,
     outcome: &mut Outcome,
 ) -> Result<(), Failure> {
     let stored = host.state.held(attachment);
-    let Some(mut record) = running(host, machine, listed, attachment) else {
+    let Some(mut record) = running(host, pods, listed, attachment) else {
         return Ok(());
     };
-    let cached = machine.cached_of(&host.network, attachment);
+    let cached = pods.cached_of(&host.network, attachment);
     let mut requests = Vec::new();
     for (index, held) in record.claims.iter().enumerate() {
         let found = origin::claim_for(host, listed, cached, index, held).await;
@@ -204,7 +203,7 @@ async fn recover_attachment(
     let lock = host.state.lock_for_agent(DEADLINE).await;
     let _lock =
         lock.ok_or_else(|| Failure::new(Code::TryAgain, "the records could not be locked"))?;
-    match running(host, machine, listed, attachment) {
+    match running(host, pods, listed, attachment) {
         None => return Ok(()),
         Some(now) if now == record => {}
         Some(_) => return Err(Failure::new(Code::TryAgain, "a record has changed")),
@@ -225,7 +224,7 @@ async fn recover_attachment(
     let mut recovered = 0;
     for (one, request) in record.claims.iter_mut().zip(requests) {
         let claimed = match request {
-            Ok(request) => claim(host, machine, listed, &request).await,
+            Ok(request) => claim(host, pods, listed, &request).await,
             Err(failure) => Err(failure),
         };
         match claimed {
@@ -249,7 +248,7 @@ async fn recover_attachment(
 /// Sends a recovery claim. An open pool displaces nothing, so this releases outdated claims of this host that are in the way.
 async fn claim(
     host: &Host,
-    machine: &Machine,
+    pods: &LocalPods,
     listed: &[Claim],
     request: &ClaimCreate,
 ) -> Result<Claim, Failure> {
@@ -267,7 +266,7 @@ async fn claim(
                 Some(claim.name.as_str()) == request.name.as_deref()
             }
             Some(ProblemCode::AddressTaken) => {
-                Some(&claim.name) == taken.as_ref() && is_outdated(host, machine, claim)
+                Some(&claim.name) == taken.as_ref() && is_outdated(host, pods, claim)
             }
             _ => false,
         };
@@ -302,37 +301,37 @@ async fn claim(
 }
 
 /// Whether the claim's attachment has ended, or has another address now.
-fn is_outdated(host: &Host, machine: &Machine, claim: &Claim) -> bool {
-    let record = attachment_of(claim).and_then(|one| running(host, machine, &[], &one));
+fn is_outdated(host: &Host, pods: &LocalPods, claim: &Claim) -> bool {
+    let record = attachment_of(claim).and_then(|one| running(host, pods, &[], &one));
     record.is_none_or(|record| {
         let address = held(claim).ip();
         !record.claims.is_empty() && record.claims.iter().all(|one| one.ip() != address)
     })
 }
 
-fn is_in_use(machine: &Machine, network: &str, record: &Record) -> bool {
+fn is_in_use(pods: &LocalPods, network: &str, record: &Record) -> bool {
     let attachment = record.attachment();
-    machine.running_of(network, &attachment).is_some()
-        || (machine.fate(network, &attachment, Some(record)) == Fate::Lives
+    pods.running_of(network, &attachment).is_some()
+        || (pods.liveness(network, &attachment, Some(record)) == Liveness::Running
             && !record.is_namespace_removed())
 }
 
 /// The record of an attachment that is in use, completed from the runtime's cache and from the backup's claims.
 fn running(
     host: &Host,
-    machine: &Machine,
+    pods: &LocalPods,
     listed: &[Claim],
     attachment: &Attachment,
 ) -> Option<Record> {
-    if host.state.is_released(attachment) {
+    if host.state.is_delete_pending(attachment) {
         return None;
     }
-    let cached = machine.running_of(&host.network, attachment);
+    let cached = pods.running_of(&host.network, attachment);
     let args = cached.map(Cached::args).unwrap_or_default();
     let holder = Holder {
         network: &host.network,
         node: &host.node,
-        machine: &host.machine,
+        host_id: &host.host_id,
         attachment,
     };
     let known = listed
@@ -340,17 +339,17 @@ fn running(
         .filter(|claim| attachment_of(claim).as_ref() == Some(attachment));
     let known: Vec<&Claim> = known.collect();
     let mut record = match host.state.held(attachment) {
-        Some(record) if is_in_use(machine, &host.network, &record) => record,
+        Some(record) if is_in_use(pods, &host.network, &record) => record,
         Some(_) => return None,
         // Its record was lost, or its address is from another plugin.
         None => {
             let owner = known.first().and_then(|claim| claim.owner.as_ref());
             let owner = owner.map(ToString::to_string);
-            let owner = owner.or_else(|| holder.owner(&args, host.reach.sticky).ok());
+            let owner = owner.or_else(|| holder.owner(&args, host.server.sticky).ok());
             let owner = owner.or_else(|| holder.owner(&args, false).ok())?;
             Record {
                 namespace: cached?.namespace.clone(),
-                boot: machine.boot.clone(),
+                boot: pods.boot.clone(),
                 ..Record::new(attachment, owner)
             }
         }
@@ -361,7 +360,7 @@ fn running(
             .into_iter()
             .enumerate()
             .map(|(index, address)| {
-                let one = Held {
+                let one = ClaimRecord {
                     name: holder.claim_name(index),
                     generation: 0,
                     address,
@@ -392,7 +391,7 @@ fn pod_of(record: &Record) -> String {
     }
 }
 
-impl Machine {
+impl LocalPods {
     fn cached_of(&self, network: &str, attachment: &Attachment) -> Option<&Cached> {
         let mut cached = self.cached.iter();
         cached.find(|one| one.network == network && one.attachment == *attachment)
@@ -401,7 +400,8 @@ impl Machine {
     /// The runtime's entry, if the runtime still has it and its namespace exists.
     fn running_of(&self, network: &str, attachment: &Attachment) -> Option<&Cached> {
         self.cached_of(network, attachment).filter(|one| {
-            one.file.exists() && self.namespaces.look(Path::new(&one.namespace)) == Look::There
+            one.file.exists()
+                && self.namespaces.presence(Path::new(&one.namespace)) == Presence::Present
         })
     }
 }

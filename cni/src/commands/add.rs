@@ -19,30 +19,30 @@ use crate::host::{Host, held};
 use crate::identity::Holder;
 use crate::pending_deletes;
 use crate::range_pools::{own_space, pool_name};
-use crate::result::{Answer, Ip};
-use crate::state::{Held, Record, boot_id, folder_id};
+use crate::result::{AddResult, Ip};
+use crate::state::{ClaimRecord, Record, boot_id, dir_id};
 
 /// Well before a runtime gives up.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failure> {
     let args = call.args()?;
-    let (state_dir, reach) = (config.state_dir()?, config.reach()?);
+    let (state_dir, server) = (config.state_dir()?, config.server()?);
     let (network, version) = (config.network.clone(), config.version);
     let addresses = config.addresses(&args)?;
-    let host = Host::new(&state_dir, &network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &network, server, DEADLINE)?;
     let holder = Holder {
         network: &network,
         node: &host.node,
-        machine: &host.machine,
+        host_id: &host.host_id,
         attachment: &call.attachment,
     };
     let (owner, labels) = (
-        holder.owner(&args, host.reach.sticky)?,
+        holder.owner(&args, host.server.sticky)?,
         holder.labels(&args),
     );
     let _lock = host.state.lock_for_call(DEADLINE).await;
-    pending_deletes::deliver(&host, Some(&call.attachment)).await?;
+    pending_deletes::flush(&host, Some(&call.attachment)).await?;
     let boot = boot_id();
     let mut before = host.state.held(&call.attachment);
     if let Some(ended) =
@@ -61,37 +61,41 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
     });
     let names: Vec<ClaimCreate> = names.collect();
     let claims = allocate(&host, &addresses, &names, before.is_some()).await?;
-    let answer = match answer(&network, &claims, &addresses) {
-        Ok(answer) => answer,
+    let result = match result(&network, &claims, &addresses) {
+        Ok(result) => result,
         Err(failure) => {
             undo(&host, &claims).await;
             return Err(failure);
         }
     };
-    let claims_held = claims.iter().map(|one| Held {
+    let claims_held = claims.iter().map(|one| ClaimRecord {
         origin: one.origin.clone(),
         ..held(&one.claim)
     });
     let record = Record {
         namespace: call.namespace.clone(),
-        namespace_folder: folder_id(&call.namespace),
+        namespace_folder: dir_id(&call.namespace),
         boot,
         labels: labels.0,
         claims: claims_held.collect(),
         ..Record::new(&call.attachment, owner)
     };
     // The agent frees what is not known here.
-    let kept = host.state.reach_remember(&host.reach);
+    let kept = host.state.server_save(&host.server);
     if let Err(error) = kept.and_then(|()| host.state.hold(&record)) {
         undo(&host, &claims).await;
         return Err(Failure::file(&state_dir, &error));
     }
-    host.endpoint_remember();
-    Ok(answer.write(version))
+    host.endpoint_save();
+    Ok(result.write(version))
 }
 
-fn answer(network: &str, claims: &[Allocated], addresses: &Addresses) -> Result<Answer, Failure> {
-    let mut answer = Answer::default();
+fn result(
+    network: &str,
+    claims: &[Allocated],
+    addresses: &Addresses,
+) -> Result<AddResult, Failure> {
+    let mut result = AddResult::default();
     for (index, Allocated { claim, .. }) in claims.iter().enumerate() {
         let status = &claim.status;
         let block = status.allocated_cidr.0;
@@ -115,29 +119,29 @@ fn answer(network: &str, claims: &[Allocated], addresses: &Addresses) -> Result<
             let kept = status.gateway.filter(|_| range.prefers_pool_gateway);
             gateway = kept.or(range.gateway);
             if let Some(kept) = kept.filter(|kept| Some(*kept) != range.gateway) {
-                crate::note(&format!(
+                crate::log(&format!(
                     "warning: the existing pool {} keeps its gateway {kept}; `ipamctl pool edit --gateway` changes it",
                     status.pool
                 ));
             }
         }
-        answer.ips.push(Ip {
+        result.ips.push(Ip {
             address,
             family: block.family(),
             gateway,
         });
         for route in status.routes.iter().flatten() {
-            if !answer.routes.contains(route) {
-                answer.routes.push(Route::clone(route));
+            if !result.routes.contains(route) {
+                result.routes.push(Route::clone(route));
             }
         }
-        resolver::merge(&mut answer.dns, status.dns.as_ref());
+        resolver::merge(&mut result.dns, status.dns.as_ref());
     }
     if let Some(routes) = &addresses.routes {
-        answer.routes.clone_from(routes);
+        result.routes.clone_from(routes);
     }
     if let Some(dns) = &addresses.dns {
-        answer.dns.clone_from(dns);
+        result.dns.clone_from(dns);
     }
-    Ok(answer)
+    Ok(result)
 }

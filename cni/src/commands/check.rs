@@ -15,19 +15,19 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure> {
     let args = call.args()?;
-    let (state_dir, reach) = (config.state_dir()?, config.reach()?);
+    let (state_dir, server) = (config.state_dir()?, config.server()?);
     let previous = config.previous_addresses()?;
-    let host = Host::new(&state_dir, &config.network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &config.network, server, DEADLINE)?;
     let holder = Holder {
         network: &host.network,
         node: &host.node,
-        machine: &host.machine,
+        host_id: &host.host_id,
         attachment: &call.attachment,
     };
     let known = host.state.held(&call.attachment);
     let record = Record {
         claims: known.map(|record| record.claims).unwrap_or_default(),
-        ..Record::new(&call.attachment, holder.owner(&args, host.reach.sticky)?)
+        ..Record::new(&call.attachment, holder.owner(&args, host.server.sticky)?)
     };
     let Err(failure) = compare(&host, &record, &previous).await else {
         return Ok(());
@@ -46,10 +46,10 @@ pub(super) async fn check(call: &Call, mut config: Config) -> Result<(), Failure
 
 async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<(), Failure> {
     let there = host.claims_of(record).await?;
-    let differs = |message: String| Err(Failure::new(Code::Differs, message));
+    let mismatch = |message: String| Err(Failure::new(Code::Mismatch, message));
     let container = &record.container;
     if there.is_empty() {
-        return differs(format!("container {container} holds no address any more"));
+        return mismatch(format!("container {container} holds no address any more"));
     }
     for claim in &there {
         let held = held(claim);
@@ -57,7 +57,7 @@ async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<()
         let is_same =
             |address: &String| address.split('/').next() == held.address.split('/').next();
         if !previous.iter().any(is_same) {
-            return differs(format!(
+            return mismatch(format!(
                 "container {container} holds {}, which is not in prevResult",
                 held.address
             ));
@@ -68,7 +68,7 @@ async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<()
         let is_same =
             |claim: &Claim| claim.name.as_str() == before.name && held(claim).ip() == before.ip();
         if !there.iter().any(is_same) {
-            return differs(format!(
+            return mismatch(format!(
                 "container {container} does not hold {} any more as it got it",
                 before.address
             ));

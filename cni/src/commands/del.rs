@@ -19,15 +19,15 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
     let _lock = state.lock_for_call(DEADLINE).await;
     let known = state.held(&call.attachment);
     let host = config
-        .reach()
-        .and_then(|reach| Host::new(&state_dir, &config.network, reach, DEADLINE));
+        .server()
+        .and_then(|server| Host::new(&state_dir, &config.network, server, DEADLINE));
     let host = match (host, &known) {
         (Ok(host), _) => host,
         // A configuration or a token that is broken by now keeps no pod from ending.
-        (Err(_), Some(record)) => return state.release_later(record),
+        (Err(_), Some(record)) => return state.delete_queue(record),
         // An ADD that succeeded would be known: a container that never got so far must not hang for it.
         (Err(failure), None) => {
-            crate::note(&format!(
+            crate::log(&format!(
                 "nothing is known of this container, and nobody was asked: {failure}"
             ));
             return Ok(());
@@ -40,20 +40,20 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
     let failure = match host.release_record(&record).await {
         Ok(None) => {
             host.state.forget(&call.attachment);
-            host.endpoint_remember();
+            host.endpoint_save();
             // They go on waiting if it fails.
-            drop(pending_deletes::deliver(&host, None).await);
+            drop(pending_deletes::flush(&host, None).await);
             return Ok(());
         }
         Ok(Some(failure)) => failure,
         Err(error) => error.into(),
     };
     if failure.code == Code::TryAgain {
-        return state.release_later(&record);
+        return state.delete_queue(&record);
     }
     // It would be refused again. What is left, if anything, is an operator's to free.
     host.state.forget(&call.attachment);
-    crate::note(&format!("the address was not given back: {failure}"));
+    crate::log(&format!("the address was not given back: {failure}"));
     Ok(())
 }
 
@@ -62,9 +62,9 @@ fn unknown(call: &Call, host: &Host) -> Result<Record, Failure> {
     let holder = Holder {
         network: &host.network,
         node: &host.node,
-        machine: &host.machine,
+        host_id: &host.host_id,
         attachment: &call.attachment,
     };
-    let owner = holder.owner(&call.args().unwrap_or_default(), host.reach.sticky)?;
+    let owner = holder.owner(&call.args().unwrap_or_default(), host.server.sticky)?;
     Ok(Record::new(&call.attachment, owner))
 }

@@ -7,12 +7,12 @@ use crate::config::Config;
 use crate::failure::{Code, Failure};
 use crate::host::{Host, held};
 use crate::pending_deletes;
-use crate::state::Held;
+use crate::state::ClaimRecord;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 
 pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
-    let (state_dir, reach) = (config.state_dir()?, config.reach()?);
+    let (state_dir, server) = (config.state_dir()?, config.server()?);
     let valid = config.valid_attachments()?.into_iter();
     let valid: Vec<Attachment> = valid
         .map(|valid| Attachment {
@@ -20,11 +20,11 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
             interface: valid.interface,
         })
         .collect();
-    let host = Host::new(&state_dir, &config.network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &config.network, server, DEADLINE)?;
     let _lock = host.state.lock_for_call(DEADLINE).await;
-    pending_deletes::deliver(&host, None).await?;
+    pending_deletes::flush(&host, None).await?;
     let own = host.own().await?;
-    host.endpoint_remember();
+    host.endpoint_save();
     // After a restore ipamd may not know them, and the agent must not recover them.
     for record in host.state.all_held() {
         let attachment = record.attachment();
@@ -35,13 +35,13 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
     let left = own
         .iter()
         .filter(|(attachment, _)| !valid.contains(attachment));
-    let left: Vec<(&Attachment, Held)> = left
+    let left: Vec<(&Attachment, ClaimRecord)> = left
         .map(|(attachment, claim)| (attachment, held(claim)))
         .collect();
-    let claims: Vec<&Held> = left.iter().map(|(_, held)| held).collect();
-    let told = host.release(&claims).await?;
+    let claims: Vec<&ClaimRecord> = left.iter().map(|(_, held)| held).collect();
+    let results = host.release(&claims).await?;
     let mut failures = Vec::new();
-    for ((attachment, held), refusal) in left.iter().zip(told) {
+    for ((attachment, held), refusal) in left.iter().zip(results) {
         match refusal {
             None => host.state.forget(attachment),
             Some(failure) => failures.push(format!("{}: {failure}", held.address)),

@@ -20,11 +20,11 @@ const DEADLINE: Duration = Duration::from_millis(300);
 const POOLS_READ_MAX: usize = 8;
 
 pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
-    let (state_dir, reach) = (config.state_dir()?, config.reach()?);
+    let (state_dir, server) = (config.state_dir()?, config.server()?);
     let fails = config.status_fails()?;
     let network = config.network.clone();
     let addresses = config.static_addresses()?;
-    let host = Host::new(&state_dir, &network, reach, DEADLINE)?;
+    let host = Host::new(&state_dir, &network, server, DEADLINE)?;
     if fails.is_empty() {
         return Ok(());
     }
@@ -36,7 +36,7 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     }
     if pools.is_empty() {
         let asked = host.client.whoami_show().await;
-        host.endpoint_remember();
+        host.endpoint_save();
         return unreachable(&fails, asked.err());
     }
     let end = Instant::now() + DEADLINE;
@@ -57,7 +57,7 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
                     break;
                 }
             };
-            host.endpoint_remember();
+            host.endpoint_save();
             if let (Some(moved), Some(subnet)) = (moved_to(&pool), &subnet) {
                 names.push(pool_name(moved, subnet.cidr.0));
                 continue;
@@ -115,9 +115,9 @@ fn pools(host: &Host, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet
 /// A pool that is not there yet is made by the first ADD.
 fn unreachable(fails: &[StatusFails], error: Option<client::Error>) -> Result<(), Failure> {
     let Some(error) = error else { return Ok(()) };
-    let is_told = matches!(&error, client::Error::Refused(problem) if !problem.retryable
+    let is_answered = matches!(&error, client::Error::Refused(problem) if !problem.retryable
         && problem.known_code() != Some(ProblemCode::Unauthenticated));
-    if is_told || !fails.contains(&StatusFails::Unreachable) {
+    if is_answered || !fails.contains(&StatusFails::Unreachable) {
         return Ok(());
     }
     let failure = Failure::from(error);

@@ -186,7 +186,7 @@ impl Config {
         let layout = Layout::read(&mut self.ipam)?;
         let (sets, limits) = self.ranges(&mut runtime)?;
         let sources = self.sources(sets)?;
-        self.known_alone()?;
+        self.reject_unknown_keys()?;
         let addresses = Addresses {
             sources,
             requested,
@@ -200,15 +200,15 @@ impl Config {
     }
 
     /// Refuses what no call knows, once all that says what an attachment gets is read.
-    fn known_alone(&self) -> Result<(), Failure> {
+    fn reject_unknown_keys(&self) -> Result<(), Failure> {
         let ignored = [IGNORED, whereabouts::IGNORED, READ_ELSEWHERE].concat();
         self.ipam.clone().end(&ignored)
     }
 
     fn sources(&mut self, sets: Vec<Vec<Range>>) -> Result<Sources, Failure> {
-        let pools: Vec<PoolRef> = several(&mut self.ipam, "pools")?;
-        let selectors: Vec<PoolSelector> = several(&mut self.ipam, "poolSelector")?;
-        let blocks: Vec<NodeBlock> = several(&mut self.ipam, "nodeBlock")?;
+        let pools: Vec<PoolRef> = one_or_many(&mut self.ipam, "pools")?;
+        let selectors: Vec<PoolSelector> = one_or_many(&mut self.ipam, "poolSelector")?;
+        let blocks: Vec<NodeBlock> = one_or_many(&mut self.ipam, "nodeBlock")?;
         let stated = [
             ("pools", !pools.is_empty()),
             ("poolSelector", !selectors.is_empty()),
@@ -251,27 +251,27 @@ impl Config {
 
     /// The range sets: the runtime's first, then the one at the top, then the others.
     fn ranges(&mut self, runtime: &mut Fields) -> Result<(Vec<Vec<Range>>, Limits), Failure> {
-        let top = host_local::Written {
+        let top = host_local::RawRange {
             subnet: self.ipam.take("subnet")?,
             range_start: self.ipam.take("rangeStart")?,
             range_end: self.ipam.take("rangeEnd")?,
             gateway: self.ipam.take("gateway")?,
         };
-        let whereabouts_top = whereabouts::Written::take(&mut self.ipam)?;
+        let whereabouts_top = whereabouts::RawRange::take(&mut self.ipam)?;
         let limits = limits(&top, &whereabouts_top).map_err(Failure::config)?;
         let gateway = top.gateway.clone();
-        let mut written: Vec<Vec<host_local::Written>> =
+        let mut written: Vec<Vec<host_local::RawRange>> =
             runtime.take("ipRanges")?.unwrap_or_default();
         if top.subnet.is_some() {
             written.push(vec![top]);
         }
         written.extend(self.ipam.take::<Vec<_>>("ranges")?.unwrap_or_default());
         let mut sets = Vec::new();
-        for (place, set) in written.iter().enumerate() {
+        for (index, set) in written.iter().enumerate() {
             let ranges = set.iter().map(|written| written.range_with(limits.gateway));
             let ranges: Result<Vec<Range>, String> = ranges.collect();
             let ranges = ranges.and_then(|ranges| set_check(&ranges).map(|()| ranges));
-            let named = |problem| Failure::config(format!("invalid range set {place}: {problem}"));
+            let named = |problem| Failure::config(format!("invalid range set {index}: {problem}"));
             sets.push(ranges.map_err(named)?);
         }
         sets.extend(self.whereabouts(whereabouts_top, gateway.as_deref())?);
@@ -287,14 +287,14 @@ impl Config {
 
     fn whereabouts(
         &mut self,
-        top: whereabouts::Written,
+        top: whereabouts::RawRange,
         gateway: Option<&str>,
     ) -> Result<Vec<Vec<Range>>, Failure> {
         let entries: Vec<Map<String, Value>> = self.ipam.take("ipRanges")?.unwrap_or_default();
         let mut written = Vec::from_iter((!top.range.is_empty()).then_some(top));
         for entry in entries {
             let entry = Fields::new("ipam.ipRanges", entry);
-            written.push(whereabouts::Written::entry(entry)?);
+            written.push(whereabouts::RawRange::entry(entry)?);
         }
         let gateway = gateway.filter(|_| !written.is_empty());
         let gateway = gateway.map(|text| host_local::address("gateway", text));
@@ -307,13 +307,13 @@ impl Config {
     }
 
     fn sets_check(&self, sets: &[Vec<Range>]) -> Result<(), Failure> {
-        for (place, set) in sets.iter().enumerate() {
-            for (other_place, other) in sets.iter().enumerate().skip(place + 1) {
+        for (index, set) in sets.iter().enumerate() {
+            for (other_place, other) in sets.iter().enumerate().skip(index + 1) {
                 let overlap = set
                     .iter()
                     .any(|range| other.iter().any(|other| range.overlaps(other)));
                 if overlap {
-                    let message = format!("range set {place} overlaps with {other_place}");
+                    let message = format!("range set {index} overlaps with {other_place}");
                     return Err(Failure::config(message));
                 }
             }
@@ -342,7 +342,7 @@ fn no_ranges() -> Failure {
 }
 
 /// The keys at the top of `ipam` that have no `subnet` or `range` beside them.
-fn limits(top: &host_local::Written, other: &whereabouts::Written) -> Result<Limits, String> {
+fn limits(top: &host_local::RawRange, other: &whereabouts::RawRange) -> Result<Limits, String> {
     let read = |key: &str, text: Option<&str>| {
         let address = text.map(|text| host_local::address(key, text));
         address.transpose()
@@ -376,7 +376,7 @@ fn warn_of_unused_slices(addresses: &Addresses) {
         && addresses.count() > 0
         && !ranges.any(|range| layout.slice_of(range.subnet).is_some())
     {
-        crate::note(
+        crate::log(
             "warning: node_slice_size divides no range of this network; for ipam.pools use nodeBlock",
         );
     }
@@ -385,13 +385,13 @@ fn warn_of_unused_slices(addresses: &Addresses) {
 /// The ranges of one set are of one family and have no address in common.
 fn set_check(set: &[Range]) -> Result<(), String> {
     let first = set.first().ok_or("empty range set")?;
-    for (place, range) in set.iter().enumerate() {
+    for (index, range) in set.iter().enumerate() {
         if range.subnet.family() != first.subnet.family() {
             return Err("mixed address families".to_owned());
         }
         if let Some(other) = set
             .iter()
-            .skip(place + 1)
+            .skip(index + 1)
             .find(|other| range.overlaps(other))
         {
             let (one, other) = (
@@ -424,7 +424,7 @@ fn route_check(route: &Route) -> Result<(), Failure> {
 }
 
 /// A list, of which one entry may stand alone.
-fn several<T: DeserializeOwned>(ipam: &mut Fields, key: &str) -> Result<Vec<T>, Failure> {
+fn one_or_many<T: DeserializeOwned>(ipam: &mut Fields, key: &str) -> Result<Vec<T>, Failure> {
     let values = match ipam.take::<Value>(key)? {
         None => Vec::new(),
         Some(Value::Array(values)) => values,

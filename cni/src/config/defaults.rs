@@ -54,7 +54,7 @@ mod tests {
         }
         ipam["stateDir"] = json!(state_dir.path());
         let config = json!({ "name": "net", "ipam": ipam }).to_string();
-        Config::parse(config.as_bytes())?.reach()
+        Config::parse(config.as_bytes())?.server()
     }
 
     #[test]

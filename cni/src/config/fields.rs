@@ -9,18 +9,18 @@ use crate::failure::{Code, Failure};
 #[derive(Debug, Clone)]
 pub(crate) struct Fields {
     /// Where it stands: `ipam`, or empty for the whole configuration.
-    place: &'static str,
-    left: Map<String, Value>,
+    parent: &'static str,
+    remaining: Map<String, Value>,
 }
 
 impl Fields {
-    pub(crate) fn new(place: &'static str, left: Map<String, Value>) -> Self {
-        Self { place, left }
+    pub(crate) fn new(parent: &'static str, remaining: Map<String, Value>) -> Self {
+        Self { parent, remaining }
     }
 
     /// The value of a key; `null` and `""` count as absent, since templates write them.
     pub(crate) fn take<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>, Failure> {
-        let value = self.left.remove(key).filter(|value| !is_absent(value));
+        let value = self.remaining.remove(key).filter(|value| !is_absent(value));
         let read = value.map(serde_json::from_value).transpose();
         read.map_err(|error| {
             Failure::config(format!("the configuration's {}: {error}", self.path(key)))
@@ -30,16 +30,16 @@ impl Fields {
     /// The key has a value.
     pub(crate) fn has(&self, key: &str) -> bool {
         let is_empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
-        let value = self.left.get(key);
+        let value = self.remaining.get(key);
         value.is_some_and(|value| !is_absent(value) && !is_empty(value))
     }
 
     /// Sets a key that has no value. An object gets the fields that it lacks.
     pub(crate) fn default_to(&mut self, key: String, value: Value) {
         if !self.has(&key) {
-            self.left.insert(key, value);
+            self.remaining.insert(key, value);
         } else if let (Some(Value::Object(own)), Value::Object(defaults)) =
-            (self.left.get_mut(&key), value)
+            (self.remaining.get_mut(&key), value)
         {
             for (key, value) in defaults {
                 own.entry(key).or_insert(value);
@@ -49,7 +49,7 @@ impl Fields {
 
     /// The key is there, and says nothing.
     pub(crate) fn is_null(&self, key: &str) -> bool {
-        self.left.get(key).is_some_and(Value::is_null)
+        self.remaining.get(key).is_some_and(Value::is_null)
     }
 
     /// An object below this one; empty where it is absent.
@@ -61,9 +61,9 @@ impl Fields {
     /// Refuses what is left, but for keys that mean something to others.
     pub(crate) fn end(mut self, ignored: &[&str]) -> Result<(), Failure> {
         for key in ignored {
-            self.left.remove(*key);
+            self.remaining.remove(*key);
         }
-        let Some((key, value)) = self.left.iter().next() else {
+        let Some((key, value)) = self.remaining.iter().next() else {
             return Ok(());
         };
         let message = format!(
@@ -74,10 +74,10 @@ impl Fields {
     }
 
     fn path(&self, key: &str) -> String {
-        if self.place.is_empty() {
+        if self.parent.is_empty() {
             key.to_owned()
         } else {
-            format!("{}.{key}", self.place)
+            format!("{}.{key}", self.parent)
         }
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn merge(ipam: &mut Fields) -> Result<(), Failure> {
     let shown = format!("ipam.configuration_path {}", path.display());
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            crate::note(&format!("warning: {shown} does not exist"));
+            crate::log(&format!("warning: {shown} does not exist"));
             return Ok(());
         }
         read => read.map_err(|error| Failure::file(&path, &error))?,
@@ -54,7 +54,7 @@ pub(super) fn merge(ipam: &mut Fields) -> Result<(), Failure> {
             let message = format!("unsupported field in {shown}: {key}: {value}");
             return Err(Failure::new(Code::Field, message));
         } else if !is_in(IGNORED) && !is_in(NOT_MERGED) {
-            crate::note(&format!("warning: {key} in {shown} does not apply"));
+            crate::log(&format!("warning: {key} in {shown} does not apply"));
         }
     }
     Ok(())

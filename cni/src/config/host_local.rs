@@ -10,7 +10,7 @@ use super::range::Range;
 /// A range as it is written.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Written {
+pub(crate) struct RawRange {
     pub(crate) subnet: Option<String>,
     pub(crate) range_start: Option<String>,
     pub(crate) range_end: Option<String>,
@@ -61,7 +61,7 @@ pub(super) fn usable(subnet: Prefix) -> (Address, Address) {
     (next(subnet.first(), 1), last)
 }
 
-impl Written {
+impl RawRange {
     /// The range. If it names no gateway and its subnet contains `top_gateway`, that is its gateway.
     pub(crate) fn range_with(&self, top_gateway: Option<Address>) -> Result<Range, String> {
         let mut range = self.range()?;
@@ -122,9 +122,9 @@ impl Written {
 mod tests {
     use super::*;
 
-    fn told(subnet: &str, start: &str, end: &str, gateway: &str) -> String {
+    fn describe(subnet: &str, start: &str, end: &str, gateway: &str) -> String {
         let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-        let written = Written {
+        let written = RawRange {
             subnet: text(subnet),
             range_start: text(start),
             range_end: text(end),
@@ -246,7 +246,7 @@ mod tests {
                 "rangeStart \"x\" is not an IP address",
             ),
         ] {
-            assert_eq!(told(subnet, start, end, gateway), expected);
+            assert_eq!(describe(subnet, start, end, gateway), expected);
         }
     }
 }

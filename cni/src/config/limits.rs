@@ -29,13 +29,13 @@ impl Limits {
     pub(super) fn warn_unused(&self, ranges: &[&Range]) {
         for bound in self.starts.iter().chain(&self.ends) {
             if !ranges.iter().any(|range| range.contains(*bound)) {
-                crate::note(&format!("warning: the bound {bound} is in no range"));
+                crate::log(&format!("warning: the bound {bound} is in no range"));
             }
         }
         if let Some(gateway) = self.gateway
             && !ranges.iter().any(|range| range.gateway == Some(gateway))
         {
-            crate::note(&format!("warning: ipam.gateway {gateway} fits no range"));
+            crate::log(&format!("warning: ipam.gateway {gateway} fits no range"));
         }
     }
 

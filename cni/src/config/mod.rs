@@ -70,7 +70,7 @@ pub(crate) enum StatusFails {
 
 /// An attachment as GC names it.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Valid {
+pub(crate) struct ValidAttachment {
     #[serde(rename = "containerID")]
     pub(crate) container: String,
     #[serde(rename = "ifname")]
@@ -133,19 +133,16 @@ impl Config {
     /// Where the plugin keeps its files.
     pub(crate) fn state_dir(&mut self) -> Result<PathBuf, Failure> {
         let stated: Option<PathBuf> = self.ipam.take("stateDir")?;
-        let folder = stated.unwrap_or_else(|| STATE_DIR.into());
-        if folder.is_absolute() {
-            return Ok(folder);
+        let dir = stated.unwrap_or_else(|| STATE_DIR.into());
+        if dir.is_absolute() {
+            return Ok(dir);
         }
-        let message = format!(
-            "ipam.stateDir is {}, not an absolute path",
-            folder.display()
-        );
+        let message = format!("ipam.stateDir is {}, not an absolute path", dir.display());
         Err(Failure::config(message))
     }
 
     /// Where ipamd is.
-    pub(crate) fn reach(&mut self) -> Result<ServerConfig, Failure> {
+    pub(crate) fn server(&mut self) -> Result<ServerConfig, Failure> {
         let ipam = &mut self.ipam;
         let endpoints: Vec<String> = ipam.take("endpoints")?.unwrap_or_default();
         if endpoints.is_empty() {
@@ -175,7 +172,7 @@ impl Config {
     }
 
     /// Who is still there, for GC. None is meaningful; a call without the list is refused.
-    pub(crate) fn valid_attachments(&mut self) -> Result<Vec<Valid>, Failure> {
+    pub(crate) fn valid_attachments(&mut self) -> Result<Vec<ValidAttachment>, Failure> {
         const KEY: &str = "cni.dev/valid-attachments";
         // So an empty list is written by runtimes in Go that have never had one.
         if self.whole.is_null(KEY) {

@@ -28,7 +28,7 @@ pub(crate) const IGNORED: &[&str] = &[
 
 /// A range as it is written.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Written {
+pub(crate) struct RawRange {
     pub(crate) range: String,
     pub(crate) range_start: Option<String>,
     pub(crate) range_end: Option<String>,
@@ -37,7 +37,7 @@ pub(crate) struct Written {
     pub(crate) gateway: Option<String>,
 }
 
-impl Written {
+impl RawRange {
     /// Takes the keys of a range, at the top of `ipam` or in an entry of `ipRanges`.
     pub(super) fn take(fields: &mut Fields) -> Result<Self, Failure> {
         let mut exclude: Vec<String> = fields.take("exclude")?.unwrap_or_default();
@@ -179,17 +179,17 @@ mod tests {
             ("10.0.0.5-10.0.0.5/32", None, None, "10.0.0.5-10.0.0.5"),
             ("fd00::5/128", None, None, "fd00::5-fd00::5"),
         ] {
-            let written = Written {
+            let written = RawRange {
                 range: range.to_owned(),
                 range_start: start.map(str::to_owned),
                 range_end: end.map(str::to_owned),
-                ..Written::default()
+                ..RawRange::default()
             };
-            let told = match written.range(None) {
+            let actual = match written.range(None) {
                 Ok(range) => range.to_string(),
                 Err(problem) => problem,
             };
-            assert_eq!(told, expected);
+            assert_eq!(actual, expected);
         }
     }
 }

@@ -13,7 +13,7 @@
 //! 1. ipamd knows who holds what, so a lost or torn file costs one more request. Only after a restore are the records needed.
 //! 2. Files appear and change as a whole.
 
-mod machine;
+mod host_id;
 mod record;
 
 use std::fs::{self, File};
@@ -28,8 +28,8 @@ use crate::call::Attachment;
 use crate::config::ServerConfig;
 use crate::failure::Failure;
 
-pub(crate) use machine::{boot_id, machine_id, node_file};
-pub(crate) use record::{Held, Record, folder_id};
+pub(crate) use host_id::{boot_id, host_id, node_file};
+pub(crate) use record::{ClaimRecord, Record, dir_id};
 
 /// How often a waiting process tries the lock of the records.
 pub(crate) const LOCK_POLL: Duration = Duration::from_millis(5);
@@ -37,13 +37,13 @@ pub(crate) const LOCK_POLL: Duration = Duration::from_millis(5);
 /// What is kept of one network.
 #[derive(Debug, Clone)]
 pub(crate) struct NetworkState {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl NetworkState {
     pub(crate) fn new(state_dir: &Path, network: &str) -> Self {
         Self {
-            folder: state_dir.join("networks").join(network),
+            dir: state_dir.join("networks").join(network),
         }
     }
 
@@ -70,7 +70,7 @@ impl NetworkState {
 
     /// All attachments that hold something.
     pub(crate) fn all_held(&self) -> Vec<Record> {
-        records(&self.folder.join("held"))
+        records(&self.dir.join("held"))
     }
 
     /// Remembers what an attachment holds.
@@ -86,9 +86,9 @@ impl NetworkState {
     }
 
     /// Notes that an attachment has ended, until a node can be told.
-    pub(crate) fn release_later(&self, record: &Record) -> Result<(), Failure> {
+    pub(crate) fn delete_queue(&self, record: &Record) -> Result<(), Failure> {
         let attachment = record.attachment();
-        let path = self.released_file(&attachment);
+        let path = self.pending_delete_file(&attachment);
         let text = serde_json::to_vec(record).unwrap_or_default();
         write(&path, &text).map_err(|error| Failure::file(&path, &error))?;
         self.forget(&attachment);
@@ -96,25 +96,25 @@ impl NetworkState {
     }
 
     /// What waits to be given back.
-    pub(crate) fn released(&self) -> Vec<Record> {
-        records(&self.folder.join("released"))
+    pub(crate) fn pending_deletes(&self) -> Vec<Record> {
+        records(&self.dir.join("released"))
     }
 
     /// The attachment has ended, and no node knows yet.
-    pub(crate) fn is_released(&self, attachment: &Attachment) -> bool {
-        self.released_file(attachment).exists()
+    pub(crate) fn is_delete_pending(&self, attachment: &Attachment) -> bool {
+        self.pending_delete_file(attachment).exists()
     }
 
     /// It was given back.
-    pub(crate) fn released_done(&self, attachment: &Attachment) {
+    pub(crate) fn delete_dequeue(&self, attachment: &Attachment) {
         // Told once more, it is known to have ended.
-        drop(fs::remove_file(self.released_file(attachment)));
+        drop(fs::remove_file(self.pending_delete_file(attachment)));
     }
 
     /// Only one process at a time gives back what waits, so that none frees what another has claimed anew meanwhile.
     pub(crate) fn lock(&self, wait: bool) -> io::Result<Option<File>> {
-        fs::create_dir_all(&self.folder)?;
-        let file = File::create(self.folder.join("lock"))?;
+        fs::create_dir_all(&self.dir)?;
+        let file = File::create(self.dir.join("lock"))?;
         let how = if wait {
             FlockOperation::LockExclusive
         } else {
@@ -129,21 +129,21 @@ impl NetworkState {
 
     /// Keeps the agent from recovering or rewriting a record during a call. After `patience` the call goes on without the
     /// lock: a stuck agent must not stop pods.
-    pub(crate) async fn lock_for_call(&self, patience: Duration) -> Option<File> {
-        self.lock_records(FlockOperation::NonBlockingLockShared, patience)
+    pub(crate) async fn lock_for_call(&self, wait_max: Duration) -> Option<File> {
+        self.lock_records(FlockOperation::NonBlockingLockShared, wait_max)
             .await
     }
 
     /// Waits until no call is running in this network, and keeps new ones waiting.
-    pub(crate) async fn lock_for_agent(&self, patience: Duration) -> Option<File> {
-        self.lock_records(FlockOperation::NonBlockingLockExclusive, patience)
+    pub(crate) async fn lock_for_agent(&self, wait_max: Duration) -> Option<File> {
+        self.lock_records(FlockOperation::NonBlockingLockExclusive, wait_max)
             .await
     }
 
-    async fn lock_records(&self, how: FlockOperation, patience: Duration) -> Option<File> {
-        fs::create_dir_all(&self.folder).ok()?;
-        let file = File::create(self.folder.join("records.lock")).ok()?;
-        let end = Instant::now() + patience;
+    async fn lock_records(&self, how: FlockOperation, wait_max: Duration) -> Option<File> {
+        fs::create_dir_all(&self.dir).ok()?;
+        let file = File::create(self.dir.join("records.lock")).ok()?;
+        let end = Instant::now() + wait_max;
         loop {
             match flock(&file, how) {
                 Ok(()) => return Some(file),
@@ -156,15 +156,15 @@ impl NetworkState {
     }
 
     /// Where ipamd was at the last ADD.
-    pub(crate) fn reach(&self) -> Option<ServerConfig> {
-        let text = fs::read(self.folder.join("reach.json")).ok()?;
+    pub(crate) fn server(&self) -> Option<ServerConfig> {
+        let text = fs::read(self.dir.join("reach.json")).ok()?;
         serde_json::from_slice(&text).ok()
     }
 
     /// Remembers where ipamd is, if that has changed.
-    pub(crate) fn reach_remember(&self, reach: &ServerConfig) -> io::Result<()> {
-        let path = self.folder.join("reach.json");
-        let text = serde_json::to_vec(reach)?;
+    pub(crate) fn server_save(&self, server: &ServerConfig) -> io::Result<()> {
+        let path = self.dir.join("reach.json");
+        let text = serde_json::to_vec(server)?;
         if fs::read(&path).is_ok_and(|there| there == text) {
             return Ok(());
         }
@@ -173,30 +173,30 @@ impl NetworkState {
 
     /// The revision of the last restore after which all addresses were recovered.
     pub(crate) fn recovered(&self) -> Option<u64> {
-        let text = fs::read_to_string(self.folder.join("recovered")).ok()?;
+        let text = fs::read_to_string(self.dir.join("recovered")).ok()?;
         text.parse().ok()
     }
 
-    pub(crate) fn recovered_remember(&self, revision: u64) -> Result<(), Failure> {
-        let path = self.folder.join("recovered");
+    pub(crate) fn recovered_save(&self, revision: u64) -> Result<(), Failure> {
+        let path = self.dir.join("recovered");
         write(&path, revision.to_string().as_bytes()).map_err(|error| Failure::file(&path, &error))
     }
 
     /// The endpoint that answered last.
     pub(crate) fn endpoint(&self) -> Option<String> {
-        fs::read_to_string(self.folder.join("endpoint")).ok()
+        fs::read_to_string(self.dir.join("endpoint")).ok()
     }
 
-    pub(crate) fn endpoint_remember(&self, endpoint: &str) -> io::Result<()> {
-        write(&self.folder.join("endpoint"), endpoint.as_bytes())
+    pub(crate) fn endpoint_save(&self, endpoint: &str) -> io::Result<()> {
+        write(&self.dir.join("endpoint"), endpoint.as_bytes())
     }
 
     fn held_file(&self, attachment: &Attachment) -> PathBuf {
-        self.folder.join("held").join(file_name(attachment))
+        self.dir.join("held").join(file_name(attachment))
     }
 
-    fn released_file(&self, attachment: &Attachment) -> PathBuf {
-        self.folder.join("released").join(file_name(attachment))
+    fn pending_delete_file(&self, attachment: &Attachment) -> PathBuf {
+        self.dir.join("released").join(file_name(attachment))
     }
 }
 
@@ -205,8 +205,8 @@ fn file_name(attachment: &Attachment) -> String {
     format!("{}:{}", attachment.container, attachment.interface)
 }
 
-fn records(folder: &Path) -> Vec<Record> {
-    let listed = fs::read_dir(folder).into_iter().flatten().flatten();
+fn records(dir: &Path) -> Vec<Record> {
+    let listed = fs::read_dir(dir).into_iter().flatten().flatten();
     // What is being written begins with a dot.
     let files = listed.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
     let mut records: Vec<Record> = files
@@ -225,10 +225,10 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
 pub(crate) fn write_with(path: &Path, bytes: &[u8], mode: u32, synced: bool) -> io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
 
-    let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
+    let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::ErrorKind::InvalidInput.into());
     };
-    let beside = folder.join(format!(
+    let temporary = dir.join(format!(
         ".{}.{}",
         name.to_string_lossy(),
         std::process::id()
@@ -236,20 +236,20 @@ pub(crate) fn write_with(path: &Path, bytes: &[u8], mode: u32, synced: bool) -> 
     let open = || {
         let mut options = File::options();
         options.write(true).create(true).truncate(true).mode(mode);
-        options.open(&beside)
+        options.open(&temporary)
     };
     let mut file = match open() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            fs::create_dir_all(folder)?;
+            fs::create_dir_all(dir)?;
             open()?
         }
         opened => opened?,
     };
     let written = file.write_all(bytes);
     let written = written.and_then(|()| if synced { file.sync_all() } else { Ok(()) });
-    let moved = written.and_then(|()| fs::rename(&beside, path));
+    let moved = written.and_then(|()| fs::rename(&temporary, path));
     if moved.is_err() {
-        drop(fs::remove_file(&beside));
+        drop(fs::remove_file(&temporary));
     }
     moved
 }

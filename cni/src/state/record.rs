@@ -32,12 +32,12 @@ pub(crate) struct Record {
     pub(crate) labels: BTreeMap<String, String>,
     /// Its claims; none where they are not known here.
     #[serde(default)]
-    pub(crate) claims: Vec<Held>,
+    pub(crate) claims: Vec<ClaimRecord>,
 }
 
 /// A claim, and the number that fences it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct ClaimRecord {
     pub(crate) name: String,
     pub(crate) generation: u64,
     /// With the prefix length of its pool's subnet.
@@ -48,7 +48,7 @@ pub(crate) struct Held {
     pub(crate) origin: Option<Origin>,
 }
 
-impl Held {
+impl ClaimRecord {
     /// The address without its prefix length.
     pub(crate) fn ip(&self) -> Option<Address> {
         self.address.split('/').next()?.parse().ok()
@@ -56,7 +56,7 @@ impl Held {
 }
 
 /// Device and inode of the directory of a namespace that exists now. The directories in `/proc` end with their processes.
-pub(crate) fn folder_id(namespace: &str) -> Option<(u64, u64)> {
+pub(crate) fn dir_id(namespace: &str) -> Option<(u64, u64)> {
     let path = Path::new(namespace);
     if path.starts_with("/proc") || !path.exists() {
         return None;
@@ -65,8 +65,8 @@ pub(crate) fn folder_id(namespace: &str) -> Option<(u64, u64)> {
 }
 
 fn parent_id(path: &Path) -> Option<(u64, u64)> {
-    let folder = fs::metadata(path.parent()?).ok()?;
-    Some((folder.dev(), folder.ino()))
+    let dir = fs::metadata(path.parent()?).ok()?;
+    Some((dir.dev(), dir.ino()))
 }
 
 impl Record {

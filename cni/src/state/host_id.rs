@@ -9,7 +9,7 @@ use crate::failure::Failure;
 
 /// An id of 128 random bits, drawn when it is first asked for. Machines of one name, and clones of one disk image that
 /// never ran a pod, are told apart by it.
-pub(crate) fn machine_id(state_dir: &Path) -> Result<String, Failure> {
+pub(crate) fn host_id(state_dir: &Path) -> Result<String, Failure> {
     let path = state_dir.join("machine");
     let known = || {
         let text = fs::read_to_string(&path).ok()?;
@@ -20,9 +20,9 @@ pub(crate) fn machine_id(state_dir: &Path) -> Result<String, Failure> {
     if let Some(id) = known() {
         return Ok(id);
     }
-    let drawn = format!("{:032x}", rand::random::<u128>());
-    let own = state_dir.join(format!(".machine-{drawn}"));
-    let made = write_with(&own, drawn.as_bytes(), 0o644, true).and_then(|()| {
+    let generated = format!("{:032x}", rand::random::<u128>());
+    let own = state_dir.join(format!(".machine-{generated}"));
+    let made = write_with(&own, generated.as_bytes(), 0o644, true).and_then(|()| {
         match fs::hard_link(&own, &path) {
             // Another call was first, or what is there is torn.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && known().is_none() => {
@@ -34,7 +34,7 @@ pub(crate) fn machine_id(state_dir: &Path) -> Result<String, Failure> {
     });
     drop(fs::remove_file(&own));
     made.map_err(|error| Failure::file(&path, &error))?;
-    Ok(known().unwrap_or(drawn))
+    Ok(known().unwrap_or(generated))
 }
 
 /// The file with the node's name.

@@ -1,4 +1,4 @@
-//! Sends the claims of an ADD, all or none. Usually this is one request.
+//! Allocates the addresses of an ADD in one atomic batch, and retries with other pools or bounds if it is rejected.
 
 use allocator::name::Name;
 use allocator::prefix::Address;
@@ -49,7 +49,7 @@ pub(crate) async fn allocate(
     }
     let mut exhausted: Option<Problem> = None;
     let mut probed = std::collections::BTreeSet::new();
-    // Each turn drops a target, moves a requested address or adds bounds, so the loop ends.
+    // Each iteration drops a target, moves a requested address or adds bounds, so the loop ends.
     loop {
         let (index, problem) = match apply(host, &plan.batch(holder)).await? {
             Ok(claims) => {
@@ -318,7 +318,7 @@ pub(crate) fn taken_by(problem: &Problem) -> Option<Allocation> {
     serde_json::from_value(problem.facts.get("held")?.clone()).ok()
 }
 
-/// The failure for a refusal. For a full pool it includes the pool's usage.
+/// Converts a rejection to a CNI error. For a full pool it adds the pool's usage.
 async fn refusal(host: &Host, problem: &Problem) -> Failure {
     let failure = Failure::problem(problem);
     let fact = |key: &str| {
@@ -335,7 +335,7 @@ async fn refusal(host: &Host, problem: &Problem) -> Failure {
     };
     let capacity = shown.body.status.capacity;
     failure.with(format!(
-        "{pool} has {} addresses: {} held, {} kept for pods that left, {} reserved, {} free. {POOL_FULL}",
+        "{pool} has {} addresses: {} allocated, {} in their grace period, {} reserved, {} free. {POOL_FULL}",
         capacity.total, capacity.allocated, capacity.released, capacity.reserved, capacity.available,
     ))
 }

@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line arguments of `ipam-cni`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::config::STATE_DIR;
 
-/// The CNI plugin of ipamd: a container runtime calls it for each pod, as `ipam.type` of a network configuration says.
+/// CNI IPAM plugin for ipamd. The container runtime calls it for networks that set `ipam.type` to `ipam-cni`.
 #[derive(Debug, Parser)]
 #[command(name = "ipam-cni", version)]
 pub(crate) struct Arguments {
@@ -17,26 +17,29 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Frees what pods left behind when this machine lost power, and delivers what could not be given back while no node
-    /// answered. After a restore it recovers the addresses of running pods. It runs until it is stopped.
+    /// Run the host agent.
+    ///
+    /// It frees orphaned addresses, completes DELs that could not reach ipamd, recovers the addresses of running pods
+    /// after a restore, and copies renewed credentials. It runs until it is stopped.
     Agent(Agent),
-    /// Copies this program, a network configuration, the token and the authority to where the runtime finds them.
+    /// Install this binary, a network configuration and credentials on the host.
     Install(Install),
-    /// Applies `network_name` and `node_slice_size` to a network that has pools already. Running pods keep their addresses.
-    /// Run it once for each network, after all hosts have this version.
+    /// Apply `network_name` and `node_slice_size` to a network that already has pools.
+    ///
+    /// Running pods keep their addresses. Run it once per network, after you have upgraded ipam-cni on all hosts.
     Migrate(Migrate),
 }
 
-/// Where things are, for both.
+/// Flags of both `agent` and `install`.
 #[derive(Debug, Args)]
 pub(crate) struct Paths {
-    /// Where the plugin keeps its files, on the machine.
+    /// The plugin's state directory on the host.
     #[arg(long, value_name = "DIR", default_value = STATE_DIR)]
     pub(crate) state_dir: PathBuf,
-    /// A token, to be copied to DIR/token, where the plugin reads it; the agent looks for a newer one each time.
+    /// Token file to copy to `token` in the state directory. The agent copies it again when it changes.
     #[arg(long, value_name = "FILE")]
     pub(crate) token: Option<PathBuf>,
-    /// Certificates of the authority that signed the nodes' certificates, to be copied to DIR/ca.crt.
+    /// CA certificates that verify the ipamd nodes, to copy to `ca.crt` in the state directory.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
 }
@@ -45,13 +48,13 @@ pub(crate) struct Paths {
 pub(crate) struct Agent {
     #[command(flatten)]
     pub(crate) paths: Paths,
-    /// How often it looks, such as 60s.
+    /// Interval between checks, such as 60s or 2m.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = seconds)]
     pub(crate) every: Duration,
-    /// How long a pod has to be gone before its address is freed.
+    /// How long a pod must be gone before its address is freed.
     #[arg(long, value_name = "TIME", default_value = "120s", value_parser = seconds)]
     pub(crate) grace: Duration,
-    /// Where the runtime remembers its pods' networks.
+    /// The container runtime's cache of CNI results.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/cni/results")]
     pub(crate) results_dir: PathBuf,
 }
@@ -60,20 +63,20 @@ pub(crate) struct Agent {
 pub(crate) struct Install {
     #[command(flatten)]
     pub(crate) paths: Paths,
-    /// Where the runtime looks for plugins.
+    /// The container runtime's directory of CNI plugins.
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     pub(crate) bin_dir: PathBuf,
-    /// Where the runtime looks for network configurations.
+    /// The container runtime's directory of network configurations.
     #[arg(long, value_name = "DIR", default_value = "/etc/cni/net.d")]
     pub(crate) conf_dir: PathBuf,
-    /// A network configuration to install, which becomes the file of that name in --conf-dir.
+    /// Network configuration to install in --conf-dir, under the same file name.
     #[arg(long, value_name = "FILE", conflicts_with = "into")]
     pub(crate) conflist: Option<PathBuf>,
-    /// The name of a configuration that is in --conf-dir already: its `ipam` sections come to use this plugin. What they say
-    /// of ranges, routes and gateways stays. The file as it was is kept beside it.
+    /// Switch an existing configuration in --conf-dir to ipam-cni. Its ranges, routes and gateways are kept, and the
+    /// original is saved as NAME.before-ipam-cni.
     #[arg(long, value_name = "NAME")]
     pub(crate) into: Option<String>,
-    /// Where ipamd listens: several, divided by commas, or the switch repeated.
+    /// URL of an ipamd node. Repeat the flag or separate URLs with commas.
     #[arg(
         long = "endpoint",
         value_name = "URL",
@@ -81,30 +84,30 @@ pub(crate) struct Install {
         value_delimiter = ','
     )]
     pub(crate) endpoints: Vec<String>,
-    /// The tenant whose pools give the addresses.
+    /// The tenant to allocate addresses in.
     #[arg(long, value_name = "NAME", env = "IPAM_CNI_TENANT")]
     pub(crate) tenant: Option<String>,
-    /// This machine's name in the cluster, if it is neither its host name nor in the token.
+    /// Name of this host. Default: the Kubernetes node in the token, or else the hostname.
     #[arg(long, value_name = "NAME", env = "IPAM_CNI_NODE_NAME")]
     pub(crate) node_name: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Migrate {
-    /// The network's configuration or configuration list.
+    /// The network's configuration file (.conf or .conflist).
     pub(crate) file: PathBuf,
-    /// A file with a token that has the role operator; the configuration's tokenFile if absent.
+    /// File with a token that has the role operator. Default: the configuration's tokenFile.
     #[arg(long, value_name = "FILE")]
     pub(crate) token: Option<PathBuf>,
-    /// The CA certificates of the nodes; the configuration's caFile if absent.
+    /// CA certificates that verify the ipamd nodes. Default: the configuration's caFile.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
-    /// Where ipamd listens; the configuration's endpoints if absent.
+    /// URL of an ipamd node. Default: the configuration's endpoints.
     #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
     pub(crate) endpoints: Vec<String>,
 }
 
-/// `90s`, `2m` or a number of seconds.
+/// Parses `90s`, `2m` or a number of seconds.
 fn seconds(text: &str) -> Result<Duration, String> {
     let (number, unit) = match text.strip_suffix('m') {
         Some(minutes) => (minutes, 60),
@@ -112,6 +115,6 @@ fn seconds(text: &str) -> Result<Duration, String> {
     };
     let number: u64 = number
         .parse()
-        .map_err(|_| "a time is written like 60s or 2m".to_owned())?;
+        .map_err(|_| "expected a duration such as 60s or 2m".to_owned())?;
     Ok(Duration::from_secs(number.saturating_mul(unit)))
 }

@@ -1,12 +1,12 @@
-//! What the runtime asks: the variables of a call (specification, section "Parameters").
+//! Parses the `CNI_*` environment variables of a call (CNI specification, section "Parameters").
 
 use std::collections::BTreeMap;
 
 use crate::failure::{Code, Failure};
 
-/// Longest name of an interface that Linux takes.
+/// The maximum length of an interface name on Linux.
 const INTERFACE_BYTES_MAX: usize = 15;
-/// Keys of `CNI_ARGS` that are known here.
+/// The supported keys of `CNI_ARGS`.
 const ARGS_KNOWN: [&str; 6] = [
     "IgnoreUnknown",
     "IP",
@@ -16,7 +16,7 @@ const ARGS_KNOWN: [&str; 6] = [
     "K8S_POD_INFRA_CONTAINER_ID",
 ];
 
-/// What is to be done.
+/// The value of `CNI_COMMAND`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
     Add,
@@ -40,13 +40,13 @@ pub(crate) struct Call {
     pub(crate) command: Command,
     /// Empty for GC, STATUS and VERSION.
     pub(crate) attachment: Attachment,
-    /// The path of the container's network namespace; DEL may come without one.
+    /// The path of the container's network namespace. It may be empty for DEL.
     pub(crate) namespace: String,
     args: String,
 }
 
 impl Call {
-    /// Reads the variables. Names all that are missing at once.
+    /// Reads the environment variables. The error lists all missing ones.
     pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Self, Failure> {
         let text = |name: &str| variable(name).unwrap_or_default();
         let name = text("CNI_COMMAND");
@@ -66,7 +66,7 @@ impl Call {
             other => {
                 let message = format!("unknown CNI_COMMAND: {other}");
                 return Err(Failure::new(Code::Environment, message)
-                    .with("ADD, DEL, CHECK, GC, STATUS and VERSION are known"));
+                    .with("Supported commands: ADD, DEL, CHECK, GC, STATUS and VERSION"));
             }
         };
         let missing = required.iter().filter(|name| text(name).is_empty());
@@ -117,12 +117,12 @@ impl Call {
             return Ok(pairs);
         }
         let message = format!("CNI_ARGS has unknown keys: {}", unknown.join(", "));
-        Err(Failure::new(Code::Environment, message).with("IgnoreUnknown=true passes over them"))
+        Err(Failure::new(Code::Environment, message).with("Set IgnoreUnknown=true to ignore them"))
     }
 }
 
 impl Attachment {
-    /// The container and the interface have names as the specification wants them.
+    /// Validates the container ID and the interface name.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         let wrong = |message: String| Err(Failure::new(Code::Environment, message));
         if !is_identifier(&self.container) {
@@ -145,7 +145,7 @@ impl Attachment {
     }
 }
 
-/// Containers and networks are named so: `[a-zA-Z0-9][a-zA-Z0-9_.\-]*`.
+/// Whether the text is a valid container ID or network name: `[a-zA-Z0-9][a-zA-Z0-9_.\-]*`.
 pub(crate) fn is_identifier(text: &str) -> bool {
     let mut bytes = text.bytes();
     bytes

@@ -1,4 +1,4 @@
-//! What the program does when no runtime calls it.
+//! Runs the subcommands `agent`, `install` and `migrate`, when the binary is not called as a CNI plugin.
 
 use std::process::ExitCode;
 
@@ -14,7 +14,7 @@ pub(crate) fn run() -> ExitCode {
         Some(Command::Migrate(arguments)) => migrate::run(&arguments),
         None => {
             log(&format!(
-                "a CNI plugin, version {}, for a container runtime to call; `ipam-cni --help` tells the rest",
+                "CNI IPAM plugin, version {}. See `ipam-cni --help` for the subcommands",
                 env!("CARGO_PKG_VERSION")
             ));
             log(&format!(

@@ -1,4 +1,5 @@
-//! Why a call failed, as the specification writes it (section "Error").
+//! CNI errors: their codes, their JSON format (CNI specification, section "Error"), and the conversion from ipamd's
+//! errors.
 
 use std::fmt;
 
@@ -6,39 +7,38 @@ use api::Problem;
 use api::problem::Code as ProblemCode;
 use serde::Serialize;
 
-/// What helps where a pool is full.
-pub(crate) const POOL_FULL: &str =
-    "Pods that end give their addresses back; `ipamctl pool resize` gives the pool more.";
+/// The hint for a full pool.
+pub(crate) const POOL_FULL: &str = "Delete pods, or add addresses with `ipamctl pool resize`.";
 
-/// What helps if a pool is closed.
+/// The hint for a closed pool.
 pub(crate) const POOL_CLOSED: &str = "Running pods keep their addresses. `ipamctl cluster recover --status` shows which hosts have recovered theirs.";
 
-/// The kind of a failure. Numbers below 100 are the specification's.
+/// A CNI error code. The specification defines those below 100.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
-    /// The configuration is of a version that this plugin does not speak.
+    /// The configuration's CNI version is not supported.
     Version = 1,
-    /// The configuration has a field that means nothing here.
+    /// The configuration has an unsupported field.
     Field = 2,
-    /// A variable is missing or wrong.
+    /// An environment variable is missing or invalid.
     Environment = 4,
     /// A file could not be read or written.
     File = 5,
     /// The input is not JSON.
     Decoding = 6,
-    /// The configuration is wrong.
+    /// The configuration is invalid.
     Config = 7,
     /// The same call may succeed later.
     TryAgain = 11,
     /// ADD cannot be served now (STATUS).
     NotAvailable = 50,
-    /// ipamd refuses it, and would again.
+    /// ipamd rejected the request, and a retry will not help.
     Refused = 100,
-    /// What CHECK looks for is not there, or not as it was.
+    /// CHECK found that a claim is missing or has changed.
     Mismatch = 101,
 }
 
-/// A failure: one sentence of what happened, and what helps.
+/// An error: a one-sentence message, and optional details such as a remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) code: Code,
@@ -55,14 +55,14 @@ impl Failure {
         }
     }
 
-    /// With what helps.
+    /// Sets the details.
     #[must_use]
     pub(crate) fn with(mut self, details: impl Into<String>) -> Self {
         self.details = details.into();
         self
     }
 
-    /// The configuration is wrong.
+    /// The configuration is invalid.
     pub(crate) fn config(message: impl Into<String>) -> Self {
         Self::new(Code::Config, message)
     }
@@ -72,7 +72,7 @@ impl Failure {
         Self::new(Code::File, format!("{}: {error}", path.display()))
     }
 
-    /// What a node answered.
+    /// Converts an error response from ipamd.
     pub(crate) fn problem(problem: &Problem) -> Self {
         let facts = serde_json::to_string(&problem.facts).unwrap_or_default();
         let (code, details) = match problem.known_code() {
@@ -87,12 +87,12 @@ impl Failure {
             ) => (Code::Config, facts),
             Some(ProblemCode::Unauthenticated) => (
                 Code::TryAgain,
-                "The token is the content of `tokenFile`; `ipam-cni agent` renews it.".to_owned(),
+                "Check the token in ipam.tokenFile, and that `ipam-cni agent` is running to renew it.".to_owned(),
             ),
             Some(ProblemCode::Forbidden) => (
                 Code::Refused,
-                "A token with the role node is for one machine, and perhaps for some pools only: `ipamctl whoami` shows it. \
-                 Has this machine the same name in ipam.nodeName?"
+                "A token with the role node is limited to one host, and possibly to certain pools: see `ipamctl whoami`. \
+                 ipam.nodeName must match the token's host."
                     .to_owned(),
             ),
             Some(ProblemCode::PoolClosed) => (Code::TryAgain, POOL_CLOSED.to_owned()),
@@ -106,13 +106,14 @@ impl Failure {
 
 impl From<client::Error> for Failure {
     fn from(error: client::Error) -> Self {
-        const WHAT_TO_DO: &str = "Look at the nodes with `ipamctl cluster status`; the same call may be sent again at any time.";
+        const WHAT_TO_DO: &str =
+            "Check the ipamd nodes with `ipamctl cluster status`. The call is safe to retry.";
         match &error {
             client::Error::Refused(problem) => Self::problem(problem),
             client::Error::Unreachable { source, .. } => {
                 let cause = last_cause(source);
                 let what_to_do = if cause.contains("certificate") {
-                    "ipam.caFile names the certificate of the authority that signed those of ipamd's nodes."
+                    "Set ipam.caFile to the CA certificate that signed the certificates of the ipamd nodes."
                 } else {
                     WHAT_TO_DO
                 };
@@ -120,18 +121,21 @@ impl From<client::Error> for Failure {
             }
             client::Error::OutcomeUnknown { problem, .. } => {
                 let detail = problem.as_ref().map(|problem| format!(": {problem}"));
-                let message = format!("no node has answered in time{}", detail.unwrap_or_default());
+                let message = format!(
+                    "no ipamd node responded in time{}",
+                    detail.unwrap_or_default()
+                );
                 Self::new(Code::TryAgain, message).with(WHAT_TO_DO)
             }
             client::Error::Unexpected { .. } | client::Error::Unwritable(_) => {
                 Self::new(Code::TryAgain, error.to_string())
-                    .with("Is `endpoints` where ipamd listens?")
+                    .with("Check that ipam.endpoints lists the URLs of ipamd nodes.")
             }
         }
     }
 }
 
-/// What lies at the bottom says most: "connection refused", "certificate unknown".
+/// The root cause of an error, such as "connection refused".
 fn last_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut last = error;
     while let Some(source) = last.source() {
@@ -151,7 +155,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// The document of a failure.
+/// The JSON that a failed call prints.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Document<'a> {

@@ -1,4 +1,5 @@
-//! This machine's side of a network: its files, its name, and a client of ipamd.
+//! The per-network context of a host: its name and ID, its state directory, and an ipamd client that lists and releases
+//! its claims.
 
 use std::fs;
 use std::path::Path;
@@ -16,31 +17,31 @@ use crate::identity::{CONTAINER, HOST_ID, INTERFACE, NETWORK, POD_OWNER};
 use crate::state::{ClaimRecord, NetworkState, Record, host_id, node_file};
 use crate::token;
 
-/// How long one node may take before the next is asked. A call that has less time asks each of them in it.
+/// The timeout per ipamd node. It is shortened so that every node can be tried within the call's deadline.
 const ATTEMPT_MAX: Duration = Duration::from_millis(2_500);
-/// How long a connection may take. A dead machine answers nothing.
+/// The connect timeout. A node whose host is down sends no reset.
 const CONNECT_MAX: Duration = Duration::from_millis(500);
-/// Most releases in one request.
+/// The maximum number of releases in one request.
 const RELEASES_MAX: usize = 1_000;
 
-/// See the module.
+/// This host, in one network.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) network: String,
     pub(crate) state: NetworkState,
     pub(crate) server: ServerConfig,
     pub(crate) tenant: Name,
-    /// The machine's name in the cluster: the first part of its owners.
+    /// The host's name (`nodeName`), which is the first segment of its claims' owners.
     pub(crate) node: String,
-    /// The machine's id.
+    /// The host's random ID.
     pub(crate) host_id: String,
     pub(crate) client: Client,
-    /// The endpoint that is asked first.
+    /// The endpoint that is tried first.
     first: String,
 }
 
 impl Host {
-    /// Nothing is sent yet. Each call of the client ends after `deadline`.
+    /// Sends no request. Each later client call times out after `deadline`.
     pub(crate) fn new(
         state_dir: &Path,
         network: &str,
@@ -71,18 +72,18 @@ impl Host {
         })
     }
 
-    /// Remembers which endpoint answers, so that the next call does not begin with a dead one.
+    /// Saves the endpoint that responded, so that the next call does not start with one that is down.
     pub(crate) fn endpoint_save(&self) {
         let answering = self.client.endpoint_answering();
         if answering.trim_end_matches('/') != self.first.trim_end_matches('/') {
             let stated = self.server.endpoints.iter();
             let mut stated = stated.filter(|one| one.trim_end_matches('/') == answering);
-            // Without it the next call is slower, no more.
+            // A failure only makes the next call slower.
             drop(stated.next().map(|one| self.state.endpoint_save(one)));
         }
     }
 
-    /// Gives holdings back; for each what stood in the way. One that has ended already counts as given back.
+    /// Releases claims, and returns the error for each, if any. A claim that is already released is not an error.
     pub(crate) async fn release(
         &self,
         claims: &[&ClaimRecord],
@@ -116,7 +117,7 @@ impl Host {
         }
     }
 
-    /// All claims that a filter leaves, page after page.
+    /// All claims that match a filter.
     pub(crate) async fn claims(&self, filter: Filter) -> Result<Vec<Claim>, client::Error> {
         let client = self.client.with_consistency(Consistency::Linearizable);
         all_pages(filter, async |filter| {
@@ -125,7 +126,7 @@ impl Host {
         .await
     }
 
-    /// What is held under this machine's name in this network, be it by another machine of that name.
+    /// The claims under this host's name in this network, including those of other hosts with the same name.
     pub(crate) async fn claims_under_name(&self) -> Result<Vec<Claim>, client::Error> {
         let prefix = format!("{}/{}", self.node, self.network);
         let mut claims = self.claims(Filter::new().by("ownerPrefix", prefix)).await?;
@@ -137,14 +138,15 @@ impl Host {
         Ok(claims)
     }
 
-    /// What attachments of this very machine hold in this network.
+    /// This host's claims in this network, with their attachments.
     pub(crate) async fn own(&self) -> Result<Vec<(Attachment, Claim)>, client::Error> {
         let claims = self.claims_under_name().await?.into_iter();
         let own = claims.filter_map(|claim| self.is_own(&claim).map(|own| (own, claim)));
         Ok(own.collect())
     }
 
-    /// The attachment of a claim, if it is this machine's: by its label, or, of an imported one, by what is known here.
+    /// The claim's attachment, if the claim belongs to this host. An imported claim has no host ID label, and belongs
+    /// to the host that has a record of it.
     pub(crate) fn is_own(&self, claim: &Claim) -> Option<Attachment> {
         let label = |key: &str| claim.labels.0.get(key);
         let attachment = attachment_of(claim)?;
@@ -155,12 +157,12 @@ impl Host {
         is_own.then_some(attachment)
     }
 
-    /// What an attachment holds by ipamd's word.
+    /// The claims that ipamd has for an attachment.
     pub(crate) async fn claims_of(&self, record: &Record) -> Result<Vec<Claim>, client::Error> {
         let mut claims = self
             .claims(Filter::new().by("owner", record.owner.as_str()))
             .await?;
-        // A pod that keeps its address may have another container by now.
+        // The owner of a sticky pod may have a claim for a newer container.
         claims.retain(|claim| attachment_of(claim) == Some(record.attachment()));
         Ok(claims)
     }
@@ -187,7 +189,7 @@ impl Host {
             Err(error) if is_tenant_missing(&error) => Vec::new(),
             claims => claims?,
         };
-        // Without a record the state directory may be new, and the machine's id with it.
+        // Without a record, the state directory may be new, and so may the host ID.
         if !record.claims.is_empty() {
             claims.retain(|claim| {
                 let id = claim.labels.0.get(HOST_ID);
@@ -221,7 +223,7 @@ pub(crate) fn is_tenant_missing(error: &client::Error) -> bool {
     error.code() == Some(api::problem::Code::TenantNotFound.entry().name)
 }
 
-/// A client whose calls end after `deadline`.
+/// A client whose calls time out after `deadline`.
 pub(crate) fn connect(
     endpoints: &[String],
     token: Option<String>,
@@ -245,7 +247,7 @@ pub(crate) fn connect(
         .map_err(|error| Failure::config(format!("ipam.endpoints, tokenFile or caFile: {error}")))
 }
 
-/// A claim as files remember it.
+/// Converts a claim to the format of the state directory.
 pub(crate) fn held(claim: &Claim) -> ClaimRecord {
     let status = &claim.status;
     let block = || status.allocated_cidr.0.to_string();
@@ -275,7 +277,7 @@ fn refusal(result: &views::BatchResult) -> Option<Failure> {
     }
 }
 
-/// The machine's name: as configured, else as its token says, else as the installer wrote it, else its host name.
+/// The host's name, from the first of: the configuration, the token, the installer's file, the hostname.
 fn node(server: &ServerConfig, token: Option<&str>, state_dir: &Path) -> Result<String, Failure> {
     let read = |path: &Path| {
         let text = fs::read_to_string(path).ok()?;
@@ -290,10 +292,10 @@ fn node(server: &ServerConfig, token: Option<&str>, state_dir: &Path) -> Result<
     let node = node.unwrap_or_default();
     match Name::new(&node) {
         Ok(_) => Ok(node),
-        Err(error) => Err(Failure::config(format!(
-            "the node's name is {node:?}, which is {error}"
-        ))
-        .with("State ipam.nodeName")),
+        Err(error) => Err(
+            Failure::config(format!("the host's name {node:?} is {error}"))
+                .with("Set ipam.nodeName"),
+        ),
     }
 }
 

@@ -1,7 +1,7 @@
-//! Names, owners and labels of what an attachment holds.
+//! Derives the names, owners and labels of an attachment's claims.
 //!
-//! A claim's name follows from what identifies the attachment, so that a repeated ADD finds it. `ipamctl import --from
-//! host-local` makes the same names.
+//! Claim names are deterministic, so a repeated ADD finds its claims. `ipamctl import --from host-local` derives the
+//! same names.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -12,17 +12,17 @@ use sha2::{Digest, Sha256};
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 
-/// The label with the id of the machine: two machines may have one name.
+/// The label with the host's ID, which distinguishes hosts that have the same name.
 pub(crate) const HOST_ID: &str = "machine";
 pub(crate) const CONTAINER: &str = "container";
 pub(crate) const INTERFACE: &str = "interface";
 pub(crate) const NETWORK: &str = "network";
 /// The start of every claim name.
 pub(crate) const CLAIM_PREFIX: &str = "cni.";
-/// The first part of the owner of pods that keep their addresses.
+/// The first segment of a sticky pod's owner.
 pub(crate) const POD_OWNER: &str = "pod";
 
-/// Who holds something: an attachment of a machine to a network.
+/// An attachment on a host and in a network.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Holder<'a> {
     pub(crate) network: &'a str,
@@ -32,7 +32,7 @@ pub(crate) struct Holder<'a> {
 }
 
 impl Holder<'_> {
-    /// The name of its claim for the address with that number, from 0.
+    /// The claim name for the attachment's address with this zero-based index.
     pub(crate) fn claim_name(&self, index: usize) -> String {
         let Attachment {
             container,
@@ -43,7 +43,7 @@ impl Holder<'_> {
         format!("{CLAIM_PREFIX}{}", digest(&identity))
     }
 
-    /// The key of the owner. A pod that keeps its address is the same one in any container, on any node.
+    /// The owner of the claims. A sticky pod has the same owner in any container and on any host.
     pub(crate) fn owner(
         &self,
         args: &BTreeMap<&str, &str>,
@@ -64,7 +64,7 @@ impl Holder<'_> {
         Ok([POD_OWNER, namespace, name, self.network, interface].join("/"))
     }
 
-    /// What `ipamctl lookup` shows of an address.
+    /// The labels of the claims, which `ipamctl lookup` shows.
     pub(crate) fn labels(&self, args: &BTreeMap<&str, &str>) -> Labels {
         let pod = [
             ("namespace", "K8S_POD_NAMESPACE"),
@@ -94,7 +94,7 @@ impl Holder<'_> {
 pub(crate) fn digest(text: &str) -> String {
     let mut digits = String::new();
     for byte in &Sha256::digest(text.as_bytes())[..20] {
-        write!(digits, "{byte:02x}").expect("a string takes what is written");
+        write!(digits, "{byte:02x}").expect("writing to a String cannot fail");
     }
     digits
 }

@@ -1,4 +1,6 @@
-//! `ipam-cni install`: everything to its place on the machine, the configuration last: with it the runtime begins to call.
+//! `ipam-cni install`: copies the credentials, the binary and the network configuration to the host.
+//!
+//! The configuration is written last, because the runtime starts calling the plugin as soon as it appears.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +13,7 @@ use crate::failure::Failure;
 use crate::log;
 use crate::state::{node_file, write_with};
 
-/// The plugin's name for the runtime.
+/// The value of `ipam.type`, and the binary's file name.
 const TYPE: &str = "ipam-cni";
 
 pub(crate) fn run(install: &Install) -> Result<(), Failure> {
@@ -35,7 +37,7 @@ pub(crate) fn run(install: &Install) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Copies token and authority to where the plugin reads them, if they have changed.
+/// Copies the token and the CA certificates to the state directory, if they have changed.
 pub(crate) fn credentials(paths: &Paths) -> Result<(), Failure> {
     let files = [(&paths.token, "token", 0o600), (&paths.ca, "ca.crt", 0o644)];
     for (from, name, mode) in files {
@@ -50,7 +52,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     fs::read(path).map_err(|error| Failure::file(path, &error))
 }
 
-/// Writes a file as a whole, unless it is there as it should be.
+/// Writes a file atomically, unless it already has this content.
 fn write_if_changed(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure> {
     if fs::read(path).is_ok_and(|there| there == bytes) {
         return Ok(());
@@ -60,7 +62,7 @@ fn write_if_changed(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Failure>
     Ok(())
 }
 
-/// The configuration to write, and where; checked before anything is written.
+/// The path and content of the configuration to write. It is validated before any file is written.
 fn configuration(install: &Install) -> Result<Option<(std::path::PathBuf, String)>, Failure> {
     let (from, to) = match (&install.conflist, &install.into) {
         (None, None) => return Ok(None),
@@ -78,19 +80,19 @@ fn configuration(install: &Install) -> Result<Option<(std::path::PathBuf, String
         let message = format!("{} has no plugin with an `ipam` section", from.display());
         return Err(Failure::config(message));
     }
-    // Without them no pod would start any more.
+    // Without valid endpoints, every ADD would fail.
     let mut wrong = None;
     sections(&mut document, &mut |ipam| {
         let endpoints = ipam.get("endpoints").and_then(Value::as_array);
         let endpoints = endpoints.into_iter().flatten().filter_map(Value::as_str);
         let mut endpoints = endpoints.peekable();
         if endpoints.peek().is_none() {
-            wrong = Some("it says nowhere where ipamd is: add --endpoint URL".to_owned());
+            wrong = Some("no ipamd endpoint is configured: add --endpoint URL".to_owned());
         }
         let is_url = |text: &&str| text.starts_with("http://") || text.starts_with("https://");
         if let Some(other) = endpoints.find(|endpoint| !is_url(endpoint)) {
             wrong = Some(format!(
-                "the endpoint {other} is no URL such as http://{other}"
+                "the endpoint {other} is not a URL such as http://{other}"
             ));
         }
     });
@@ -107,7 +109,7 @@ fn configuration(install: &Install) -> Result<Option<(std::path::PathBuf, String
     Ok(Some((to, text + "\n")))
 }
 
-/// Does something with the `ipam` section of each plugin; how many there are.
+/// Applies `change` to the `ipam` section of each plugin, and returns the number of sections.
 fn sections(document: &mut Value, change: &mut impl FnMut(&mut Map<String, Value>)) -> usize {
     let mut count = 0;
     if let Some(ipam) = document.get_mut("ipam").and_then(Value::as_object_mut) {

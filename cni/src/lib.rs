@@ -1,11 +1,12 @@
-//! `ipam-cni`, the CNI plugin that gives pods their addresses (`ipam.type` in a network configuration).
+//! `ipam-cni`, the CNI IPAM plugin that allocates pod addresses from ipamd.
 //!
-//! A runtime starts it for each call, with variables and a configuration on stdin, and reads its answer from stdout. Without
-//! `CNI_COMMAND` it is a program for people and for a `DaemonSet`: `agent`, `install` and `migrate`.
+//! The container runtime runs it once per call, passes environment variables and a network configuration on stdin, and
+//! reads the result from stdout. Without `CNI_COMMAND` it is a command-line tool with the subcommands `agent`,
+//! `install` and `migrate`.
 //!
-//! 1. It has one thread and does nothing that the call does not need: a pod waits for it.
-//! 2. What it keeps on the machine helps, and decides nothing: ipamd knows who holds what.
-//! 3. It frees by generation only, so that a late or repeated release never frees something newer.
+//! 1. It is single-threaded and does only what the call needs, because a pod is waiting.
+//! 2. ipamd is the source of truth for allocations. The files on the host are a cache, except after a restore.
+//! 3. Every release names the claim's generation, so a late or repeated release never frees a newer allocation.
 
 mod agent;
 mod allocate;
@@ -34,19 +35,19 @@ use std::process::ExitCode;
 
 use tokio::runtime::{Builder, Runtime};
 
-/// Runs the program: a call of the runtime if `CNI_COMMAND` is set, else what the arguments say.
+/// Handles a CNI call if `CNI_COMMAND` is set, and the command-line arguments otherwise.
 pub fn run() -> ExitCode {
     let is_call = std::env::var_os("CNI_COMMAND").is_some_and(|command| !command.is_empty());
     if is_call { protocol::run() } else { cli::run() }
 }
 
-/// All runs on the thread that asks.
+/// A single-threaded async runtime.
 fn runtime() -> std::io::Result<Runtime> {
     Builder::new_current_thread().enable_all().build()
 }
 
-/// A line for the log: runtimes keep what a plugin says on stderr.
+/// Writes a line to stderr, which container runtimes log.
 fn log(line: &str) {
-    // Nobody reads it: then nobody misses it.
+    // A closed stderr must not fail the call.
     drop(writeln!(std::io::stderr().lock(), "ipam-cni: {line}"));
 }

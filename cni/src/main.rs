@@ -1,4 +1,4 @@
-//! `ipam-cni`, which the library implements.
+//! The entry point of the `ipam-cni` binary.
 
 fn main() -> std::process::ExitCode {
     cni::run()

@@ -1,7 +1,7 @@
-//! `ipam-cni migrate`: applies `network_name` and `node_slice_size` to a network whose pools are older than those keys.
+//! `ipam-cni migrate`: applies `network_name` and `node_slice_size` to a network that already has pools.
 //!
-//! 1. Pods keep their addresses. Each claim moves to the shared space in one write.
-//! 2. It can be repeated, after an interruption or after conflicts were resolved.
+//! 1. Pods keep their addresses. Each claim moves to the shared space in one atomic write.
+//! 2. It is safe to run again, after an interruption or after conflicts were resolved.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -97,7 +97,7 @@ async fn migrate(pools: &RangePools<'_>, addresses: &Addresses) -> Result<(), Fa
         .with("New pods use the shared space now. Delete the pods listed above, then run this command again"))
 }
 
-/// Does what the first ADD would do, since the hosts' tokens may not be allowed to.
+/// Protects the network's gateways now, since the hosts' tokens may not be allowed to.
 async fn gateways_protect(space: &SharedSpace<'_>, addresses: &Addresses) -> Result<(), Failure> {
     let mut roots = pools_of(space.pools, space.name).await?;
     roots.retain(|pool| pool.parent.is_none());
@@ -427,7 +427,10 @@ async fn slices_enable(
     exclude.extend(unused.map(|unused| unused.0.to_string().as_str().into()));
     let sliced = json!({ "exclude": exclude, "labels": { SLICES_LABEL: "true" } });
     edit(pools, pool, &sliced).await?;
-    log(&format!("hosts take slices of the pool {} now", pool.name));
+    log(&format!(
+        "enabled per-host slices in the pool {}",
+        pool.name
+    ));
     Ok(())
 }
 

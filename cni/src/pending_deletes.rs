@@ -1,15 +1,15 @@
-//! Attachments that ended while no node could be told.
+//! Completes DELs that were queued on the host because ipamd was unreachable.
 //!
-//! An ADD of such an attachment waits until its end is told: otherwise the old holding would be taken for a repeat's, and
-//! freed later under the new container.
+//! An ADD first completes a queued DEL of the same attachment. Otherwise it would reuse the old claim, and the queued
+//! DEL would later release the new container's address.
 
 use crate::call::Attachment;
 use crate::failure::{Code, Failure};
 use crate::host::Host;
 use crate::state::{ClaimRecord, Record};
 
-/// Tells ipamd. An error where no node answers, or where `own` is among them and could not be given back; the others wait for
-/// the next call.
+/// Releases the claims of all queued DELs. Fails if ipamd is unreachable, or if the DEL of `own` is still queued
+/// afterwards. Other DELs that fail temporarily stay queued.
 pub(crate) async fn flush(host: &Host, own: Option<&Attachment>) -> Result<(), Failure> {
     let is_own = |record: &Record| own.is_some_and(|own| record.attachment() == *own);
     let waiting = host.state.pending_deletes();
@@ -19,18 +19,18 @@ pub(crate) async fn flush(host: &Host, own: Option<&Attachment>) -> Result<(), F
     let must = waiting.iter().any(is_own);
     let lock = host.state.lock(must);
     let Some(_lock) = lock.ok().flatten() else {
-        // Somebody else is at it.
+        // Another process is flushing the queue.
         return Ok(());
     };
     release_all(host, &host.state.pending_deletes()).await?;
     if must && host.state.pending_deletes().iter().any(is_own) {
-        let message = "this container's earlier address could not be given back yet";
+        let message = "the previous address of this container has not been released yet";
         return Err(Failure::new(Code::TryAgain, message));
     }
     Ok(())
 }
 
-/// Tells of all, those with known generations in one request.
+/// Releases the claims with known generations in one request, then looks up the rest.
 async fn release_all(host: &Host, waiting: &[Record]) -> Result<(), Failure> {
     let claims: Vec<&ClaimRecord> = waiting.iter().flat_map(|record| &record.claims).collect();
     let mut results = host.release(&claims).await?.into_iter();
@@ -47,7 +47,7 @@ async fn release_all(host: &Host, waiting: &[Record]) -> Result<(), Failure> {
             refusal => {
                 host.state.delete_dequeue(&record.attachment());
                 if let Some(failure) = refusal {
-                    crate::log(&format!("an address was not given back: {failure}"));
+                    crate::log(&format!("failed to release an address: {failure}"));
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! The claims of an ADD: one for each address, and the pools that each may try.
+//! Plans the claims of an ADD: one per address, each with the list of pools to try.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,7 +19,7 @@ use crate::shared_space::SharedSpace;
 /// The remedy for a network whose pools predate its configuration.
 pub(crate) const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
 
-/// Where a claim takes its address from.
+/// The source of a claim's address.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Target {
     Pool(PoolRef),
@@ -29,7 +29,7 @@ pub(crate) enum Target {
 }
 
 impl Target {
-    /// A claim from it on this host, without a name or an owner.
+    /// A claim from this target for the host `node`, without a name or an owner.
     pub(crate) fn claim(&self, node: &str) -> ClaimCreate {
         let mut claim = ClaimCreate::default();
         match self {
@@ -52,7 +52,7 @@ impl Target {
 /// One address of the attachment.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Slot {
-    /// The first is tried next.
+    /// The remaining targets, in the order in which they are tried.
     pub(crate) targets: VecDeque<Target>,
     /// Where the address must lie. The API has no such bounds for a claim from a host's blocks.
     pub(crate) within: Vec<String>,
@@ -229,7 +229,7 @@ impl<'a> Plan<'a> {
         let message = format!("failed to allocate all requested IPs: {}", left.join(", "));
         let sets: Vec<String> = sets.iter().map(|set| shown(set)).collect();
         Err(Failure::config(message).with(if sets.is_empty() {
-            "Each pool gives one address".to_owned()
+            "Only one address can be requested per pool, and it must be in that pool".to_owned()
         } else {
             format!("The ranges are {}", sets.join(" and "))
         }))

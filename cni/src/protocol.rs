@@ -1,4 +1,4 @@
-//! One call of a runtime: variables and stdin in, a document on stdout and an exit code out.
+//! The CNI execution protocol: reads the environment and stdin, and writes a result or error to stdout.
 
 use std::io::{IsTerminal, Read, Write};
 use std::process::ExitCode;
@@ -31,7 +31,7 @@ pub(crate) fn run() -> ExitCode {
 fn answer(input: &mut Vec<u8>) -> Result<String, Failure> {
     let call = Call::read(|name| std::env::var(name).ok())?;
     let mut stdin = std::io::stdin().lock();
-    // Somebody who tries VERSION by hand has no configuration for it.
+    // A user who runs VERSION in a terminal pipes in no configuration.
     if call.command != Command::Version || !stdin.is_terminal() {
         stdin.read_to_end(input).map_err(|error| {
             Failure::new(Code::File, format!("error reading from stdin: {error}"))
@@ -57,7 +57,7 @@ fn answer(input: &mut Vec<u8>) -> Result<String, Failure> {
     runtime.block_on(commands::run(&call, config))
 }
 
-/// The version in which the runtime speaks, as far as it says so.
+/// The `cniVersion` of the input, or the newest version if it is missing or unsupported.
 fn requested_version(input: &[u8]) -> &'static str {
     let document = serde_json::from_slice::<Value>(input).unwrap_or_default();
     let stated = document["cniVersion"].as_str();

@@ -279,9 +279,9 @@ impl<'a> RangePools<'a> {
         match self.client.tenant_create(&tenant).await {
             Ok(_) => Ok(()),
             Err(client::Error::Refused(problem)) => Err(Failure::config(format!(
-                "ipamd has no tenant {name}, and it could not be made: {problem}"
+                "the tenant {name} does not exist and could not be created: {problem}"
             ))
-            .with(format!("Make it with `ipamctl tenant create {name}`"))),
+            .with(format!("Create it with `ipamctl tenant create {name}`"))),
             Err(error) => Err(error.into()),
         }
     }
@@ -289,10 +289,10 @@ impl<'a> RangePools<'a> {
 
 fn forbidden(pool: &PoolCreate, problem: &Problem) -> Failure {
     Failure::config(format!(
-        "the pool {} is not there, and this token may not make it: {problem}",
+        "the pool {} does not exist, and this token may not create it: {problem}",
         pool.name
     ))
-    .with("Make a token with `--make-pools`, or make a pool and name it in ipam.pools")
+    .with("Use a token with `--make-pools`, or create a pool and list it in ipam.pools")
 }
 
 /// The addresses of `blocks` that are not in `hole`.

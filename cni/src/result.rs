@@ -1,4 +1,4 @@
-//! The result of ADD, in the form of each version (specification, section "ADD Success").
+//! Serializes the result of ADD in the format of each CNI version (CNI specification, section "ADD Success").
 
 use allocator::prefix::{Address, Family};
 use api::network_config::{Dns, Route};
@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use crate::version::Version;
 
-/// One address, as it goes on the interface.
+/// An address to configure on the interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Ip {
-    /// With the subnet's length.
+    /// In CIDR notation, with the prefix length of the subnet.
     pub(crate) address: String,
     pub(crate) family: Family,
     pub(crate) gateway: Option<Address>,
 }
 
-/// What an attachment got.
+/// The result of an ADD.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct AddResult {
     pub(crate) ips: Vec<Ip>,
@@ -44,7 +44,7 @@ struct DocumentIp<'a> {
 }
 
 impl AddResult {
-    /// As that version writes it.
+    /// Serializes the result for a CNI version.
     pub(crate) fn write(&self, version: Version) -> String {
         if version < Version::V0_3_0 {
             return self.by_family(version).to_string();
@@ -66,7 +66,7 @@ impl AddResult {
         serde_json::to_string(&document).expect("a result is JSON")
     }
 
-    /// Before 0.3.0 there was one address of each family, with the routes beside it.
+    /// The format before CNI 0.3.0: one address per family, each with its routes.
     fn by_family(&self, version: Version) -> Value {
         let mut document = json!({ "cniVersion": version.to_string(), "dns": self.dns });
         for (key, family) in [("ip4", Family::IPv4), ("ip6", Family::IPv6)] {

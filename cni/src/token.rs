@@ -1,4 +1,4 @@
-//! The token that a call shows, and the machine that it names.
+//! Reads the bearer token, and the Kubernetes node name in a service account token.
 
 use std::fs;
 use std::path::Path;
@@ -9,19 +9,19 @@ use serde_json::Value;
 
 use crate::failure::Failure;
 
-/// Reads the token. It is read by each call, since others renew it.
+/// Reads the token file. Every call reads it again, because tokens are rotated.
 pub(crate) fn read(path: &Path) -> Result<String, Failure> {
     let text = fs::read_to_string(path).map_err(|error| Failure::file(path, &error))?;
     let token = text.trim();
     if token.is_empty() {
-        let message = format!("{}, which ipam.tokenFile names, is empty", path.display());
+        let message = format!("the token file {} is empty", path.display());
         return Err(Failure::config(message));
     }
     Ok(token.to_owned())
 }
 
-/// The machine that a service account's token is bound to (Kubernetes 1.30 and later). ipamd lets the bearer claim under
-/// that name alone.
+/// The Kubernetes node that a service account token is bound to (Kubernetes 1.30 and later). ipamd accepts the token's
+/// claims only under that name.
 pub(crate) fn node_of(token: &str) -> Option<String> {
     let payload = token.split('.').nth(1)?;
     let claims = URL_SAFE_NO_PAD.decode(payload).ok()?;

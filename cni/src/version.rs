@@ -1,10 +1,10 @@
-//! Versions of the CNI specification.
+//! The supported versions of the CNI specification.
 
 use std::fmt;
 
 use crate::failure::{Code, Failure};
 
-/// A version that this plugin speaks.
+/// A supported CNI version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Version {
     V0_1_0,
@@ -16,7 +16,7 @@ pub(crate) enum Version {
     V1_1_0,
 }
 
-/// All of them, the oldest first.
+/// All supported versions, oldest first.
 pub(crate) const ALL: &[(Version, &str)] = &[
     (Version::V0_1_0, "0.1.0"),
     (Version::V0_2_0, "0.2.0"),
@@ -27,11 +27,11 @@ pub(crate) const ALL: &[(Version, &str)] = &[
     (Version::V1_1_0, "1.1.0"),
 ];
 
-/// The newest.
+/// The newest supported version.
 pub(crate) const NEWEST: &str = "1.1.0";
 
 impl Version {
-    /// That of a configuration; one that states none is of 0.1.0.
+    /// Parses `cniVersion`. An empty value means 0.1.0.
     pub(crate) fn parse(text: &str) -> Result<Self, Failure> {
         let text = if text.is_empty() { "0.1.0" } else { text };
         let known = ALL.iter().find(|(_, name)| *name == text);
@@ -45,7 +45,7 @@ impl Version {
     }
 }
 
-/// The names of all.
+/// The names of all supported versions.
 pub(crate) fn names() -> Vec<&'static str> {
     ALL.iter().map(|(_, name)| *name).collect()
 }

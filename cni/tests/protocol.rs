@@ -1,4 +1,4 @@
-//! The protocol, as a runtime sees it, where no node is asked: variables and stdin in, a document and an exit code out.
+//! Tests of the CNI protocol that need no ipamd: invalid environments and configurations, and VERSION.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::Write;
@@ -22,7 +22,7 @@ fn call(variables: &[(&str, &str)], input: &str) -> Outcome {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // A call that is refused for its variables does not read its input.
+    // The plugin does not read stdin if the environment is invalid.
     drop(child.stdin.take().unwrap().write_all(input.as_bytes()));
     let output = child.wait_with_output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -33,7 +33,7 @@ fn call(variables: &[(&str, &str)], input: &str) -> Outcome {
     }
 }
 
-/// The variables of a good ADD with some of them changed; an empty one is left out.
+/// The environment of a valid ADD, with changes. An empty value removes the variable.
 fn variables<'a>(changes: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     let mut all = vec![
         ("CNI_COMMAND", "ADD"),
@@ -69,7 +69,7 @@ fn refused(variables: &[(&str, &str)], input: &str) -> String {
 fn config(ipam: &Value) -> String {
     let mut ipam = ipam.clone();
     ipam["type"] = json!("ipam-cni");
-    // Nothing listens there, and nothing may be asked.
+    // No test may get as far as connecting.
     ipam["endpoints"] = json!(["http://127.0.0.1:1"]);
     ipam["stateDir"] = json!("/proc/none");
     json!({ "cniVersion": "1.0.0", "name": "podnet", "ipam": ipam }).to_string()
@@ -101,7 +101,7 @@ fn invalid_environment_variables_are_rejected() {
         ),
         (
             &[("CNI_COMMAND", "NOTHING")],
-            "4 unknown CNI_COMMAND: NOTHING | ADD, DEL, CHECK, GC, STATUS and VERSION are known",
+            "4 unknown CNI_COMMAND: NOTHING | Supported commands: ADD, DEL, CHECK, GC, STATUS and VERSION",
         ),
         (
             &[("CNI_CONTAINERID", "-c")],
@@ -121,7 +121,7 @@ fn invalid_environment_variables_are_rejected() {
         ),
         (
             &[("CNI_ARGS", "IP=10.0.0.5;FOO=1")],
-            "4 CNI_ARGS has unknown keys: FOO | IgnoreUnknown=true passes over them",
+            "4 CNI_ARGS has unknown keys: FOO | Set IgnoreUnknown=true to ignore them",
         ),
         (&[("CNI_ARGS", "IP")], "4 CNI_ARGS: \"IP\" is not KEY=VALUE"),
     ] {
@@ -153,22 +153,22 @@ fn an_invalid_configuration_is_rejected_with_its_cause() {
         (
             "CHECK",
             r#"{"name":"a","cniVersion":"0.3.1"}"#,
-            "1 config version does not allow CHECK | config is 0.3.1, CHECK came with 0.4.0".to_owned(),
+            "1 config version does not allow CHECK | config is 0.3.1, CHECK requires 0.4.0".to_owned(),
         ),
         (
             "GC",
             r#"{"name":"a","cniVersion":"1.0.0"}"#,
-            "1 config version does not allow GC | config is 1.0.0, GC came with 1.1.0".to_owned(),
+            "1 config version does not allow GC | config is 1.0.0, GC requires 1.1.0".to_owned(),
         ),
         (
             "STATUS",
             r#"{"name":"a","cniVersion":"1.0.0"}"#,
-            "1 config version does not allow STATUS | config is 1.0.0, STATUS came with 1.1.0".to_owned(),
+            "1 config version does not allow STATUS | config is 1.0.0, STATUS requires 1.1.0".to_owned(),
         ),
         (
             "GC",
             r#"{"name":"a","cniVersion":"1.1.0","ipam":{"endpoints":["http://127.0.0.1:1"]}}"#,
-            "7 cni.dev/valid-attachments is missing: nothing is freed without it".to_owned(),
+            "7 cni.dev/valid-attachments is missing: GC requires it".to_owned(),
         ),
     ] {
         let variables = variables(&[("CNI_COMMAND", command)]);
@@ -199,7 +199,7 @@ fn invalid_address_settings_are_rejected_with_their_cause() {
         ),
         (
             json!({ "pools": "a", "subnet": "10.0.0.0/24" }),
-            "7 ipam states pools and ranges",
+            "7 ipam sets pools and ranges",
         ),
         (
             json!({ "subnet": "10.0.0.1/24" }),
@@ -280,7 +280,7 @@ fn del_succeeds_for_a_container_without_an_address() {
             outcome.stdout
         );
         assert!(
-            outcome.stderr.contains("nobody was asked"),
+            outcome.stderr.contains("skipping the release"),
             "{}",
             outcome.stderr
         );

@@ -1,4 +1,4 @@
-//! What is sent to ipamd, noted by a node that answers the same to everything.
+//! Tests of the HTTP requests that the plugin sends, against a mock ipamd node.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;
@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 
 use serde_json::{Value, json};
 
-/// Answers one request with this body; the request's first line and body.
+/// Starts a mock that answers one request with this body. Its thread returns the request line and body.
 fn node(answer: &Value) -> (String, JoinHandle<(String, Value)>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

@@ -1,4 +1,4 @@
-//! `ipam-cni agent` frees what is left behind, and nothing else.
+//! Tests of `ipam-cni agent`, which must free orphaned addresses and no others, and of `ipam-cni install`.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{Container, Host, call, held, holders, ipam, migrate, one_node};
 
-/// A machine whose runtime keeps its namespaces in a folder.
+/// A host whose simulated runtime keeps its network namespaces in a directory.
 struct AgentHost {
     host: Host,
     config: Value,
@@ -37,7 +37,7 @@ impl AgentHost {
         }
     }
 
-    /// A pod begins: a link to a namespace that lives stands for its own.
+    /// Adds a pod. A symlink to this process's network namespace stands in for the pod's.
     fn add(&self, id: &str) -> Result<()> {
         let container = self.container(id);
         if !container.namespace.exists() {
@@ -47,7 +47,7 @@ impl AgentHost {
         Ok(())
     }
 
-    /// A pod is gone, and nobody said so.
+    /// Removes a pod without a DEL.
     fn lose(&self, id: &str) -> Result<()> {
         Ok(fs::remove_file(self.container(id).namespace)?)
     }
@@ -64,7 +64,7 @@ impl AgentHost {
         Process::start(&mut agent, &self.log())
     }
 
-    /// Where somebody else renews the token.
+    /// The token file that the kubelet would rotate.
     fn token(&self) -> std::path::PathBuf {
         self.host.folder.path().join("renewed")
     }
@@ -73,7 +73,7 @@ impl AgentHost {
         self.host.folder.path().join("agent.log")
     }
 
-    /// Says that the machine has started anew since these pods began.
+    /// Simulates a reboot by changing the boot ID in all records.
     fn restart(&self) -> Result<()> {
         let held = self.host.state_dir().join("networks/podnet/held");
         for entry in fs::read_dir(held)? {
@@ -90,7 +90,7 @@ impl AgentHost {
 async fn the_agent_frees_what_is_left_behind_and_nothing_in_use() -> Result<()> {
     let cluster = TestCluster::three().await?;
     let mut connection = cluster.connection(1);
-    // Two clusters of one tenant have a machine of that name each.
+    // Two Kubernetes clusters share a tenant, and each has a host with this name.
     let (one, other) = (
         AgentHost::new(&cluster, "worker-1")?,
         AgentHost::new(&cluster, "worker-1")?,
@@ -129,7 +129,7 @@ async fn the_agent_frees_what_is_left_behind_and_nothing_in_use() -> Result<()> 
     )
     .await?;
 
-    // This one sees no namespace at all, so it believes none to be gone.
+    // This agent sees no namespace at all, so it must free nothing.
     let mut blind = other.agent("0s")?;
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     ensure!(blind.is_running(), "{}", blind.printed());
@@ -146,7 +146,7 @@ async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Resu
     for container in ["a", "b", "c"] {
         machine.add(container)?;
     }
-    // One ends while ipamd is away; then the power is gone, and with it all namespaces.
+    // One pod is deleted while ipamd is down. Then a power loss removes all namespaces.
     cluster.kill_all()?;
     call(
         &binary::ipam_cni()?,
@@ -161,7 +161,7 @@ async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Resu
     for container in ["a", "b", "c"] {
         machine.lose(container)?;
     }
-    // A runtime may start a container again under its id: it gets a holding of its own.
+    // A runtime may restart a container under the same ID. It gets a new claim.
     machine.add("c")?;
     let agent = machine.agent("120s")?;
     wait::until(

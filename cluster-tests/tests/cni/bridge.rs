@@ -1,4 +1,4 @@
-//! The real `bridge` and `ptp` plugins with `ipam-cni`, in network namespaces of the test's own.
+//! End-to-end tests of the real `bridge` and `ptp` plugins with `ipam-cni`, in private network namespaces.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use crate::harness::{Container, Host, Outcome, PLUGINS, addresses, call, holders, ipam};
 use crate::netns::Namespace;
 
-/// Runs a test with its nodes and plugins in a machine's namespace.
+/// Runs a test, its ipamd nodes and its plugins in a new network namespace.
 pub(crate) fn in_host_namespace(test: impl AsyncFnOnce(TestCluster) -> Result<()>) -> Result<()> {
     let machine = Namespace::new()?;
-    // This thread is the test's own, and all that it starts follows it.
+    // Only this test uses the thread, and its child processes inherit the namespace.
     machine.enter()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -53,7 +53,7 @@ impl Pod {
         )
     }
 
-    /// Another pod reaches this one at an address.
+    /// Checks that another pod can connect to this one at an address.
     fn is_reached_by(&self, other: &Self, address: &str) -> Result<()> {
         let listener = self
             .namespace
@@ -121,7 +121,7 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
         b.call("DEL", &config)?.success()?;
         ensure!(holders(&mut connection).await? == ["a", "c"]);
 
-        // `bridge` of that version does not speak of GC: the runtime's word goes to the plugin itself.
+        // This version of `bridge` does not support GC, so the test calls `ipam-cni` directly.
         let mut collect = host.config("podnet", &ranges);
         collect["cni.dev/valid-attachments"] = json!([{ "containerID": "a", "ifname": "eth0" }]);
         ipam("GC", "", &collect)?.success()?;

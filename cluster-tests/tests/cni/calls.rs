@@ -1,4 +1,4 @@
-//! What a runtime relies on: repeats, all or none, nodes that are away, and clear refusals.
+//! Tests of the CNI commands: idempotence, atomicity, ipamd outages, tokens and error messages.
 
 use std::fs;
 use std::time::Duration;
@@ -37,7 +37,7 @@ async fn add_is_atomic_and_idempotent() -> Result<()> {
     });
     ensure!(first == expected, "{first:#}");
     ensure!(ipam("ADD", "a", &both)?.success()? == first);
-    // What the machine has noted may be lost.
+    // The host's records may be lost.
     fs::remove_dir_all(host.state_dir().join("networks"))?;
     ensure!(ipam("ADD", "a", &both)?.success()? == first);
     let changed = host.config(
@@ -47,13 +47,13 @@ async fn add_is_atomic_and_idempotent() -> Result<()> {
     let (code, message) = ipam("ADD", "a", &changed)?.refused()?;
     ensure!(code == 4 && message.contains("K8S_POD_NAME"), "{message}");
 
-    // One address of IPv6 is left: the second of these gets none of IPv4 either.
+    // One IPv6 address is left, so the second pod must not get an IPv4 address either.
     ipam("ADD", "b", &both)?.success()?;
     let (code, message) = ipam("ADD", "c", &both)?.refused()?;
     ensure!(
         code == 11
             && message.contains("pods-6")
-            && message.contains("pods-6 has 4 addresses: 2 held"),
+            && message.contains("pods-6 has 4 addresses: 2 allocated"),
         "{message}"
     );
     ensure!(holders(&mut connection).await? == ["a", "a", "b", "b"]);
@@ -61,7 +61,7 @@ async fn add_is_atomic_and_idempotent() -> Result<()> {
     let blocks = host.config("podnet", &json!({ "pools": ["pods-4", "blocks"] }));
     let (code, message) = ipam("ADD", "d", &blocks)?.refused()?;
     ensure!(
-        code == 7 && message.contains("the pool blocks hands out blocks (10.2.0.0/24)"),
+        code == 7 && message.contains("the pool blocks allocates blocks (10.2.0.0/24)"),
         "{message}"
     );
     ensure!(holders(&mut connection).await? == ["a", "a", "b", "b"]);
@@ -98,7 +98,7 @@ async fn a_sticky_pod_keeps_its_address_on_any_host() -> Result<()> {
         let program = binary::ipam_cni()?;
         let answer = call(&program, "ADD", &container, &config)?.success()?;
         given.extend(addresses(&answer));
-        // Even if nothing is remembered of it.
+        // DEL must work without a record.
         fs::remove_dir_all(hosts[host].state_dir().join("networks"))?;
         call(&program, "DEL", &container, &config)?.success()?;
     }
@@ -206,7 +206,7 @@ async fn a_del_during_an_outage_is_completed_later() -> Result<()> {
     ipam("DEL", "unknown", &config)?.success()?;
     let status = Instant::now();
     let (code, message) = ipam("STATUS", "", &config)?.refused()?;
-    // Sooner than any other command gives up, with room for a process to start on a busy machine.
+    // STATUS has the shortest timeout. The bound allows for process startup on a busy host.
     ensure!(
         code == 50 && status.elapsed() < Duration::from_secs(1),
         "{message} {:?}",
@@ -221,7 +221,7 @@ async fn a_del_during_an_outage_is_completed_later() -> Result<()> {
     ipam("STATUS", "", &config)?.success()?;
     let mut connection = cluster.connection(1);
     ensure!(holders(&mut connection).await? == ["a", "b"]);
-    // The same container again: what it had is given back first, so that nothing late frees what it gets now.
+    // An ADD of the same container completes its queued DEL first, so that the DEL cannot free the new address.
     let again = ipam("ADD", "a", &config)?.success()?;
     ensure!(addresses(&again) == ["10.1.0.4"], "{again}");
     ipam("DEL", "b", &config)?.success()?;
@@ -291,7 +291,7 @@ async fn a_node_token_works_only_for_its_host() -> Result<()> {
     let (code, message) = ipam("ADD", "b", &other)?.refused()?;
     ensure!(code == 100 && message.contains("role"), "{message}");
     let mut collect = own.clone();
-    // So a runtime in Go writes a list that it has never filled.
+    // Go serializes a nil slice as `null`.
     collect["cni.dev/valid-attachments"] = Value::Null;
     ipam("GC", "", &collect)?.success()?;
     let path = "/v1/tenants/default/claims";

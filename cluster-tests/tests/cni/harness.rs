@@ -1,4 +1,4 @@
-//! Calls of plugins, and what ipamd says of them.
+//! Test helpers that call CNI plugins and read the resulting claims from ipamd.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Where Debian's package containernetworking-plugins has them.
+/// The plugin directory of Debian's package containernetworking-plugins.
 pub(crate) const PLUGINS: &str = "/usr/lib/cni";
 
-/// A machine's side: its files, and how its plugins reach ipamd.
+/// A simulated host: its files, its name and the ipamd endpoints.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) folder: TempDir,
@@ -38,13 +38,13 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// What it answered.
+    /// The result of a call that must have succeeded.
     pub(crate) fn success(self) -> Result<Value> {
         ensure!(self.ok, "refused: {} {}", self.document, self.stderr);
         Ok(self.document)
     }
 
-    /// Code, message and details of its refusal.
+    /// The code, message and details of a call that must have failed.
     pub(crate) fn refused(self) -> Result<(u64, String)> {
         ensure!(!self.ok, "answered: {}", self.document);
         let text = |key: &str| self.document[key].as_str().unwrap_or_default().to_owned();
@@ -167,7 +167,7 @@ pub(crate) async fn held(
     Ok(held)
 }
 
-/// The same, of one container each.
+/// The container of each claim in the tenant `default`, in order.
 pub(crate) async fn holders(connection: &mut Connection) -> Result<Vec<String>> {
     let held = held(connection, "default").await?;
     Ok(held.into_iter().map(|(container, _)| container).collect())

@@ -1,6 +1,7 @@
-//! host-local's own cases, given to it and to `ipam-cni`: the same configuration, the same calls, the same answers.
+//! Differential tests: host-local and `ipam-cni` get the same configurations and calls, and must return the same
+//! results.
 //!
-//! What differs is stated with the case.
+//! Each intended difference is documented in its case.
 
 use std::path::Path;
 
@@ -16,9 +17,9 @@ struct Case {
     name: &'static str,
     ipam: fn() -> Value,
     calls: &'static str,
-    /// What the two answer, the addresses by their last part; `!` is a refusal.
+    /// The expected results: the last part of each address, or `!` for an error.
     host_local: &'static str,
-    /// Where ipam-cni answers otherwise, and why.
+    /// The results of ipam-cni and the reason, if they differ.
     differs: Option<(&'static str, &'static str)>,
 }
 
@@ -167,7 +168,7 @@ const CASES: &[Case] = &[
     ),
 ];
 
-/// What a plugin answers to the calls of a case, without what both leave out.
+/// A plugin's results for the calls of a case, normalized for comparison.
 fn answers(
     case: &Case,
     mut ask: impl FnMut(&str, &Container) -> Result<Value>,

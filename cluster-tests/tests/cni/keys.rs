@@ -1,4 +1,4 @@
-//! Every key of a configuration has its effect, also beside a 0.2.0 plugin.
+//! Tests that each host-local and whereabouts key takes effect, including alongside a 0.2.0 plugin.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Many pods at once.
+//! Concurrency tests: many simultaneous ADDs, and pod churn while ipamd nodes are killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -15,16 +15,16 @@ use tokio::time::Instant;
 
 use crate::harness::{Host, addresses, held, ipam};
 
-/// Set to the number of pods that come and go while nodes die.
+/// Environment variable: the number of pods in the churn test.
 const PODS: &str = "IPAM_CNI_PODS";
-/// Set to repeat a run's random choices.
+/// Environment variable: the random seed.
 const SEED: &str = "IPAM_CNI_SEED";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hundred_pods_at_once_get_a_hundred_addresses() -> Result<()> {
     let cluster = TestCluster::three().await?;
     let host = Host::new(&cluster, "worker-1")?;
-    // The first ones make the pool, all at the same time.
+    // The first ADDs race to create the pool.
     let config = host.config("podnet", &json!({ "subnet": "10.1.0.0/24" }));
     let began = Instant::now();
     let mut pods = JoinSet::new();
@@ -77,7 +77,7 @@ async fn pods_come_and_go_on_three_hosts_while_nodes_die() -> Result<()> {
             done??;
         }
     }
-    // What ended while no node answered is told by the next call of its host.
+    // Any call flushes the host's queued DELs.
     for host in &hosts {
         ipam("DEL", "none", &host.config("podnet", &ranges))?.success()?;
     }
@@ -125,7 +125,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Asks until there is an address, as a kubelet does.
+    /// Retries ADD until it succeeds, as the kubelet does.
     fn add(&self, container: &str) -> Result<String> {
         loop {
             let outcome = ipam("ADD", container, &self.config)?;

@@ -1,4 +1,4 @@
-//! `ipam-cni` as a container runtime calls it, against real nodes.
+//! Integration tests that call `ipam-cni` as a container runtime does, against real ipamd nodes.
 
 mod agent;
 mod bridge;

@@ -1,7 +1,7 @@
-//! Machines and containers as network namespaces.
+//! Network namespaces that simulate hosts and containers.
 //!
-//! Each is held by a process of ours that waits for the end of its input, so that it ends with this program, however that
-//! ends. Nothing is mounted.
+//! A child process keeps each namespace alive until its stdin closes, so the namespace disappears however the test
+//! exits. Nothing is mounted.
 
 use std::fs::File;
 use std::io::Read;
@@ -32,19 +32,19 @@ impl Namespace {
         Ok(Self { holder })
     }
 
-    /// Where the runtime would say that it is.
+    /// The value for `CNI_NETNS`.
     pub(crate) fn path(&self) -> PathBuf {
         format!("/proc/{}/ns/net", self.holder.id()).into()
     }
 
-    /// This thread, and what it starts from now on, is in the namespace.
+    /// Moves this thread into the namespace. Processes that it starts inherit it.
     pub(crate) fn enter(&self) -> Result<()> {
         let file = File::open(self.path())?;
         move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
         Ok(())
     }
 
-    /// Does something inside, on a thread of its own.
+    /// Runs `work` in the namespace, on a new thread.
     pub(crate) fn inside<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| {
@@ -55,7 +55,7 @@ impl Namespace {
         })
     }
 
-    /// What a command prints inside.
+    /// Runs a command in the namespace, and returns its stdout.
     pub(crate) fn run(&self, program: &str, arguments: &[&str]) -> Result<String> {
         self.inside(|| {
             let output = Command::new(program).args(arguments).output()?;

@@ -1,4 +1,5 @@
-//! After a restore the agent recovers the addresses of running pods. A ledger outside ipamd knows who uses which.
+//! Tests that the agent recovers the addresses of running pods after a restore. The tests keep their own ledger of
+//! addresses in use.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Networks that share an address space protect each other's gateways and warn of pending migrations.
+//! Tests that networks with the same `network_name` protect each other's gateways and warn of pending migrations.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,4 +1,4 @@
-//! What the runtime remembers of its pods' networks: the files of libcni, one for each attachment.
+//! Reads the container runtime's CNI result cache, in which libcni keeps one file per attachment.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -68,7 +68,7 @@ struct Document {
     container_id: String,
     if_name: String,
     network_name: String,
-    /// Only newer runtimes write it.
+    /// Older runtimes omit it.
     #[serde(default)]
     netns: String,
     #[serde(default)]
@@ -87,7 +87,7 @@ struct Interface {
     sandbox: String,
 }
 
-/// Reads all that can be read.
+/// Reads all entries, and skips those that cannot be parsed.
 pub(super) fn read(dir: &Path) -> Vec<Cached> {
     let listed = fs::read_dir(dir).into_iter().flatten().flatten();
     listed

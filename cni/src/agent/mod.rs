@@ -1,12 +1,12 @@
-//! `ipam-cni agent`: gives back what pods left behind, and recovers their addresses after a restore ([`recovery`]).
+//! `ipam-cni agent`: a per-host loop that frees orphaned addresses, and recovers those of running pods after a restore
+//! ([`recovery`]).
 //!
-//! A machine that loses power calls no DEL, and neither does a runtime that has forgotten a pod. The agent compares what this
-//! machine holds with what lives on it.
+//! An address is orphaned if its pod ended without a DEL, for example in a power loss. The agent compares the host's
+//! claims with its network namespaces.
 //!
-//! 1. It frees nothing that is in use: an attachment is gone only if its network namespace certainly is ([`namespaces`]).
-//! 2. It frees by generation, and only what this machine's id is on.
-//! 3. What is gone is looked at twice, with the grace in between. Only what is from before the machine's last start goes at
-//!    once.
+//! 1. It frees an address only if the attachment's network namespace is certainly gone ([`namespaces`]).
+//! 2. It frees by generation, and only claims that belong to this host's ID.
+//! 3. An orphan must be seen twice, a grace period apart. Only claims from an earlier boot are freed immediately.
 
 mod cache;
 mod namespaces;
@@ -30,10 +30,10 @@ use crate::{install, log, pending_deletes, runtime};
 use self::cache::Cached;
 use self::namespaces::{Namespaces, Presence};
 
-/// How long one request may take.
+/// The timeout per request.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Since when an attachment's holding is seen to be left behind: by network, claim and generation.
+/// When each claim was first seen orphaned, by network, claim name and generation.
 type OrphanedSince = BTreeMap<(String, String, u64), Instant>;
 
 pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &Agent) -> Result<(), Failure> {
     })
 }
 
-/// Looks once at all networks. What fails is said, and tried again the next time.
+/// One pass over all networks. Failures are logged, and retried in the next pass.
 async fn round(
     arguments: &Agent,
     orphaned_since: &mut OrphanedSince,
@@ -103,7 +103,7 @@ async fn round(
     }
 }
 
-/// What lives on the machine.
+/// The evidence of which pods are running on this host.
 #[derive(Debug)]
 struct LocalPods {
     boot: String,
@@ -111,14 +111,14 @@ struct LocalPods {
     cached: Vec<Cached>,
 }
 
-/// What became of an attachment.
+/// Whether an attachment is still in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Liveness {
-    /// It lives, or nobody can tell.
+    /// It is running, or its state is unknown.
     Running,
     /// Its network namespace is gone.
     Gone,
-    /// It is from before the machine's last start.
+    /// It was added before the host's last boot.
     PreviousBoot,
 }
 
@@ -140,7 +140,7 @@ impl LocalPods {
                 return Liveness::PreviousBoot;
             }
             Some(record) => self.namespaces.presence(Path::new(&record.namespace)),
-            // An ADD whose answer never came, or one whose end was noted and not told.
+            // A claim without a record: the response to its ADD was lost, or its DEL did not release it.
             None if self.namespaces.are_visible() => Presence::Gone,
             None => Presence::Unknown,
         };
@@ -152,7 +152,7 @@ impl LocalPods {
     }
 }
 
-/// Frees what is left behind in one network.
+/// Frees the orphaned addresses of one network.
 async fn sweep(
     host: &Host,
     pods: &LocalPods,
@@ -184,7 +184,7 @@ async fn sweep(
             left.push((attachment, held));
         }
     }
-    // Somebody else has freed what these held.
+    // These records have no claim any more: another client has released it.
     for record in known {
         let attachment = record.attachment();
         if pods.liveness(&host.network, &attachment, Some(&record)) != Liveness::Running {
@@ -213,7 +213,7 @@ async fn sweep(
     origin::complete_records(host, &listed).await
 }
 
-/// A claim that was imported says of no machine. If its container lives here, it is this machine's from now on.
+/// Creates a record for an imported claim, which has no host ID, if its container runs on this host.
 fn adopt(host: &Host, pods: &LocalPods, claim: &api::views::Claim) {
     if claim.labels.0.contains_key(crate::identity::HOST_ID) {
         return;
@@ -237,6 +237,6 @@ fn adopt(host: &Host, pods: &LocalPods, claim: &api::views::Claim) {
         ..Record::new(&attachment, owner.unwrap_or_default())
     };
     if let Err(error) = host.state.hold(&record) {
-        log(&format!("an imported address was not noted: {error}"));
+        log(&format!("failed to record an imported address: {error}"));
     }
 }

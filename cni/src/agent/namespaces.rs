@@ -1,9 +1,8 @@
-//! Which network namespaces are gone.
+//! Detects whether a pod's network namespace still exists.
 //!
-//! The agent may run in a container that does not see the machine's namespaces: then every one of them seems to be gone. So
-//! a namespace counts as gone only if another one of the same folder is seen to live, which proves that the folder is the
-//! machine's. A file that is there without a namespace behind it proves nothing: a container to which new mounts do not
-//! propagate sees just that.
+//! If the agent's container cannot see the host's namespaces, all of them appear to be missing. A namespace therefore
+//! counts as gone only if another one in the same directory is visible. A plain file at a namespace's path proves
+//! nothing: that is what a container without mount propagation sees.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,12 +11,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::statfs;
 
-/// The file system of namespaces (`NSFS_MAGIC` in linux/magic.h).
+/// The file system type of namespaces (`NSFS_MAGIC` in linux/magic.h).
 const NSFS: i64 = 0x6e73_6673;
-/// The first namespace of processes: `PROC_PID_INIT_INO` in the kernel's sources.
+/// The initial PID namespace (`PROC_PID_INIT_INO` in the kernel).
 const HOST_PID_NAMESPACE: &str = "pid:[4026531836]";
 
-/// What is seen at a path.
+/// The state of the namespace at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presence {
     Present,
@@ -25,16 +24,16 @@ pub(super) enum Presence {
     Unknown,
 }
 
-/// The folders that are seen to have living namespaces.
+/// The directories in which at least one network namespace is visible.
 #[derive(Debug, Default)]
 pub(super) struct Namespaces {
     dirs: BTreeSet<PathBuf>,
-    /// Processes have the numbers here that the runtime knows.
+    /// The agent sees the same process IDs as the runtime.
     in_host_pid_namespace: bool,
 }
 
 impl Namespaces {
-    /// Looks at all paths that are known.
+    /// Probes all known namespace paths.
     pub(super) fn seen<'a>(paths: impl Iterator<Item = &'a Path>) -> Self {
         let living = paths.filter(|path| is_namespace(path));
         let processes = fs::read_link("/proc/self/ns/pid");
@@ -45,7 +44,7 @@ impl Namespaces {
         }
     }
 
-    /// At least one namespace of the machine is seen.
+    /// Whether at least one of the host's namespaces is visible.
     pub(super) fn are_visible(&self) -> bool {
         !self.dirs.is_empty()
     }
@@ -73,7 +72,7 @@ fn is_namespace(path: &Path) -> bool {
     path.is_absolute() && statfs(path).is_ok_and(|found| found.f_type == NSFS)
 }
 
-/// The folder of a path by its real name: `/var/run` is `/run`.
+/// The canonical parent directory, so that `/var/run` equals `/run`.
 fn dir(path: &Path) -> Option<PathBuf> {
     fs::canonicalize(path.parent()?).ok()
 }

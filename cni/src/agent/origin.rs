@@ -1,7 +1,8 @@
-//! Finds the pool in which an address has to be recovered.
+//! Determines which pool a pod's address came from, so that it can be claimed there again after a restore.
 //!
-//! ADD records it. For a record of 0.2.0 or of an import, the agent adds it from the claim while the cluster still has that.
-//! If a restore comes first, it uses the runtime's cached configuration, then the backup's claims, and then it guesses.
+//! ADD records this origin. For a record from 0.2.0 or from an import, the agent adds it from the claim while the
+//! cluster still has that. If a restore comes first, the agent tries the runtime's cached configuration, then the
+//! backup's claims, and then guesses.
 
 use allocator::prefix::{Address, Prefix};
 use api::fields::{Labels, PoolRef};
@@ -77,7 +78,8 @@ pub(super) async fn claim_for(
                 log(&format!("warning: {failure}"));
             }
             let pool = roots.iter().find(|pool| has_address(pool, address));
-            let pool = pool.ok_or_else(|| Failure::config("no pool of its range has it"))?;
+            let pool =
+                pool.ok_or_else(|| Failure::config("no pool of the range contains the address"))?;
             let name = PoolRef::from(pool.name.as_str());
             match subnet
                 .slice
@@ -136,7 +138,7 @@ pub(super) async fn complete_records(host: &Host, listed: &[Claim]) -> Result<()
             && host.state.held(&attachment) == Some(stored)
             && let Err(error) = host.state.hold(&record)
         {
-            log(&format!("a record could not be completed: {error}"));
+            log(&format!("failed to update a record: {error}"));
         }
     }
     Ok(())

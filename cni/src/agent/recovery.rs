@@ -23,7 +23,7 @@ use crate::identity::Holder;
 use crate::state::{ClaimRecord, LOCK_POLL, NetworkState, Record};
 use crate::{log, pending_deletes};
 
-/// For each request under the lock, which pods wait for.
+/// The timeout per request while the lock is held, since CNI calls wait for that lock.
 const LOCKED_DEADLINE: Duration = Duration::from_secs(5);
 
 /// The reports that were sent last, by tenant and node.
@@ -148,7 +148,7 @@ async fn recover_tenant(
     Ok(())
 }
 
-/// Fails if it should be tried again soon. What needs an operator becomes a conflict.
+/// Fails only on temporary errors. A problem that needs an operator is recorded as a conflict.
 async fn recover_network(
     host: &Host,
     pods: &LocalPods,
@@ -206,7 +206,12 @@ async fn recover_attachment(
     match running(host, pods, listed, attachment) {
         None => return Ok(()),
         Some(now) if now == record => {}
-        Some(_) => return Err(Failure::new(Code::TryAgain, "a record has changed")),
+        Some(_) => {
+            return Err(Failure::new(
+                Code::TryAgain,
+                "a record changed during the recovery",
+            ));
+        }
     }
     let pod = pod_of(&record);
     let mut conflict = |what: &str, reason: &str| {
@@ -240,7 +245,9 @@ async fn recover_attachment(
     // A 0.2.0 plugin takes no lock. If it has deleted the attachment meanwhile, the sweep releases the claims.
     if host.state.held(attachment) == stored && Some(&record) != stored.as_ref() {
         let written = host.state.hold(&record);
-        written.map_err(|error| Failure::new(Code::File, format!("a record: {error}")))?;
+        written.map_err(|error| {
+            Failure::new(Code::File, format!("failed to write a record: {error}"))
+        })?;
     }
     Ok(())
 }

@@ -1,9 +1,9 @@
-//! ADD: addresses for an attachment, all or none.
+//! The CNI command ADD: allocates all addresses of an attachment, or none.
 //!
-//! 1. A repeat gets the same answer.
-//! 2. A generation belongs to one network namespace. A container that comes back in another one gets a new generation, so
-//!    that whoever frees what the old namespace left behind never frees what the new one has.
-//! 3. Usually it is one request.
+//! 1. A repeated ADD returns the same result.
+//! 2. A container that is added again in another network namespace gets a new claim generation. Cleaning up after the
+//!    old namespace therefore never frees the new one's address.
+//! 3. The common case takes one request.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::range_pools::{own_space, pool_name};
 use crate::result::{AddResult, Ip};
 use crate::state::{ClaimRecord, Record, boot_id, dir_id};
 
-/// Well before a runtime gives up.
+/// The timeout per request, well below that of container runtimes.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failure> {
@@ -80,7 +80,7 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
         claims: claims_held.collect(),
         ..Record::new(&call.attachment, owner)
     };
-    // The agent frees what is not known here.
+    // The agent frees claims that have no record, so the ADD must fail without one.
     let kept = host.state.server_save(&host.server);
     if let Err(error) = kept.and_then(|()| host.state.hold(&record)) {
         undo(&host, &claims).await;
@@ -101,12 +101,11 @@ fn result(
         let block = status.allocated_cidr.0;
         let Some(mut address) = status.address.clone() else {
             let message = format!(
-                "the pool {} hands out blocks ({block}), not single addresses",
+                "the pool {} allocates blocks ({block}), not single addresses",
                 status.pool
             );
-            return Err(
-                Failure::config(message).with("Name a pool whose default length is one address")
-            );
+            return Err(Failure::config(message)
+                .with("Use a pool whose default prefix length is /32 or /128"));
         };
         let mut gateway = addresses.limits.gateway(block.family()).or(status.gateway);
         let mut ranges = addresses.sets().get(index).into_iter().flatten();

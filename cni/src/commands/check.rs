@@ -1,4 +1,4 @@
-//! CHECK: the attachment still holds what ADD answered.
+//! The CNI command CHECK: verifies that the attachment still holds the addresses that ADD returned.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<()
     let mismatch = |message: String| Err(Failure::new(Code::Mismatch, message));
     let container = &record.container;
     if there.is_empty() {
-        return mismatch(format!("container {container} holds no address any more"));
+        return mismatch(format!("container {container} no longer holds an address"));
     }
     for claim in &there {
         let held = held(claim);
@@ -69,7 +69,7 @@ async fn compare(host: &Host, record: &Record, previous: &[String]) -> Result<()
             |claim: &Claim| claim.name.as_str() == before.name && held(claim).ip() == before.ip();
         if !there.iter().any(is_same) {
             return mismatch(format!(
-                "container {container} does not hold {} any more as it got it",
+                "container {container} no longer holds {} under its original claim",
                 before.address
             ));
         }

@@ -1,4 +1,6 @@
-//! DEL: an attachment has ended. It succeeds whether or not ipamd knows of it, and while no node answers.
+//! The CNI command DEL: releases an attachment's addresses.
+//!
+//! It succeeds even if ipamd does not know the attachment. If ipamd is unreachable, the release is queued on the host.
 
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ use crate::identity::Holder;
 use crate::pending_deletes;
 use crate::state::{NetworkState, Record};
 
-/// A pod that ends does not wait longer for ipamd: its address is given back later.
+/// The timeout per request. After it the release is queued, so that pod deletion is not delayed.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> {
@@ -23,12 +25,12 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
         .and_then(|server| Host::new(&state_dir, &config.network, server, DEADLINE));
     let host = match (host, &known) {
         (Ok(host), _) => host,
-        // A configuration or a token that is broken by now keeps no pod from ending.
+        // A configuration or token that has become invalid must not block pod deletion.
         (Err(_), Some(record)) => return state.delete_queue(record),
-        // An ADD that succeeded would be known: a container that never got so far must not hang for it.
+        // A successful ADD would have left a record, so there is probably nothing to release.
         (Err(failure), None) => {
             crate::log(&format!(
-                "nothing is known of this container, and nobody was asked: {failure}"
+                "skipping the release: this container has no record, and the ipamd client could not be set up: {failure}"
             ));
             return Ok(());
         }
@@ -41,7 +43,7 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
         Ok(None) => {
             host.state.forget(&call.attachment);
             host.endpoint_save();
-            // They go on waiting if it fails.
+            // They stay queued if this fails.
             drop(pending_deletes::flush(&host, None).await);
             return Ok(());
         }
@@ -51,13 +53,13 @@ pub(super) async fn del(call: &Call, mut config: Config) -> Result<(), Failure> 
     if failure.code == Code::TryAgain {
         return state.delete_queue(&record);
     }
-    // It would be refused again. What is left, if anything, is an operator's to free.
+    // A retry would be rejected too, so an operator has to release what is left.
     host.state.forget(&call.attachment);
-    crate::log(&format!("the address was not given back: {failure}"));
+    crate::log(&format!("failed to release the address: {failure}"));
     Ok(())
 }
 
-/// What nothing is known of here: its claims are found by their owner.
+/// A record for an attachment that has none on this host. Its claims are looked up by owner.
 fn unknown(call: &Call, host: &Host) -> Result<Record, Failure> {
     let holder = Holder {
         network: &host.network,

@@ -1,4 +1,5 @@
-//! GC: the runtime says which attachments of this network there are; what others of this machine hold there is freed.
+//! The CNI command GC: releases this host's claims in the network, except those of the attachments that the runtime
+//! lists as valid.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ pub(super) async fn gc(mut config: Config) -> Result<(), Failure> {
     pending_deletes::flush(&host, None).await?;
     let own = host.own().await?;
     host.endpoint_save();
-    // After a restore ipamd may not know them, and the agent must not recover them.
+    // Drops stale records that have no claim, so that the agent does not recover them after a restore.
     for record in host.state.all_held() {
         let attachment = record.attachment();
         if !valid.contains(&attachment) && own.iter().all(|(known, _)| *known != attachment) {

@@ -1,4 +1,4 @@
-//! What the runtime asks for, one file each.
+//! Dispatches the CNI commands ADD, DEL, CHECK, GC and STATUS.
 
 mod add;
 mod check;
@@ -15,10 +15,10 @@ use crate::config::Config;
 use crate::failure::{Code, Failure};
 use crate::version::Version;
 
-/// For all requests of an ADD together: a kubelet waits for two minutes or more.
+/// The timeout for a whole ADD. The kubelet waits at least two minutes.
 const ADD_MAX: Duration = Duration::from_secs(30);
 
-/// Does it; the text is for stdout.
+/// Runs the command, and returns the text for stdout.
 pub(crate) async fn run(call: &Call, config: Config) -> Result<String, Failure> {
     let version = config.version;
     let since = |first: Version, name: &str| {
@@ -27,7 +27,7 @@ pub(crate) async fn run(call: &Call, config: Config) -> Result<String, Failure> 
         }
         let message = format!("config version does not allow {name}");
         Err(Failure::new(Code::Version, message)
-            .with(format!("config is {version}, {name} came with {first}")))
+            .with(format!("config is {version}, {name} requires {first}")))
     };
     match call.command {
         Command::Add => {

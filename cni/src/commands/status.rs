@@ -1,4 +1,4 @@
-//! STATUS: whether an ADD could be served now.
+//! The CNI command STATUS: reports whether an ADD could succeed now.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use crate::failure::{Code, Failure, POOL_FULL};
 use crate::host::Host;
 use crate::range_pools::{has_slices, moved_to, own_space, part_names, pool_name};
 
-/// The runtime asks again and again, and waits for the answer.
+/// Short, because the runtime polls STATUS and blocks on it.
 const DEADLINE: Duration = Duration::from_millis(300);
-/// Most pools that are read for one subnet.
+/// The maximum number of pools that are read for one subnet.
 const POOLS_READ_MAX: usize = 8;
 
 pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
@@ -28,7 +28,7 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     if fails.is_empty() {
         return Ok(());
     }
-    // A node without a quorum answers reads, and serves no ADD.
+    // A node without a quorum still serves stale reads, but no ADD.
     let client = host.client.with_consistency(Consistency::Linearizable);
     let mut pools = pools(&host, &addresses);
     if !fails.contains(&StatusFails::Exhausted) {
@@ -81,7 +81,8 @@ pub(super) async fn status(mut config: Config) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The pools from which an ADD must get something, with their tenants. A set of several subnets is served by any of its pools.
+/// The pools that every ADD needs, with their tenants. Range sets with several subnets are left out, since any of their
+/// pools will do.
 fn pools(host: &Host, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet>)> {
     match &addresses.sources {
         Sources::Pools(pools) => {
@@ -112,7 +113,7 @@ fn pools(host: &Host, addresses: &Addresses) -> Vec<(Name, String, Option<Subnet
     }
 }
 
-/// A pool that is not there yet is made by the first ADD.
+/// Fails if the error means that ipamd is unavailable. A missing pool is not a failure: the first ADD creates it.
 fn unreachable(fails: &[StatusFails], error: Option<client::Error>) -> Result<(), Failure> {
     let Some(error) = error else { return Ok(()) };
     let is_answered = matches!(&error, client::Error::Refused(problem) if !problem.retryable

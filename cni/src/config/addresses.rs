@@ -1,4 +1,4 @@
-//! What an attachment gets, and where its addresses come from.
+//! Parses the address settings of a network: pools, selectors or ranges, requested addresses, routes and DNS.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,10 +19,10 @@ use super::{Config, flat_file, host_local, requested, resolver, whereabouts};
 use crate::failure::Failure;
 use crate::version::Version;
 
-/// Keys of `ipam` that mean nothing here: whose plugin it is, and where host-local keeps its files.
+/// Keys of `ipam` that are ignored: the plugin's type and name, and host-local's data directory.
 const IGNORED: &[&str] = &["type", "name", "dataDir"];
 
-/// Keys that other calls read.
+/// Keys that other parsing stages read.
 const READ_ELSEWHERE: &[&str] = &[
     "endpoints",
     "tenant",
@@ -34,20 +34,20 @@ const READ_ELSEWHERE: &[&str] = &[
     "statusFails",
 ];
 
-/// Where the addresses come from: one from each.
+/// The sources of an attachment's addresses. Each entry yields one address.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Sources {
     /// Pools by name.
     Pools(Vec<PoolRef>),
-    /// Blocks that belong to this node, cut from pools.
+    /// This host's blocks in parent pools.
     Blocks(Vec<(PoolRef, NodeBlock)>),
     /// Pools by their labels.
     Selectors(Vec<PoolSelector>),
-    /// Sets of ranges, whose pools are made on first use.
+    /// Range sets, whose pools are created on first use.
     Ranges(Vec<Vec<Range>>),
 }
 
-/// How a node's blocks are cut.
+/// The size and limits of a host's blocks (`nodeBlock`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct NodeBlock {
@@ -96,15 +96,15 @@ fn keep_empty_seconds() -> u32 {
     300
 }
 
-/// What an attachment gets.
+/// The address settings of a network.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Addresses {
     pub(crate) sources: Sources,
-    /// Addresses that somebody asked for.
+    /// Specific addresses that the pod requested.
     pub(crate) requested: Vec<Address>,
-    /// In place of the pools' own, if they are stated.
+    /// Overrides the routes of the pools.
     pub(crate) routes: Option<Vec<Route>>,
-    /// The same.
+    /// Overrides the DNS settings of the pools.
     pub(crate) dns: Option<Dns>,
     pub(crate) layout: Layout,
     /// They apply to named pools; ranges include them already.
@@ -148,7 +148,7 @@ impl Addresses {
 }
 
 impl Config {
-    /// Reads all that is left of the configuration.
+    /// Parses the address settings for an ADD.
     pub(crate) fn addresses(self, args: &BTreeMap<&str, &str>) -> Result<Addresses, Failure> {
         let addresses = self.read(args)?;
         if addresses.count() == 0 {
@@ -157,8 +157,8 @@ impl Config {
         Ok(addresses)
     }
 
-    /// The same outside of an ADD. Runtimes send no `runtimeConfig` then, so a network with the capability `ipRanges` may
-    /// have no range.
+    /// Parses the address settings for other commands. Runtimes send no `runtimeConfig` with those, so a network with
+    /// the capability `ipRanges` may have no range.
     pub(crate) fn static_addresses(mut self) -> Result<Addresses, Failure> {
         let capabilities: Value = self.whole.take("capabilities")?.unwrap_or_default();
         let addresses = self.read(&BTreeMap::new())?;
@@ -199,7 +199,7 @@ impl Config {
         Ok(addresses)
     }
 
-    /// Refuses what no call knows, once all that says what an attachment gets is read.
+    /// Rejects the keys that remain after all known ones were read.
     fn reject_unknown_keys(&self) -> Result<(), Failure> {
         let ignored = [IGNORED, whereabouts::IGNORED, READ_ELSEWHERE].concat();
         self.ipam.clone().end(&ignored)
@@ -219,10 +219,7 @@ impl Config {
         match stated.as_slice() {
             [] | [_] => {}
             several => {
-                let message = format!(
-                    "ipam states {}: one of them is enough",
-                    several.join(" and ")
-                );
+                let message = format!("ipam sets {}: use only one of them", several.join(" and "));
                 return Err(Failure::config(message));
             }
         }
@@ -235,12 +232,12 @@ impl Config {
         }
         if pools.is_empty() {
             return Err(Failure::config(
-                "ipam.nodeBlock needs ipam.pools: blocks are cut from them",
+                "ipam.nodeBlock needs ipam.pools, from which the blocks are allocated",
             ));
         }
         if blocks.len() != pools.len() {
             let message = format!(
-                "ipam.nodeBlock has {} entries for {} pools: state one for each, in the same order",
+                "ipam.nodeBlock has {} entries for {} pools: list one per pool, in the same order",
                 blocks.len(),
                 pools.len()
             );
@@ -249,7 +246,7 @@ impl Config {
         Ok(Sources::Blocks(pools.into_iter().zip(blocks).collect()))
     }
 
-    /// The range sets: the runtime's first, then the one at the top, then the others.
+    /// The range sets in order: those in `runtimeConfig`, the one at the top level of `ipam`, then the others.
     fn ranges(&mut self, runtime: &mut Fields) -> Result<(Vec<Vec<Range>>, Limits), Failure> {
         let top = host_local::RawRange {
             subnet: self.ipam.take("subnet")?,
@@ -338,10 +335,10 @@ impl Config {
 
 fn no_ranges() -> Failure {
     Failure::config("no IP ranges specified")
-        .with("State ipam.pools, ipam.poolSelector, ipam.ranges or ipam.range")
+        .with("Set ipam.pools, ipam.poolSelector, ipam.ranges or ipam.range")
 }
 
-/// The keys at the top of `ipam` that have no `subnet` or `range` beside them.
+/// Parses the top-level bounds, exclusions and gateway that belong to no `subnet` or `range`.
 fn limits(top: &host_local::RawRange, other: &whereabouts::RawRange) -> Result<Limits, String> {
     let read = |key: &str, text: Option<&str>| {
         let address = text.map(|text| host_local::address(key, text));
@@ -377,12 +374,12 @@ fn warn_of_unused_slices(addresses: &Addresses) {
         && !ranges.any(|range| layout.slice_of(range.subnet).is_some())
     {
         crate::log(
-            "warning: node_slice_size divides no range of this network; for ipam.pools use nodeBlock",
+            "warning: node_slice_size does not apply to any range of this network; for ipam.pools use nodeBlock",
         );
     }
 }
 
-/// The ranges of one set are of one family and have no address in common.
+/// Checks that a set's ranges have one family and do not overlap.
 fn set_check(set: &[Range]) -> Result<(), String> {
     let first = set.first().ok_or("empty range set")?;
     for (index, range) in set.iter().enumerate() {
@@ -423,7 +420,7 @@ fn route_check(route: &Route) -> Result<(), Failure> {
     }
 }
 
-/// A list, of which one entry may stand alone.
+/// Parses a key that is either a list or a single value.
 fn one_or_many<T: DeserializeOwned>(ipam: &mut Fields, key: &str) -> Result<Vec<T>, Failure> {
     let values = match ipam.take::<Value>(key)? {
         None => Vec::new(),

@@ -1,4 +1,7 @@
-//! Where ipamd is, for networks that do not say so, such as a `NetworkAttachmentDefinition` written for whereabouts.
+//! Default connection settings, which `ipam-cni install` saves on the host.
+//!
+//! They apply to networks without `endpoints`, such as a `NetworkAttachmentDefinition` that was written for
+//! whereabouts.
 
 use std::fs;
 use std::io::ErrorKind;

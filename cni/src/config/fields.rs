@@ -1,14 +1,14 @@
-//! The keys of a JSON object, taken one by one, so that each error names its key and none is passed over.
+//! Reads a JSON object key by key, so that every error names its key and unknown keys are detected.
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::failure::{Code, Failure};
 
-/// What is left of an object.
+/// The keys of an object that have not been read yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Fields {
-    /// Where it stands: `ipam`, or empty for the whole configuration.
+    /// The object's path for error messages, such as `ipam`. Empty at the top level.
     parent: &'static str,
     remaining: Map<String, Value>,
 }
@@ -27,7 +27,7 @@ impl Fields {
         })
     }
 
-    /// The key has a value.
+    /// Whether the key has a non-empty value.
     pub(crate) fn has(&self, key: &str) -> bool {
         let is_empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
         let value = self.remaining.get(key);
@@ -47,18 +47,18 @@ impl Fields {
         }
     }
 
-    /// The key is there, and says nothing.
+    /// Whether the key is present and `null`.
     pub(crate) fn is_null(&self, key: &str) -> bool {
         self.remaining.get(key).is_some_and(Value::is_null)
     }
 
-    /// An object below this one; empty where it is absent.
+    /// A nested object, which is empty if the key is absent.
     pub(crate) fn object(&mut self, key: &'static str) -> Result<Self, Failure> {
         let map = self.take::<Map<String, Value>>(key)?;
         Ok(Self::new(key, map.unwrap_or_default()))
     }
 
-    /// Refuses what is left, but for keys that mean something to others.
+    /// Rejects any unread key that is not in `ignored`.
     pub(crate) fn end(mut self, ignored: &[&str]) -> Result<(), Failure> {
         for key in ignored {
             self.remaining.remove(*key);

@@ -1,4 +1,5 @@
-//! host-local's keys: `ranges`, and `subnet`, `rangeStart`, `rangeEnd`, `gateway` in each or at the top.
+//! Parses host-local's range syntax: `subnet`, `rangeStart`, `rangeEnd` and `gateway`, in `ranges` or at the top level
+//! of `ipam`.
 
 use allocator::prefix::{
     Address, Family, InvalidPrefix, Prefix, address_number, address_of_number,
@@ -7,7 +8,7 @@ use serde::Deserialize;
 
 use super::range::Range;
 
-/// A range as it is written.
+/// A range as it appears in the configuration.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct RawRange {
@@ -17,7 +18,7 @@ pub(crate) struct RawRange {
     pub(crate) gateway: Option<String>,
 }
 
-/// An address as others write it too: `::ffff:10.0.0.1` is one of IPv4.
+/// Parses an address. An IPv4-mapped one such as `::ffff:10.0.0.1` becomes IPv4.
 pub(super) fn address(field: &str, text: &str) -> Result<Address, String> {
     let address = text
         .parse::<Address>()
@@ -25,7 +26,7 @@ pub(super) fn address(field: &str, text: &str) -> Result<Address, String> {
     address.map_err(|_| format!("{field} {text:?} is not an IP address"))
 }
 
-/// A subnet that has room for hosts.
+/// Parses a subnet of at least four addresses.
 pub(super) fn subnet(text: &str) -> Result<Prefix, String> {
     let subnet: Prefix = text.parse().map_err(|error| match error {
         InvalidPrefix::HostBits { canonical } => format!(
@@ -43,8 +44,8 @@ pub(super) fn subnet(text: &str) -> Result<Prefix, String> {
     Ok(subnet)
 }
 
-/// First and last address that a host can have. In IPv6 there is no broadcast address, and of two addresses both are hosts
-/// (RFC 3021, RFC 6164).
+/// The first and last usable address. IPv6 has no broadcast address, and both addresses of a point-to-point subnet are
+/// usable (RFC 3021, RFC 6164).
 pub(super) fn usable(subnet: Prefix) -> (Address, Address) {
     if subnet.length() + 1 >= subnet.family().bits() {
         return (subnet.first(), subnet.last());
@@ -74,7 +75,7 @@ impl RawRange {
         Ok(range)
     }
 
-    /// With what it leaves open: the whole subnet, and its first address as the gateway.
+    /// Validates the range. The bounds default to the whole subnet, and the gateway to its first usable address.
     fn range(&self) -> Result<Range, String> {
         let text = self.subnet.as_deref().ok_or("a range has no subnet")?;
         let subnet = subnet(text)?;
@@ -97,7 +98,7 @@ impl RawRange {
         let gateway = stated("gateway", &self.gateway)?.unwrap_or(first);
         if Family::of(gateway) != subnet.family() {
             return Err(format!(
-                "gateway {gateway} is of another family than {subnet}"
+                "gateway {gateway} is not in the address family of {subnet}"
             ));
         }
         let first = inside("rangeStart", &self.range_start)?.unwrap_or(first);
@@ -236,7 +237,7 @@ mod tests {
                 "",
                 "",
                 "2001:db8::1",
-                "gateway 2001:db8::1 is of another family than 192.0.2.0/24",
+                "gateway 2001:db8::1 is not in the address family of 192.0.2.0/24",
             ),
             (
                 "192.0.2.0/24",

@@ -1,11 +1,12 @@
-//! Bounds, exclusions and a gateway at the top of `ipam` that have no `subnet` or `range` beside them. They apply to the
-//! ranges or pools that the configuration has.
+//! Range bounds, exclusions and a gateway that appear at the top level of `ipam` without a `subnet` or `range`.
+//!
+//! They apply to all ranges or pools of the network.
 
 use allocator::prefix::{Address, Family, Prefix};
 
 use super::range::Range;
 
-/// See the module.
+/// The top-level bounds, exclusions and gateway.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Limits {
     pub(super) starts: Vec<Address>,
@@ -29,13 +30,17 @@ impl Limits {
     pub(super) fn warn_unused(&self, ranges: &[&Range]) {
         for bound in self.starts.iter().chain(&self.ends) {
             if !ranges.iter().any(|range| range.contains(*bound)) {
-                crate::log(&format!("warning: the bound {bound} is in no range"));
+                crate::log(&format!(
+                    "warning: the range bound {bound} is outside all ranges and has no effect"
+                ));
             }
         }
         if let Some(gateway) = self.gateway
             && !ranges.iter().any(|range| range.gateway == Some(gateway))
         {
-            crate::log(&format!("warning: ipam.gateway {gateway} fits no range"));
+            crate::log(&format!(
+                "warning: ipam.gateway {gateway} does not apply to any range"
+            ));
         }
     }
 

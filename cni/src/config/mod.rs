@@ -1,7 +1,7 @@
-//! The network configuration that the runtime hands over.
+//! Parses the network configuration that the container runtime passes on stdin.
 //!
-//! It is read in steps, so that DEL gives an address back even if the part that says where new ones come from is wrong:
-//! the network's name and version first, then where ipamd is ([`ServerConfig`]), then what an attachment gets ([`addresses`]).
+//! Parsing has three stages, so that DEL works even if the address settings are invalid: the network's name and CNI
+//! version, the connection to ipamd ([`ServerConfig`]), and the address settings ([`addresses`]).
 
 pub(crate) mod addresses;
 pub(crate) mod defaults;
@@ -26,12 +26,12 @@ use crate::version::Version;
 
 use self::fields::Fields;
 
-/// Where the plugin keeps what it must remember, if nothing else is said.
+/// The default state directory.
 pub(crate) const STATE_DIR: &str = "/var/lib/cni/ipam-cni";
-/// The tenant, if none is named.
+/// The default tenant.
 pub(crate) const TENANT: &str = "default";
 
-/// The configuration, as far as all calls need it.
+/// A network configuration of which only the name and version are parsed so far.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
     pub(crate) network: String,
@@ -40,7 +40,7 @@ pub(crate) struct Config {
     ipam: Fields,
 }
 
-/// Where ipamd is, and who asks.
+/// How to connect to ipamd, and as which host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ServerConfig {
@@ -50,25 +50,25 @@ pub(crate) struct ServerConfig {
     pub(crate) token_file: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ca_file: Option<PathBuf>,
-    /// As the configuration says.
+    /// `nodeName`, if it is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
-    /// Pods keep their addresses: their owners are no part of a node.
+    /// Claims are owned by the pod instead of the host, so that pods keep their addresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sticky: bool,
 }
 
-/// What makes STATUS fail.
+/// A condition that makes STATUS fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum StatusFails {
-    /// No node answers.
+    /// No ipamd node responds.
     Unreachable,
     /// A pool is full.
     Exhausted,
 }
 
-/// An attachment as GC names it.
+/// An entry of `cni.dev/valid-attachments`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ValidAttachment {
     #[serde(rename = "containerID")]
@@ -130,7 +130,7 @@ impl Config {
         Self::parse(plugin.to_string().as_bytes())
     }
 
-    /// Where the plugin keeps its files.
+    /// The state directory.
     pub(crate) fn state_dir(&mut self) -> Result<PathBuf, Failure> {
         let stated: Option<PathBuf> = self.ipam.take("stateDir")?;
         let dir = stated.unwrap_or_else(|| STATE_DIR.into());
@@ -141,18 +141,18 @@ impl Config {
         Err(Failure::config(message))
     }
 
-    /// Where ipamd is.
+    /// Parses the connection settings.
     pub(crate) fn server(&mut self) -> Result<ServerConfig, Failure> {
         let ipam = &mut self.ipam;
         let endpoints: Vec<String> = ipam.take("endpoints")?.unwrap_or_default();
         if endpoints.is_empty() {
             return Err(Failure::config("ipam.endpoints is missing").with(
-                "It lists where ipamd listens, such as [\"http://10.0.0.1:7400\", \"http://10.0.0.2:7400\"]",
+                "Set it to the URLs of the ipamd nodes, such as [\"http://10.0.0.1:7400\", \"http://10.0.0.2:7400\"]",
             ));
         }
         let sticky: Option<String> = ipam.take("sticky")?;
         if let Some(other) = sticky.as_deref().filter(|sticky| *sticky != "pod") {
-            let message = format!("ipam.sticky is {other:?}; \"pod\" is all that it may be");
+            let message = format!("ipam.sticky is {other:?}; the only valid value is \"pod\"");
             return Err(Failure::config(message));
         }
         Ok(ServerConfig {
@@ -165,28 +165,26 @@ impl Config {
         })
     }
 
-    /// What makes STATUS fail: both, unless it is stated.
+    /// The conditions that make STATUS fail; all by default.
     pub(crate) fn status_fails(&mut self) -> Result<Vec<StatusFails>, Failure> {
         let stated = self.ipam.take("statusFails")?;
         Ok(stated.unwrap_or_else(|| vec![StatusFails::Unreachable, StatusFails::Exhausted]))
     }
 
-    /// Who is still there, for GC. None is meaningful; a call without the list is refused.
+    /// The attachments that GC must keep. A missing list is an error, because an empty one frees everything.
     pub(crate) fn valid_attachments(&mut self) -> Result<Vec<ValidAttachment>, Failure> {
         const KEY: &str = "cni.dev/valid-attachments";
-        // So an empty list is written by runtimes in Go that have never had one.
+        // Go serializes a nil slice as `null`.
         if self.whole.is_null(KEY) {
             return Ok(Vec::new());
         }
         let named = self.whole.take(KEY)?;
         // libcni's own earlier spelling.
         let named = named.or(self.whole.take("cni.dev/attachments")?);
-        named.ok_or_else(|| {
-            Failure::config(format!("{KEY} is missing: nothing is freed without it"))
-        })
+        named.ok_or_else(|| Failure::config(format!("{KEY} is missing: GC requires it")))
     }
 
-    /// The addresses of the result that the runtime keeps, for CHECK.
+    /// The addresses in `prevResult`, for CHECK.
     pub(crate) fn previous_addresses(&mut self) -> Result<Vec<String>, Failure> {
         #[derive(Deserialize)]
         struct Previous {
@@ -199,7 +197,7 @@ impl Config {
         }
         let previous: Option<Previous> = self.whole.take("prevResult")?;
         let previous = previous.ok_or_else(|| {
-            Failure::config("prevResult is missing: CHECK compares with what ADD answered")
+            Failure::config("prevResult is missing: CHECK requires the result of ADD")
         })?;
         Ok(previous.ips.into_iter().map(|ip| ip.address).collect())
     }

@@ -1,7 +1,8 @@
-//! Ranges of addresses, as host-local and whereabouts configure them.
+//! Address ranges from host-local and whereabouts configurations, and their conversion to the `within` bounds of a
+//! claim.
 //!
-//! One address comes from each set. A range becomes a pool of its whole subnet, made on first use; its first and last
-//! address and its exclusions go with each claim, so that a changed configuration changes no pool.
+//! Each range set yields one address. A range's pool covers its whole subnet and is created on first use. The bounds
+//! and exclusions are sent with each claim, so changing them does not change the pool.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +10,10 @@ use allocator::prefix::{Address, Family, Prefix, address_number, address_of_numb
 
 use crate::failure::Failure;
 
-/// Most ranges that a claim may name.
+/// The API's limit on the entries of `within`.
 const WITHIN_MAX: usize = 16;
 
-/// Some addresses of a subnet, with bounds included.
+/// An inclusive range of addresses in a subnet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Range {
     pub(crate) subnet: Prefix,
@@ -21,17 +22,17 @@ pub(crate) struct Range {
     pub(crate) gateway: Option<Address>,
     /// The gateway is from the top of `ipam`, which 0.2.0 ignored here: an existing pool keeps its own.
     pub(crate) prefers_pool_gateway: bool,
-    /// Never handed out, beside the gateway: first and last of each, in any order.
+    /// Excluded ranges as inclusive (first, last) pairs, in any order. The gateway is excluded too.
     pub(crate) exclude: Vec<(Address, Address)>,
 }
 
 impl Range {
-    /// The address lies between its bounds.
+    /// Whether the address is within the bounds.
     pub(crate) fn contains(&self, address: Address) -> bool {
         self.subnet.contains_address(address) && self.first <= address && address <= self.last
     }
 
-    /// The address may be allocated.
+    /// Whether the address may be allocated.
     pub(crate) fn allows(&self, address: Address) -> bool {
         let number = address_number(address);
         let mut parts = self.parts().into_iter();
@@ -44,7 +45,7 @@ impl Range {
             && other.first <= self.last
     }
 
-    /// Its addresses without the gateway and what is excluded.
+    /// The inclusive ranges that remain without the gateway and the exclusions.
     pub(super) fn parts(&self) -> Vec<(u128, u128)> {
         let numbers =
             |(first, last): &(Address, Address)| (address_number(*first), address_number(*last));
@@ -78,7 +79,7 @@ impl std::fmt::Display for Range {
     }
 }
 
-/// Where a claim from these ranges may lie.
+/// The `within` field of a claim from this range set.
 pub(crate) fn within(set: &[Range]) -> Result<Vec<String>, Failure> {
     let mut within = Vec::new();
     for range in set {
@@ -96,7 +97,7 @@ pub(crate) fn within(set: &[Range]) -> Result<Vec<String>, Failure> {
     }
     match within.len() {
         0 => Err(Failure::config(format!(
-            "the ranges {} have no address beside the gateway and what is excluded",
+            "the ranges {} contain only gateways and excluded addresses",
             shown(set)
         ))),
         1..=WITHIN_MAX => Ok(within),
@@ -104,7 +105,7 @@ pub(crate) fn within(set: &[Range]) -> Result<Vec<String>, Failure> {
             "exclusions and gateways cut the ranges {} into {count} parts; at most {WITHIN_MAX} are possible",
             shown(set)
         ))
-        .with("Make a pool with these exclusions and name it in ipam.pools")),
+        .with("Create a pool with these exclusions and list it in ipam.pools")),
     }
 }
 

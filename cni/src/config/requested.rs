@@ -1,4 +1,4 @@
-//! Addresses that somebody asked for: capability `ips`, `args.cni.ips`, and `IP=` in `CNI_ARGS`, which the other two hide.
+//! Parses requests for specific addresses: `runtimeConfig.ips`, `args.cni.ips`, and `IP=` in `CNI_ARGS`.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::fields::Fields;
 use super::host_local::address;
 use crate::failure::{Code, Failure};
 
-/// Reads all three.
+/// The requested addresses. `IP=` counts only if the other two are empty.
 pub(super) fn requested(
     runtime: &mut Fields,
     whole: &mut Fields,
@@ -36,7 +36,7 @@ pub(super) fn requested(
     }
     let mut requested = Vec::new();
     for text in texts {
-        // The length of the subnet may stand behind it.
+        // A prefix length is allowed, and ignored.
         let alone = text
             .split_once('/')
             .map_or(text.as_str(), |(alone, _)| alone);

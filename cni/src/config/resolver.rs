@@ -1,4 +1,4 @@
-//! `resolvConf`: a file whose resolver goes into the result (resolv.conf(5)).
+//! Parses the resolv.conf(5) file that `resolvConf` names into the DNS settings of the result.
 
 use std::fs;
 use std::path::Path;

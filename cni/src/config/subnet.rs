@@ -1,4 +1,5 @@
-//! The pool that a range needs: its subnet, its space and its slices.
+//! Maps configured ranges to the pools that they need: the subnet, the address space (`network_name`) and the per-host
+//! slices (`node_slice_size`).
 
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix, address_number, blocks_of};
@@ -23,7 +24,7 @@ pub(crate) struct Layout {
     pub(crate) slice: Option<u8>,
 }
 
-/// All that is needed to find or create a subnet's pool. Records keep it, for a recovery.
+/// The settings needed to find or create a subnet's pool. Attachment records store them for recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Subnet {

@@ -1,4 +1,5 @@
-//! whereabouts' keys: `range`, `range_start`, `range_end`, `exclude`, the same in each of `ipRanges`, and one `gateway`.
+//! Parses whereabouts' range syntax: `range`, `range_start`, `range_end`, `exclude` and `gateway`, in `ipRanges` or at
+//! the top level of `ipam`.
 
 use allocator::prefix::{Address, Family, Prefix};
 
@@ -26,7 +27,7 @@ pub(crate) const IGNORED: &[&str] = &[
     "sleep_for_race",
 ];
 
-/// A range as it is written.
+/// A range as it appears in the configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RawRange {
     pub(crate) range: String,
@@ -73,7 +74,7 @@ impl RawRange {
         exclusions.collect()
     }
 
-    /// With what it leaves open: the whole subnet. `range` may be `FIRST-LAST/LENGTH`.
+    /// Validates the range. The bounds default to the whole subnet. `range` may be `FIRST-LAST/LENGTH`.
     pub(crate) fn range(&self, gateway: Option<Address>) -> Result<Range, String> {
         let (start, block) = match self.range.split_once('-') {
             Some((start, block)) => (Some(start), block),
@@ -120,7 +121,7 @@ impl RawRange {
     }
 }
 
-/// The block around an address, and that address: host bits may be set there.
+/// Parses a CIDR that may have host bits set, and returns its network and its address.
 fn around(text: &str) -> Result<(Prefix, Address), String> {
     let wrong = || format!("{text:?} is not a CIDR such as 10.0.0.0/24");
     let (first, length) = text.split_once('/').unwrap_or((text, ""));

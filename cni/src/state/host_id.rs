@@ -1,4 +1,4 @@
-//! Which machine this is.
+//! Identifies the host: its random ID, its installed name, and the kernel's boot ID.
 
 use std::fs;
 use std::io;
@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use super::write_with;
 use crate::failure::Failure;
 
-/// An id of 128 random bits, drawn when it is first asked for. Machines of one name, and clones of one disk image that
-/// never ran a pod, are told apart by it.
+/// The host's 128-bit random ID, generated on first use. It distinguishes hosts with the same name, including clones of
+/// a disk image that never ran a pod.
 pub(crate) fn host_id(state_dir: &Path) -> Result<String, Failure> {
     let path = state_dir.join("machine");
     let known = || {
@@ -24,7 +24,7 @@ pub(crate) fn host_id(state_dir: &Path) -> Result<String, Failure> {
     let own = state_dir.join(format!(".machine-{generated}"));
     let made = write_with(&own, generated.as_bytes(), 0o644, true).and_then(|()| {
         match fs::hard_link(&own, &path) {
-            // Another call was first, or what is there is torn.
+            // The file exists: it is corrupt, or a concurrent call has created it.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && known().is_none() => {
                 fs::rename(&own, &path)
             }
@@ -37,12 +37,12 @@ pub(crate) fn host_id(state_dir: &Path) -> Result<String, Failure> {
     Ok(known().unwrap_or(generated))
 }
 
-/// The file with the node's name.
+/// The file in which `ipam-cni install` saves the host's name.
 pub(crate) fn node_file(state_dir: &Path) -> PathBuf {
     state_dir.join("node")
 }
 
-/// The kernel draws it when the machine starts; it is the same in every container.
+/// The kernel's boot ID, which changes on every boot and is the same in all containers.
 pub(crate) fn boot_id() -> String {
     let text = fs::read_to_string("/proc/sys/kernel/random/boot_id");
     text.unwrap_or_default().trim().to_owned()

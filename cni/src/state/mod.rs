@@ -1,17 +1,17 @@
-//! What the plugin keeps on the machine, in `stateDir`.
+//! The plugin's state directory on the host (`stateDir`).
 //!
 //! ```text
-//! machine                          the machine's id, drawn at first use
-//! node                             its name in the cluster, if the installer wrote one
-//! networks/NETWORK/reach.json      where ipamd was at the last ADD, for the agent
-//! networks/NETWORK/endpoint        the endpoint that answered last, if it was not the first
-//! networks/NETWORK/held/…          a file for each attachment: what it holds
-//! networks/NETWORK/released/…      the same for those that are gone while no node could be told
+//! machine                          the host's random ID, generated on first use
+//! node                             the host's name, if `ipam-cni install` was given one
+//! networks/NETWORK/reach.json      the connection settings of the last ADD, for the agent
+//! networks/NETWORK/endpoint        the endpoint that responded last, if it was not the first
+//! networks/NETWORK/held/…          one record per attachment
+//! networks/NETWORK/released/…      the records of DELs that are queued until ipamd is reachable
 //! networks/NETWORK/recovered       the last restore after which the agent has recovered all addresses
 //! ```
 //!
-//! 1. ipamd knows who holds what, so a lost or torn file costs one more request. Only after a restore are the records needed.
-//! 2. Files appear and change as a whole.
+//! 1. ipamd is the source of truth, so a lost or corrupt record costs only one more request, except after a restore.
+//! 2. Files are replaced atomically.
 
 mod host_id;
 mod record;
@@ -34,7 +34,7 @@ pub(crate) use record::{ClaimRecord, Record, dir_id};
 /// How often a waiting process tries the lock of the records.
 pub(crate) const LOCK_POLL: Duration = Duration::from_millis(5);
 
-/// What is kept of one network.
+/// The state directory of one network.
 #[derive(Debug, Clone)]
 pub(crate) struct NetworkState {
     dir: PathBuf,
@@ -47,7 +47,7 @@ impl NetworkState {
         }
     }
 
-    /// All networks that were ever used here.
+    /// All networks that have state on this host.
     pub(crate) fn all(state_dir: &Path) -> io::Result<Vec<(String, Self)>> {
         let listed = match fs::read_dir(state_dir.join("networks")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -63,29 +63,29 @@ impl NetworkState {
         Ok(networks)
     }
 
-    /// What an attachment holds, as far as is known here.
+    /// The record of an attachment.
     pub(crate) fn held(&self, attachment: &Attachment) -> Option<Record> {
         Record::read(&self.held_file(attachment))
     }
 
-    /// All attachments that hold something.
+    /// The records of all attachments.
     pub(crate) fn all_held(&self) -> Vec<Record> {
         records(&self.dir.join("held"))
     }
 
-    /// Remembers what an attachment holds.
+    /// Saves an attachment's record.
     pub(crate) fn hold(&self, record: &Record) -> io::Result<()> {
         let text = serde_json::to_vec(record)?;
         write(&self.held_file(&record.attachment()), &text)
     }
 
-    /// The attachment holds nothing any more.
+    /// Removes an attachment's record.
     pub(crate) fn forget(&self, attachment: &Attachment) {
-        // What is not there, or cannot go, does no harm: its generation has ended.
+        // A leftover record is harmless, because its generations are no longer valid.
         drop(fs::remove_file(self.held_file(attachment)));
     }
 
-    /// Notes that an attachment has ended, until a node can be told.
+    /// Queues an attachment's DEL until ipamd is reachable.
     pub(crate) fn delete_queue(&self, record: &Record) -> Result<(), Failure> {
         let attachment = record.attachment();
         let path = self.pending_delete_file(&attachment);
@@ -95,23 +95,23 @@ impl NetworkState {
         Ok(())
     }
 
-    /// What waits to be given back.
+    /// The records of the queued DELs.
     pub(crate) fn pending_deletes(&self) -> Vec<Record> {
         records(&self.dir.join("released"))
     }
 
-    /// The attachment has ended, and no node knows yet.
+    /// Whether the attachment's DEL is queued.
     pub(crate) fn is_delete_pending(&self, attachment: &Attachment) -> bool {
         self.pending_delete_file(attachment).exists()
     }
 
-    /// It was given back.
+    /// Removes a completed DEL from the queue.
     pub(crate) fn delete_dequeue(&self, attachment: &Attachment) {
-        // Told once more, it is known to have ended.
+        // If this fails, the DEL is repeated, which is harmless.
         drop(fs::remove_file(self.pending_delete_file(attachment)));
     }
 
-    /// Only one process at a time gives back what waits, so that none frees what another has claimed anew meanwhile.
+    /// Locks the queue of DELs, so that no process releases a claim that another has just created again.
     pub(crate) fn lock(&self, wait: bool) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.dir)?;
         let file = File::create(self.dir.join("lock"))?;
@@ -127,8 +127,8 @@ impl NetworkState {
         }
     }
 
-    /// Keeps the agent from recovering or rewriting a record during a call. After `patience` the call goes on without the
-    /// lock: a stuck agent must not stop pods.
+    /// Keeps the agent from recovering or rewriting a record during a call. After `wait_max` the call continues without
+    /// the lock: a stuck agent must not block pods.
     pub(crate) async fn lock_for_call(&self, wait_max: Duration) -> Option<File> {
         self.lock_records(FlockOperation::NonBlockingLockShared, wait_max)
             .await
@@ -155,13 +155,13 @@ impl NetworkState {
         }
     }
 
-    /// Where ipamd was at the last ADD.
+    /// The connection settings of the last ADD.
     pub(crate) fn server(&self) -> Option<ServerConfig> {
         let text = fs::read(self.dir.join("reach.json")).ok()?;
         serde_json::from_slice(&text).ok()
     }
 
-    /// Remembers where ipamd is, if that has changed.
+    /// Saves the connection settings, if they have changed.
     pub(crate) fn server_save(&self, server: &ServerConfig) -> io::Result<()> {
         let path = self.dir.join("reach.json");
         let text = serde_json::to_vec(server)?;
@@ -182,7 +182,7 @@ impl NetworkState {
         write(&path, revision.to_string().as_bytes()).map_err(|error| Failure::file(&path, &error))
     }
 
-    /// The endpoint that answered last.
+    /// The endpoint that responded last.
     pub(crate) fn endpoint(&self) -> Option<String> {
         fs::read_to_string(self.dir.join("endpoint")).ok()
     }
@@ -200,14 +200,14 @@ impl NetworkState {
     }
 }
 
-/// A container's id has no `:`.
+/// Unambiguous, because a container ID cannot contain `:`.
 fn file_name(attachment: &Attachment) -> String {
     format!("{}:{}", attachment.container, attachment.interface)
 }
 
 fn records(dir: &Path) -> Vec<Record> {
     let listed = fs::read_dir(dir).into_iter().flatten().flatten();
-    // What is being written begins with a dot.
+    // Temporary files start with a dot.
     let files = listed.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
     let mut records: Vec<Record> = files
         .filter_map(|entry| Record::read(&entry.path()))
@@ -216,12 +216,12 @@ fn records(dir: &Path) -> Vec<Record> {
     records
 }
 
-/// Writes a file beside its place, and moves it there.
+/// Replaces a file atomically, through a temporary file.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write_with(path, bytes, 0o600, false)
 }
 
-/// The same, with these rights; `synced` outlasts a loss of power at once.
+/// Like [`write()`], with a file mode. With `synced`, the data is flushed to disk before the rename.
 pub(crate) fn write_with(path: &Path, bytes: &[u8], mode: u32, synced: bool) -> io::Result<()> {
     use std::os::unix::fs::OpenOptionsExt;
 

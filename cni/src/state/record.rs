@@ -1,4 +1,4 @@
-//! What an attachment holds, as a file.
+//! The attachment record: the JSON file in which a host stores an attachment's claims and network namespace.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +22,7 @@ pub(crate) struct Record {
     /// Device and inode of the directory that had the namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) namespace_folder: Option<(u64, u64)>,
-    /// Which start of the machine it was: no namespace outlives that.
+    /// The boot ID at the time of the ADD. No namespace survives a reboot.
     #[serde(default)]
     pub(crate) boot: String,
     /// The owner of its claims.
@@ -30,12 +30,12 @@ pub(crate) struct Record {
     /// The labels of its claims. 0.2.0 did not record them.
     #[serde(default)]
     pub(crate) labels: BTreeMap<String, String>,
-    /// Its claims; none where they are not known here.
+    /// Its claims. Empty if they are not known on this host.
     #[serde(default)]
     pub(crate) claims: Vec<ClaimRecord>,
 }
 
-/// A claim, and the number that fences it.
+/// A claim, with the generation that a release must name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClaimRecord {
     pub(crate) name: String,
@@ -93,7 +93,7 @@ impl Record {
                 .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
     }
 
-    /// What the file says; `None` where it is not there or says nothing that makes sense.
+    /// Reads a record. `None` if the file is missing or corrupt.
     pub(super) fn read(path: &Path) -> Option<Self> {
         let text = fs::read(path).ok()?;
         serde_json::from_slice(&text).ok()

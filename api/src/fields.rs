@@ -35,12 +35,19 @@ pub struct NodeBlock {
     pub owner: String,
 }
 
+impl NodeBlock {
+    /// The default of `blocksMax`.
+    pub const BLOCKS_MAX_DEFAULT: u16 = 20;
+    /// The default of `keepEmptySeconds`.
+    pub const KEEP_EMPTY_SECONDS_DEFAULT: u32 = 300;
+}
+
 fn blocks_max() -> u16 {
-    20
+    NodeBlock::BLOCKS_MAX_DEFAULT
 }
 
 fn keep_empty_seconds() -> u32 {
-    300
+    NodeBlock::KEEP_EMPTY_SECONDS_DEFAULT
 }
 
 /// Labels or annotations: at most 64, with keys of 1 to 63 bytes and values of at most 255 bytes.

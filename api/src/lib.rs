@@ -7,6 +7,7 @@
 //! [`requests`] turn bytes into the allocator's commands; [`reply`] and [`views`] turn its answers into JSON. Every failure is a
 //! [`Problem`].
 
+mod condition;
 pub mod confusables;
 pub mod docs;
 pub mod fields;
@@ -18,6 +19,7 @@ mod parse;
 mod patch;
 pub mod pem;
 pub mod plural;
+mod pool;
 pub mod pool_selector;
 pub mod problem;
 pub mod reply;

@@ -390,6 +390,14 @@ pub(crate) fn saturated(figure: u128) -> u64 {
     u64::try_from(figure).unwrap_or(u64::MAX).min(NUMBER_MAX)
 }
 
+/// The schema of a string enum.
+pub(crate) fn enum_schema(words: &[&str]) -> Object {
+    ObjectBuilder::new()
+        .schema_type(SchemaType::Type(Type::String))
+        .enum_values(Some(words.iter().copied()))
+        .build()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

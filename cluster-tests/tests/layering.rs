@@ -45,6 +45,7 @@ const LAYERS: &[(&str, &[Layer])] = &[
             ("json", &[]),
             ("patch", &[]),
             ("network_config", &[]),
+            ("pool", &[]),
             ("views", &["parse", "validation", "json", "patch"]),
             ("requests", &[]),
         ],

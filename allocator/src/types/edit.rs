@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize};
 use super::claim::Range;
 use super::lifecycle::ReclaimPolicy;
 use super::name::{Labels, Name, Owner};
-use super::network_config::Route;
-use super::pool::{Exclusion, Gateway, PoolCidr, PoolRef, Sharing, Strategy};
+use super::pool::PoolRef;
 use super::prefix::{Address, Family, Prefix};
 use super::selector::PoolSelector;
+
+pub use super::pool_spec::PoolChange;
 
 /// An edit of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,77 +58,6 @@ pub struct PoolEdit {
     pub if_revision: Option<u64>,
     /// What changes, in order.
     pub changes: Vec<PoolChange>,
-}
-
-/// One field of a pool.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PoolChange {
-    /// Immutable.
-    Name(Option<Name>),
-    /// Immutable.
-    Space(Option<Name>),
-    /// Immutable.
-    Family(Option<Family>),
-    /// Immutable.
-    Parent(Option<PoolRef>),
-    /// Immutable.
-    PrefixLength(Option<u8>),
-    /// Immutable: the block of a child.
-    Cidr(Option<Prefix>),
-    /// Immutable.
-    Owner(Option<Owner>),
-    /// The blocks of a root: it grows by those that are new and shrinks by those that are left out.
-    Cidrs(Vec<PoolCidr>),
-    /// Smallest number that may be asked for.
-    MinPrefixLength(Option<u8>),
-    /// Largest number that may be asked for.
-    MaxPrefixLength(Option<u8>),
-    /// What a claim that names no length gets.
-    DefaultPrefixLength(Option<u8>),
-    /// Which free block is handed out.
-    Strategy(Strategy),
-    /// Addresses that no holder can use are withheld.
-    UsableOnly(bool),
-    /// Every CIDR is private.
-    PrivateOnly(bool),
-    /// Nothing new is handed out.
-    Drain(bool),
-    /// Which other tenants may take from it from now on.
-    SharedWith(Sharing),
-    /// Its place among the candidates of a selector.
-    Priority(u16),
-    /// What is withheld.
-    Exclude(Vec<Exclusion>),
-    /// The on-link prefix.
-    Subnet(Option<Prefix>),
-    /// The gateway.
-    Gateway(Option<Gateway>),
-    /// All routes that holders get; none is as the parent says, like the next three.
-    Routes(Option<Vec<Route>>),
-    /// Parts of the resolver that holders get.
-    Dns(Option<Vec<DnsChange>>),
-    /// The MTU of a holder's interface.
-    Mtu(Option<u32>),
-    /// Parameters that mean something to holders only.
-    Parameters(Option<LabelsChange>),
-    /// For how long a released block is kept for its holder: of blocks that are released from now on.
-    GraceSeconds(Option<u32>),
-    /// What becomes of it then.
-    ReclaimPolicy(Option<ReclaimPolicy>),
-    /// The longest grace that a claim may state from now on.
-    MaxGraceSeconds(Option<u32>),
-    /// A claim may state `Retain` from now on.
-    AllowRetain(Option<bool>),
-    /// The longest lease from now on.
-    MaxTtlSeconds(Option<u32>),
-    /// Its labels.
-    Labels(LabelsChange),
-    /// Its annotations.
-    Annotations(LabelsChange),
-    /// What it is for.
-    Description(Box<str>),
-    /// How long a child pool stays that holds nothing.
-    KeepEmptySeconds(Option<u32>),
 }
 
 /// One part of a pool's resolver.

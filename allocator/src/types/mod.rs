@@ -18,6 +18,7 @@ pub mod network_config;
 pub mod owners;
 mod permission;
 pub(crate) mod pool;
+mod pool_spec;
 pub mod prefix;
 pub mod reconcile;
 pub mod recovery;

@@ -1,4 +1,4 @@
-//! What a pool is asked for with.
+//! The value types of a pool's fields: source, sharing, strategy, exclusions and gateway.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -7,10 +7,10 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::lifecycle::PoolLifecycle;
-use super::name::{Labels, Name, Owner};
-use super::network_config::NetworkConfig;
-use super::prefix::{Address, Family, Prefix};
+use super::name::Name;
+use super::prefix::{Address, Prefix};
+
+pub use super::pool_spec::PoolSpec;
 
 /// Priority of a pool that states none.
 pub const PRIORITY_DEFAULT: u16 = 100;
@@ -18,90 +18,6 @@ pub const PRIORITY_DEFAULT: u16 = 100;
 pub const PRIORITY_MAX: u16 = 1_000;
 /// The routing domain of a root pool that names none.
 pub const SPACE_DEFAULT: &str = "default";
-
-/// A pool as asked for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PoolSpec {
-    /// The tenant that will own it.
-    pub tenant: Name,
-    /// Its name.
-    pub name: Name,
-    /// Root or child.
-    pub source: PoolSource,
-    /// The family as a check; otherwise told by the blocks.
-    pub family: Option<Family>,
-    /// The holder of a child pool.
-    pub owner: Option<Owner>,
-    /// Smallest number (largest block) that may be asked for.
-    pub min_prefix_length: Option<u8>,
-    /// Largest number (smallest block) that may be asked for.
-    pub max_prefix_length: Option<u8>,
-    /// What a claim that names no length gets.
-    pub default_prefix_length: Option<u8>,
-    /// Which free block is handed out.
-    pub strategy: Strategy,
-    /// A pool of single addresses withholds those that no holder can use: in IPv4 the network and
-    /// broadcast addresses, in IPv6 the subnet-router anycast address.
-    pub usable_only: bool,
-    /// Every CIDR is RFC 1918 or RFC 4193.
-    pub private_only: bool,
-    /// Nothing new is handed out.
-    pub drain: bool,
-    /// Which other tenants may take from it.
-    pub shared_with: Sharing,
-    /// Its place among the candidates of a selector, the lowest first: 0 to [`PRIORITY_MAX`].
-    pub priority: u16,
-    /// What is withheld from allocation.
-    pub exclude: Vec<Exclusion>,
-    /// The on-link prefix that a holder configures, where it is not the CIDR itself.
-    pub subnet: Option<Prefix>,
-    /// The gateway that a holder configures.
-    pub gateway: Option<Gateway>,
-    /// What else a holder gets with its block.
-    pub network_config: NetworkConfig,
-    /// How long its blocks are held, and kept afterwards.
-    pub lifecycle: PoolLifecycle,
-    /// Its labels.
-    pub labels: Labels,
-    /// Its annotations.
-    pub annotations: Labels,
-    /// What it is for.
-    pub description: Box<str>,
-    /// A child pool that has held nothing for so long goes back to its parent by itself.
-    #[serde(with = "crate::versioned::v3")]
-    pub keep_empty_seconds: Option<u32>,
-}
-
-impl PoolSpec {
-    /// A pool of which nothing is stated but where its space comes from.
-    pub fn new(tenant: Name, name: Name, source: PoolSource) -> Self {
-        Self {
-            tenant,
-            name,
-            source,
-            family: None,
-            owner: None,
-            min_prefix_length: None,
-            max_prefix_length: None,
-            default_prefix_length: None,
-            strategy: Strategy::default(),
-            usable_only: false,
-            private_only: false,
-            drain: false,
-            shared_with: Sharing::default(),
-            priority: PRIORITY_DEFAULT,
-            exclude: Vec::new(),
-            subnet: None,
-            gateway: None,
-            network_config: NetworkConfig::default(),
-            lifecycle: PoolLifecycle::default(),
-            labels: Labels::new(),
-            annotations: Labels::new(),
-            description: Box::from(""),
-            keep_empty_seconds: None,
-        }
-    }
-}
 
 /// Which other tenants may take claims and child pools from a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

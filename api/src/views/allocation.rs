@@ -5,7 +5,7 @@ use allocator::prefix::Family;
 use allocator::view::{AllocationView, Phase, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa::openapi::schema::{Object, ObjectBuilder, SchemaType, Type};
+use utoipa::openapi::schema::Object;
 
 use crate::fields::PoolRef;
 use crate::problem::Viewer;
@@ -119,18 +119,10 @@ impl Allocation {
 
 /// Schema of [`Phase`], which the allocator owns.
 pub(super) fn phase_schema() -> Object {
-    words(&["Allocated", "InUse", "Released"])
+    crate::scalar::enum_schema(&["Allocated", "InUse", "Released"])
 }
 
 /// Schema of [`Purpose`], which the allocator owns.
 pub(super) fn purpose_schema() -> Object {
-    words(&["Claim", "Child", "Reservation"])
-}
-
-/// The schema of a string enum.
-pub(super) fn words(words: &[&str]) -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::Type(Type::String))
-        .enum_values(Some(words.iter().copied()))
-        .build()
+    crate::scalar::enum_schema(&["Claim", "Child", "Reservation"])
 }

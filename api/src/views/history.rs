@@ -181,7 +181,7 @@ impl std::fmt::Display for HoldingReason {
 }
 
 fn reason_schema() -> utoipa::openapi::schema::Object {
-    super::allocation::words(&[
+    crate::scalar::enum_schema(&[
         "released",
         "expired",
         "reclaimed",

@@ -18,7 +18,6 @@ mod history;
 mod lookup;
 mod map;
 mod owners;
-pub(crate) mod pool;
 mod reconcile;
 mod recovery;
 mod search;
@@ -27,13 +26,14 @@ pub(crate) mod tenant;
 mod time;
 mod watch;
 
-use std::borrow::Cow;
-
 use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
 
-use crate::scalar::{Cidr, Decimal, Time};
+use crate::scalar::{Cidr, Decimal};
 
+pub use crate::condition::Condition;
+pub use crate::pool::Pool;
+pub use crate::pool::status::{Blocks, Capacity, ClaimCounts, PoolStatus, ResolvedCidr};
 pub use access::{Binding, PassStatus, Role, RoleRequest, Token, WhoAmI};
 pub use allocation::Allocation;
 pub use batch::{Batch, BatchResult};
@@ -46,7 +46,6 @@ pub use history::{HistoryPage, Holding, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};
 pub use owners::OwnerReleased;
-pub use pool::{Blocks, Capacity, ClaimCounts, Pool, PoolStatus, ResolvedCidr};
 pub use reconcile::{Reconciled, ReleasedHolding, Suspect};
 pub use recovery::{HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};
@@ -93,49 +92,4 @@ pub struct Free {
     pub count: Option<Decimal>,
     /// The revision at which the result was read.
     pub revision: u64,
-}
-
-/// One aspect of an object's state, in the format of a Kubernetes condition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Condition {
-    /// `Allocated` or `Exhausted`.
-    #[serde(rename = "type")]
-    pub kind: Cow<'static, str>,
-    /// `True` or `False`.
-    pub status: Cow<'static, str>,
-    /// A machine-readable reason.
-    pub reason: Cow<'static, str>,
-    /// A human-readable explanation.
-    pub message: String,
-    /// When the status last changed.
-    pub last_transition_time: Time,
-}
-
-impl Condition {
-    /// A condition with status `True`.
-    fn holds(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
-        Self::new(kind, "True", reason, message, since_ms)
-    }
-
-    /// A condition with status `False`.
-    fn fails(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
-        Self::new(kind, "False", reason, message, since_ms)
-    }
-
-    fn new(
-        kind: &'static str,
-        status: &'static str,
-        reason: &'static str,
-        message: String,
-        since_ms: u64,
-    ) -> Self {
-        Self {
-            kind: kind.into(),
-            status: status.into(),
-            reason: reason.into(),
-            message,
-            last_transition_time: Time(since_ms),
-        }
-    }
 }

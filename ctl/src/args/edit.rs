@@ -2,9 +2,9 @@
 
 use allocator::name::Name;
 use clap::Args;
+use serde_json::{Map, Value, json};
 
-use super::network_config::NetworkConfigEdit;
-use super::shared::{DryRun, ReclaimPolicy, Strategy, name, pair};
+use super::shared::{DryRun, ReclaimPolicy, name, pair};
 
 /// What an object says of itself.
 #[derive(Debug, Args)]
@@ -44,77 +44,6 @@ pub(crate) struct TenantEdit {
     /// Maximum size of IPv6 claims, in units of a /64
     #[arg(long = "quota-ipv6-prefixes64", value_parser = bound, value_name = "COUNT|none")]
     pub(crate) quota_ipv6_prefixes_64: Option<Bound>,
-    #[command(flatten)]
-    pub(crate) about: AboutEdit,
-    #[command(flatten)]
-    pub(crate) dry_run: DryRun,
-}
-
-/// `pool edit`
-#[derive(Debug, Args)]
-pub(crate) struct PoolEdit {
-    /// Its name
-    #[arg(value_parser = name)]
-    pub(crate) name: Name,
-    /// Only if the pool still has this revision
-    #[arg(long, value_name = "REVISION")]
-    pub(crate) if_revision: Option<u64>,
-    /// Smallest prefix length (largest block) that may be claimed; none: that of the largest CIDR
-    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
-    pub(crate) min_length: Option<Bound>,
-    /// Largest prefix length (smallest block) that may be claimed; none: a single address
-    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
-    pub(crate) max_length: Option<Bound>,
-    /// Prefix length of claims that state none
-    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
-    pub(crate) default_length: Option<Bound>,
-    /// Which free block a claim gets
-    #[arg(long, value_enum)]
-    pub(crate) strategy: Option<Strategy>,
-    /// Reserve the addresses that no host can use
-    #[arg(long, value_name = "BOOL")]
-    pub(crate) usable_only: Option<bool>,
-    /// Refuse CIDRs that are not private
-    #[arg(long, value_name = "BOOL")]
-    pub(crate) private_only: Option<bool>,
-    /// A tenant that may use the pool, or * for all; may be repeated; replaces the present list
-    #[arg(long, conflicts_with = "share_with_nobody", value_name = "TENANT")]
-    pub(crate) share_with: Vec<String>,
-    /// Stop sharing the pool
-    #[arg(long)]
-    pub(crate) share_with_nobody: bool,
-    /// Rank among pools that match a selector, the lowest first
-    #[arg(long, value_parser = bound, value_name = "0..1000|none")]
-    pub(crate) priority: Option<Bound>,
-    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated; replaces the present list
-    #[arg(long, conflicts_with = "exclude_nothing", value_name = "ADDRESSES")]
-    pub(crate) exclude: Vec<String>,
-    /// Exclude nothing any more
-    #[arg(long)]
-    pub(crate) exclude_nothing: bool,
-    /// On-link prefix that holders configure; none: the CIDR itself
-    #[arg(long, value_name = "CIDR|none")]
-    pub(crate) subnet: Option<String>,
-    /// Gateway that holders configure: first, last, an address or none
-    #[arg(long, value_name = "GATEWAY|none")]
-    pub(crate) gateway: Option<String>,
-    #[command(flatten)]
-    pub(crate) network_config: NetworkConfigEdit,
-    /// Seconds for which a released block is kept for its holder, from now on
-    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
-    pub(crate) grace: Option<Bound>,
-    /// What happens to a released block after that
-    #[arg(long, value_enum)]
-    pub(crate) reclaim_policy: Option<ReclaimPolicy>,
-    /// Longest --grace that a claim may state; none: the pool's own
-    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
-    pub(crate) max_grace: Option<Bound>,
-    /// Whether claims may state --reclaim-policy Retain
-    #[arg(long, value_name = "BOOL")]
-    pub(crate) allow_retain: Option<bool>,
-    /// Longest lease; none: claims need no lease
-    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
-    pub(crate) max_ttl: Option<Bound>,
     #[command(flatten)]
     pub(crate) about: AboutEdit,
     #[command(flatten)]
@@ -163,12 +92,50 @@ pub(crate) struct PoolResize {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bound(pub(crate) Option<u64>);
 
-fn bound(text: &str) -> Result<Bound, String> {
+pub(super) fn bound(text: &str) -> Result<Bound, String> {
     match text {
         "none" => Ok(Bound(None)),
         text => text
             .parse()
             .map(|number| Bound(Some(number)))
             .map_err(|_| "neither a number nor none".to_owned()),
+    }
+}
+
+/// The merge patch for labels, annotations and description.
+pub(crate) fn about(edit: &AboutEdit) -> Map<String, Value> {
+    let mut patch = Map::new();
+    for (field, set, removed) in [
+        ("labels", &edit.labels, &edit.labels_removed),
+        ("annotations", &edit.annotations, &edit.annotations_removed),
+    ] {
+        keys(&mut patch, field, set.iter().cloned(), removed);
+    }
+    insert(&mut patch, "description", edit.description.as_deref());
+    patch
+}
+
+/// Keys that are set, and keys that go.
+pub(super) fn keys(
+    patch: &mut Map<String, Value>,
+    field: &str,
+    set: impl IntoIterator<Item = (String, String)>,
+    removed: &[String],
+) {
+    let set = set.into_iter().map(|(key, value)| (key, json!(value)));
+    let removed = removed.iter().map(|key| (key.clone(), Value::Null));
+    let keys: Map<String, Value> = set.chain(removed).collect();
+    if !keys.is_empty() {
+        patch.insert(field.to_owned(), keys.into());
+    }
+}
+
+pub(crate) fn insert(
+    patch: &mut Map<String, Value>,
+    field: &str,
+    value: Option<impl serde::Serialize>,
+) {
+    if let Some(value) = value {
+        patch.insert(field.to_owned(), json!(value));
     }
 }

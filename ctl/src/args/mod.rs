@@ -8,6 +8,7 @@ mod files;
 mod lists;
 mod network_config;
 mod owner;
+mod pool;
 mod reconcile;
 mod shared;
 #[cfg(test)]
@@ -25,15 +26,15 @@ use shared::{block, name, pool_ref, pool_selector, some_selector};
 
 pub(crate) use access::{Audit, BindingCommand, ConfigCommand, TokenCommand};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
-pub(crate) use edit::{AboutEdit, ClaimEdit, PoolEdit, PoolResize, TenantEdit};
+pub(crate) use edit::{ClaimEdit, PoolResize, TenantEdit, about, insert};
 pub(crate) use events::{Archive, ClusterSettings, History, Watch};
 pub(crate) use files::{Apply, Export, ExportFormat, Exported, Import, Manifests, Source};
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
-pub(crate) use network_config::{NetworkConfig, NetworkConfigEdit};
 pub(crate) use owner::{Cascade, OwnerCommand, OwnerRelease};
+pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use reconcile::Reconcile;
 pub(crate) use shared::{
-    About, Destroy, DryRun, Family, Holding, Paging, ReclaimPolicy, Strategy, filter, meant, word,
+    About, Destroy, DryRun, Family, Holding, Paging, ReclaimPolicy, filter, meant, word,
 };
 
 /// ipamd from the command line.
@@ -340,103 +341,6 @@ pub(crate) enum PoolCommand {
     },
 }
 
-/// Whether addresses are handed out that no host can use.
-#[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Hosts {
-    /// Reserve the addresses that no host can use
-    #[arg(long)]
-    pub(crate) usable_only: bool,
-    /// Allocate all addresses of a pool with a gateway, including network and broadcast address
-    #[arg(long, conflicts_with = "usable_only")]
-    pub(crate) all_addresses: bool,
-}
-
-/// `pool create`
-#[derive(Debug, Args)]
-pub(crate) struct PoolCreate {
-    /// Its name
-    pub(crate) name: String,
-    /// A CIDR of a root pool (may be repeated), or the exact block of a child pool
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) cidr: Vec<String>,
-    /// The parent of a child pool: NAME or TENANT/NAME
-    #[arg(long, value_parser = pool_ref, value_name = "POOL")]
-    pub(crate) parent: Option<PoolRef>,
-    /// Prefix length of a child pool, which gets the next free block
-    #[arg(
-        long,
-        requires = "parent",
-        conflicts_with = "cidr",
-        value_name = "LENGTH"
-    )]
-    pub(crate) length: Option<u8>,
-    /// The routing domain of a root pool [default: default]
-    #[arg(long, conflicts_with = "parent", value_name = "NAME")]
-    pub(crate) space: Option<String>,
-    /// Address family, as a check
-    #[arg(long, value_enum)]
-    pub(crate) family: Option<Family>,
-    /// Owner of a child pool
-    #[arg(long, requires = "parent", value_name = "OWNER")]
-    pub(crate) owner: Option<String>,
-    /// Smallest prefix length (largest block) that may be claimed
-    #[arg(long, value_name = "LENGTH")]
-    pub(crate) min_length: Option<u8>,
-    /// Largest prefix length (smallest block) that may be claimed
-    #[arg(long, value_name = "LENGTH")]
-    pub(crate) max_length: Option<u8>,
-    /// Prefix length of claims that state none
-    #[arg(long, value_name = "LENGTH")]
-    pub(crate) default_length: Option<u8>,
-    /// Which free block a claim gets [default: the lowest]
-    #[arg(long, value_enum)]
-    pub(crate) strategy: Option<Strategy>,
-    #[command(flatten)]
-    pub(crate) hosts: Hosts,
-    /// Refuse CIDRs that are not private
-    #[arg(long)]
-    pub(crate) private_only: bool,
-    /// Create it without allocating blocks yet
-    #[arg(long)]
-    pub(crate) drain: bool,
-    /// A tenant that may use the pool, or * for all; may be repeated
-    #[arg(long, value_name = "TENANT")]
-    pub(crate) share_with: Vec<String>,
-    /// Rank among pools that match a selector: 0 to 1000, the lowest first
-    #[arg(long)]
-    pub(crate) priority: Option<u16>,
-    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated
-    #[arg(long, value_name = "ADDRESSES")]
-    pub(crate) exclude: Vec<String>,
-    /// On-link prefix that holders configure
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) subnet: Option<String>,
-    /// Gateway that holders configure: first, last or an address
-    #[arg(long, value_name = "GATEWAY")]
-    pub(crate) gateway: Option<String>,
-    #[command(flatten)]
-    pub(crate) network_config: NetworkConfig,
-    /// Seconds for which a released block is kept for its holder
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) grace: Option<u32>,
-    /// What happens to a released block after that
-    #[arg(long, value_enum, value_name = "POLICY")]
-    pub(crate) reclaim_policy: Option<ReclaimPolicy>,
-    /// Longest --grace that a claim may state
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) max_grace: Option<u32>,
-    /// Whether claims may state --reclaim-policy Retain
-    #[arg(long, value_name = "BOOL")]
-    pub(crate) allow_retain: Option<bool>,
-    /// Longest lease; every claim then has one
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) max_ttl: Option<u32>,
-    #[command(flatten)]
-    pub(crate) about: About,
-    #[command(flatten)]
-    pub(crate) dry_run: DryRun,
-}
-
 /// `claim …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClaimCommand {
@@ -491,6 +395,23 @@ pub(crate) struct ClaimCreate {
     /// The tenant whose shared pools --pool-selector searches
     #[arg(long, value_parser = name, value_name = "TENANT", requires = "pool_selector")]
     pub(crate) pool_tenant: Option<Name>,
+    /// Take the block from this host's own child pools of --pool, which are created as needed
+    #[arg(
+        long,
+        value_name = "HOST",
+        requires = "node_block_length",
+        conflicts_with = "pool_selector"
+    )]
+    pub(crate) node_block: Option<String>,
+    /// Prefix length of each of the host's child pools
+    #[arg(long, value_name = "LENGTH", requires = "node_block")]
+    pub(crate) node_block_length: Option<u8>,
+    /// Maximum number of child pools for the host [default: 20]
+    #[arg(long, value_name = "COUNT", requires = "node_block")]
+    pub(crate) node_blocks_max: Option<u16>,
+    /// Return a child pool of the host after it has been empty for this long [default: 300]
+    #[arg(long, value_name = "SECONDS", requires = "node_block")]
+    pub(crate) keep_empty: Option<u32>,
     /// Reserve the block, so that nobody gets it
     #[arg(long)]
     pub(crate) reservation: bool,

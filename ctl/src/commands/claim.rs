@@ -1,7 +1,7 @@
 //! `ipamctl claim …`
 
 use allocator::name::Name;
-use api::fields::ClaimPurpose;
+use api::fields::{ClaimPurpose, NodeBlock};
 use api::pool_selector::PoolSelector;
 use api::requests::{self, generated_name};
 use client::Filter;
@@ -81,9 +81,11 @@ fn document(create: &ClaimCreate) -> requests::ClaimCreate {
         family,
         ..selector
     });
+    let node_block = node_block(create);
     requests::ClaimCreate {
         name: Some(name),
-        pool: create.pool.clone(),
+        pool: create.pool.clone().filter(|_| node_block.is_none()),
+        node_block,
         pool_selector,
         purpose: create.reservation.then_some(ClaimPurpose::Reservation),
         prefix_length: create.length,
@@ -99,4 +101,18 @@ fn document(create: &ClaimCreate) -> requests::ClaimCreate {
         description: create.about.description.clone(),
         ..requests::ClaimCreate::default()
     }
+}
+
+fn node_block(create: &ClaimCreate) -> Option<NodeBlock> {
+    Some(NodeBlock {
+        owner: create.node_block.clone()?,
+        parent: create.pool.clone()?,
+        prefix_length: create.node_block_length?,
+        blocks_max: create
+            .node_blocks_max
+            .unwrap_or(NodeBlock::BLOCKS_MAX_DEFAULT),
+        keep_empty_seconds: create
+            .keep_empty
+            .unwrap_or(NodeBlock::KEEP_EMPTY_SECONDS_DEFAULT),
+    })
 }

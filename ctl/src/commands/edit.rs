@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::editor::Draft;
 use crate::args::{
-    AboutEdit, ClaimEdit, DryRun, NetworkConfigEdit, PoolEdit, PoolResize, TenantEdit, word,
+    ClaimEdit, DryRun, PoolEdit, PoolResize, TenantEdit, about, insert, pool_patch, word,
 };
 use crate::context::Context;
 use crate::failure::Failure;
@@ -50,38 +50,7 @@ pub(super) async fn tenant(
 }
 
 pub(super) async fn pool(context: &Context, edit: &PoolEdit) -> Result<(), Failure> {
-    let mut patch = about(&edit.about);
-    let lengths = [
-        ("minPrefixLength", edit.min_length),
-        ("maxPrefixLength", edit.max_length),
-        ("defaultPrefixLength", edit.default_length),
-    ];
-    for (field, length) in lengths {
-        insert(&mut patch, field, length.map(|length| length.0));
-    }
-    insert(&mut patch, "strategy", word(edit.strategy));
-    insert(&mut patch, "usableOnly", edit.usable_only);
-    insert(&mut patch, "privateOnly", edit.private_only);
-    if edit.share_with_nobody || !edit.share_with.is_empty() {
-        patch.insert("sharedWith".to_owned(), json!(edit.share_with));
-    }
-    insert(&mut patch, "priority", edit.priority.map(|place| place.0));
-    if edit.exclude_nothing || !edit.exclude.is_empty() {
-        patch.insert("exclude".to_owned(), json!(edit.exclude));
-    }
-    insert(&mut patch, "subnet", edit.subnet.as_deref().map(or_none));
-    insert(&mut patch, "gateway", edit.gateway.as_deref().map(or_none));
-    network_config(&mut patch, &edit.network_config)?;
-    let times = [
-        ("graceSeconds", edit.grace),
-        ("maxGraceSeconds", edit.max_grace),
-        ("maxTtlSeconds", edit.max_ttl),
-    ];
-    for (field, seconds) in times {
-        insert(&mut patch, field, seconds.map(|seconds| seconds.0));
-    }
-    insert(&mut patch, "reclaimPolicy", word(edit.reclaim_policy));
-    insert(&mut patch, "allowRetain", edit.allow_retain);
+    let patch = pool_patch(edit)?;
     let (client, tenant, name) = (context.writer(edit.dry_run), context.tenant()?, &edit.name);
     let patch_sets_gateway = patch
         .get("gateway")
@@ -215,65 +184,6 @@ fn edited<T: Row>(
         output::note(&format!("{kind} {name} updated"));
     }
     context.output.one(&answer.body)
-}
-
-fn about(edit: &AboutEdit) -> Map<String, Value> {
-    let mut patch = Map::new();
-    for (field, set, removed) in [
-        ("labels", &edit.labels, &edit.labels_removed),
-        ("annotations", &edit.annotations, &edit.annotations_removed),
-    ] {
-        keys(&mut patch, field, set.iter().cloned(), removed);
-    }
-    insert(&mut patch, "description", edit.description.as_deref());
-    patch
-}
-
-/// What a pool hands out: of each part its own, or the parent's.
-fn network_config(patch: &mut Map<String, Value>, edit: &NetworkConfigEdit) -> Result<(), Failure> {
-    insert(patch, "routes", edit.own.routes());
-    insert(patch, "dns", edit.own.dns());
-    insert(patch, "mtu", edit.own.mtu);
-    keys(
-        patch,
-        "parameters",
-        edit.own.parameters().unwrap_or_default().0,
-        &edit.parameters_removed,
-    );
-    for part in &edit.inherit {
-        let field = part.field();
-        if patch.get(field).is_some_and(|stated| !stated.is_null()) {
-            let reason = format!("--inherit {field} cannot be combined with a value for {field}");
-            return Err(Failure::Usage(reason));
-        }
-        patch.insert(field.to_owned(), Value::Null);
-    }
-    Ok(())
-}
-
-/// Keys that are set, and keys that go.
-fn keys(
-    patch: &mut Map<String, Value>,
-    field: &str,
-    set: impl IntoIterator<Item = (String, String)>,
-    removed: &[String],
-) {
-    let set = set.into_iter().map(|(key, value)| (key, json!(value)));
-    let removed = removed.iter().map(|key| (key.clone(), Value::Null));
-    let keys: Map<String, Value> = set.chain(removed).collect();
-    if !keys.is_empty() {
-        patch.insert(field.to_owned(), keys.into());
-    }
-}
-
-fn insert(patch: &mut Map<String, Value>, field: &str, value: Option<impl serde::Serialize>) {
-    if let Some(value) = value {
-        patch.insert(field.to_owned(), json!(value));
-    }
-}
-
-fn or_none(text: &str) -> Option<&str> {
-    (text != "none").then_some(text)
 }
 
 fn require(patch: &Map<String, Value>) -> Result<(), Failure> {

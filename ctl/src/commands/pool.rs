@@ -1,10 +1,9 @@
 //! `ipamctl pool …`
 
 use allocator::name::Name;
-use api::requests;
 use client::{Filter, FreeBlocks};
 
-use crate::args::{PoolCommand, PoolCreate, PoolList, meant};
+use crate::args::{PoolCommand, PoolList, pool_request};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -15,7 +14,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
     let tenant = context.tenant();
     match command {
         PoolCommand::Create(create) => {
-            let document = document(&create)?;
+            let document = pool_request(&create)?;
             let answer = context
                 .writer(create.dry_run)
                 .pool_create(tenant?, &document)
@@ -90,73 +89,6 @@ async fn list(context: &Context, asked: PoolList) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let page = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
     context.list(filter, &asked.paging, page).await
-}
-
-/// One CIDR beside a parent is the child's own block.
-fn document(create: &PoolCreate) -> Result<requests::PoolCreate, Failure> {
-    let (cidr, cidrs) = match (&create.parent, create.cidr.as_slice()) {
-        (None, cidrs) => (
-            None,
-            cidrs.iter().map(|cidr| cidr.as_str().into()).collect(),
-        ),
-        (Some(_), []) => (None, Vec::new()),
-        (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
-        (Some(_), _) => return Err(Failure::Usage("a child pool takes one --cidr".to_owned())),
-    };
-    Ok(requests::PoolCreate {
-        name: create.name.clone(),
-        space: create.space.clone(),
-        cidrs,
-        family: meant(create.family),
-        parent: create.parent.clone(),
-        prefix_length: create.length,
-        cidr,
-        owner: create.owner.clone(),
-        min_prefix_length: create.min_length,
-        max_prefix_length: create.max_length,
-        default_prefix_length: create.default_length,
-        strategy: meant(create.strategy),
-        usable_only: create.hosts.usable_only || hands_out_hosts(create),
-        private_only: create.private_only,
-        drain: create.drain,
-        shared_with: create.share_with.clone(),
-        priority: create.priority,
-        exclude: create
-            .exclude
-            .iter()
-            .map(|addresses| addresses.as_str().into())
-            .collect(),
-        subnet: create.subnet.clone(),
-        gateway: create.gateway.clone(),
-        routes: create.network_config.routes(),
-        dns: create.network_config.dns(),
-        mtu: create.network_config.mtu,
-        parameters: create.network_config.parameters(),
-        grace_seconds: create.grace,
-        reclaim_policy: meant(create.reclaim_policy),
-        max_grace_seconds: create.max_grace,
-        allow_retain: create.allow_retain,
-        max_ttl_seconds: create.max_ttl,
-        labels: create.about.labels(),
-        annotations: create.about.annotations(),
-        description: create.about.description.clone(),
-        ..requests::PoolCreate::default()
-    })
-}
-
-/// A pool with a gateway is a network of hosts, unless it hands out blocks. Its first host is not to get the network address.
-fn hands_out_hosts(create: &PoolCreate) -> bool {
-    let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
-    let hosts = create.gateway.is_some()
-        && !create.hosts.all_addresses
-        && is_single(create.default_length)
-        && is_single(create.max_length);
-    if hosts && !create.hosts.usable_only {
-        output::note(
-            "addresses that no host can use are reserved (usableOnly); --all-addresses allocates them too",
-        );
-    }
-    hosts
 }
 
 async fn free(

@@ -404,6 +404,16 @@ mod tests {
     }
 
     #[test]
+    fn every_pool_field_has_a_column() {
+        // The column `cidrs` has the blocks, from which these follow.
+        let implied = ["family", "prefixLength", "cidr"];
+        for field in api::requests::PoolCreate::field_types().keys() {
+            let has_column = POOLS.iter().any(|(title, _)| title == field);
+            assert!(has_column || implied.contains(&field.as_str()), "{field}");
+        }
+    }
+
+    #[test]
     fn a_cell_is_the_value_as_people_write_it() {
         let claim = json!({
             "name": "web", "ttlSeconds": 60, "labels": { "app": "web", "tier": "a;b" },

@@ -1,7 +1,11 @@
 //! Reads tables with ipamd's own headings: claims, allocations and pools.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use allocator::name::Name;
 use api::plural::counted;
+use api::requests::PoolCreate;
 use serde_json::{Map, Value};
 
 use super::address;
@@ -174,7 +178,7 @@ fn cells(
                 }
                 all.into()
             }
-            "usableOnly" | "privateOnly" | "drain" | "allowRetain" => {
+            field if has_type(field, "boolean") => {
                 match cell.to_lowercase().as_str() {
                     "true" => true.into(),
                     "false" => false.into(),
@@ -187,7 +191,9 @@ fn cells(
                 serde_json::from_str(cell).map_err(|error| wrong(format!("is no JSON: {error}")))?
             }
             "cidr" => one_block(cell)?.into(),
-            field if is_number(field) => whole(cell).map_or_else(|| cell.into(), Value::from),
+            field if field == "ttlSeconds" || has_type(field, "integer") => {
+                whole(cell).map_or_else(|| cell.into(), Value::from)
+            }
             _ => cell.into(),
         };
         found.insert(field.clone(), value);
@@ -219,10 +225,13 @@ fn one_block(cell: &str) -> Result<String, String> {
     }
 }
 
-fn is_number(field: &str) -> bool {
-    field.ends_with("Seconds")
-        || field.ends_with("PrefixLength")
-        || matches!(field, "priority" | "mtu")
+/// Whether the API's schema gives a pool field this type.
+fn has_type(field: &str, kind: &str) -> bool {
+    static TYPES: LazyLock<BTreeMap<String, Option<String>>> =
+        LazyLock::new(PoolCreate::field_types);
+    TYPES
+        .get(field)
+        .is_some_and(|found| found.as_deref() == Some(kind))
 }
 
 /// A pool as an export shows it: a child's own block stands among the CIDRs, and bounds that follow from the blocks are

@@ -1,16 +1,11 @@
-//! In what a pool differs from what is asked for under its name.
-
-use alloc::collections::BTreeSet;
+//! Compares a repeated request to create a pool with the existing pool of that name.
 
 use crate::record::Pool;
 use crate::state::layout::widest;
 use crate::state::validation;
-use crate::types::{
-    Address, ChildBlock, Exclusion, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, SPACE_DEFAULT,
-};
+use crate::types::{ChildBlock, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, SPACE_DEFAULT};
 
 use super::fields::Bounds;
-use super::lifecycle::lifecycle_difference;
 
 /// The first field in which a pool differs from what is asked; defaults that are stated are the same
 /// as defaults that are not.
@@ -24,7 +19,6 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
         pool.family,
         widest(pool.blocks.iter().map(|block| block.cidr)),
     );
-    let lifecycle = lifecycle_difference(&there.lifecycle, &spec.lifecycle);
     let fields = [
         (
             "family",
@@ -34,35 +28,8 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
         ("minPrefixLength", min == pool.min_prefix_length),
         ("maxPrefixLength", max == pool.max_prefix_length),
         ("defaultPrefixLength", default == pool.default_prefix_length),
-        ("strategy", there.strategy == spec.strategy),
-        ("usableOnly", there.usable_only == spec.usable_only),
-        ("privateOnly", there.private_only == spec.private_only),
-        ("drain", there.drain == spec.drain),
-        ("sharedWith", there.shared_with == spec.shared_with),
-        ("priority", there.priority == spec.priority),
-        ("exclude", same_exclusions(&there.exclude, &spec.exclude)),
-        ("subnet", there.subnet == spec.subnet),
-        ("gateway", there.gateway == spec.gateway),
-        (
-            "routes",
-            there.network_config.routes == spec.network_config.routes,
-        ),
-        ("dns", there.network_config.dns == spec.network_config.dns),
-        ("mtu", there.network_config.mtu == spec.network_config.mtu),
-        (
-            "parameters",
-            there.network_config.parameters == spec.network_config.parameters,
-        ),
-        (lifecycle.unwrap_or_default(), lifecycle.is_none()),
-        ("labels", there.labels == spec.labels),
-        ("annotations", there.annotations == spec.annotations),
-        ("description", there.description == spec.description),
-        (
-            "keepEmptySeconds",
-            there.keep_empty_seconds == spec.keep_empty_seconds,
-        ),
     ];
-    validation::difference(fields)
+    validation::difference(fields).or_else(|| validation::difference(there.same_settings(spec)))
 }
 
 fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> {
@@ -110,17 +77,6 @@ fn same_cidrs(one: &[PoolCidr], other: &[PoolCidr]) -> bool {
         sorted
     };
     sorted(one) == sorted(other)
-}
-
-/// The same runs for the same reasons; in which order and how they were written does not matter.
-fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
-    fn content(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
-        exclusions
-            .iter()
-            .map(|one| (one.first, one.last, &*one.reason))
-            .collect()
-    }
-    content(one) == content(other)
 }
 
 fn space_of(space: Option<&Name>) -> &str {

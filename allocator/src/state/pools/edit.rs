@@ -279,35 +279,11 @@ fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
                 PoolSource::Root { cidrs, .. } => cidrs.clone_from(asked),
                 PoolSource::Child { .. } => problems.immutable("cidrs", asked.is_empty()),
             },
-            PoolChange::MinPrefixLength(length) => spec.min_prefix_length = *length,
-            PoolChange::MaxPrefixLength(length) => spec.max_prefix_length = *length,
-            PoolChange::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
-            PoolChange::Strategy(strategy) => spec.strategy = *strategy,
-            PoolChange::UsableOnly(usable_only) => spec.usable_only = *usable_only,
-            PoolChange::PrivateOnly(private_only) => spec.private_only = *private_only,
-            PoolChange::Drain(drain) => spec.drain = *drain,
-            PoolChange::Priority(priority) => spec.priority = *priority,
-            PoolChange::SharedWith(sharing) => spec.shared_with.clone_from(sharing),
-            PoolChange::Exclude(exclude) => spec.exclude.clone_from(exclude),
-            PoolChange::Subnet(subnet) => spec.subnet = *subnet,
-            PoolChange::Gateway(gateway) => spec.gateway = *gateway,
-            PoolChange::Routes(routes) => {
-                spec.network_config.routes = routes.as_deref().map(Arc::from);
-            }
             PoolChange::Dns(parts) => dns_changed(&mut spec.network_config.dns, parts.as_deref()),
-            PoolChange::Mtu(mtu) => spec.network_config.mtu = *mtu,
             PoolChange::Parameters(change) => {
                 parameters_changed(&mut spec.network_config.parameters, change.as_ref());
             }
-            PoolChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
-            PoolChange::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
-            PoolChange::MaxGraceSeconds(longest) => spec.lifecycle.max_grace_seconds = *longest,
-            PoolChange::AllowRetain(allowed) => spec.lifecycle.allow_retain = *allowed,
-            PoolChange::MaxTtlSeconds(longest) => spec.lifecycle.max_ttl_seconds = *longest,
-            PoolChange::Labels(labels) => labels.apply(&mut spec.labels),
-            PoolChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
-            PoolChange::Description(description) => spec.description.clone_from(description),
-            PoolChange::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
+            plain => plain.assign(&mut spec),
         }
     }
     problems.check()?;

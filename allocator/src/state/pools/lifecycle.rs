@@ -1,6 +1,5 @@
-//! Validates and compares a pool's settings for grace periods and leases.
+//! Validates a pool's settings for grace periods and leases.
 
-use crate::state::validation;
 use crate::state::validation::Problems;
 use crate::types::{PoolLifecycle, ReclaimPolicy};
 
@@ -27,25 +26,4 @@ pub(crate) fn check_lifecycle(lifecycle: &PoolLifecycle, problems: &mut Problems
             &format_args!("1 to {}, or absent", u32::MAX),
         );
     }
-}
-
-/// The first lifecycle setting that differs.
-pub(crate) fn lifecycle_difference(
-    there: &PoolLifecycle,
-    asked: &PoolLifecycle,
-) -> Option<&'static str> {
-    let fields = [
-        ("graceSeconds", there.grace() == asked.grace()),
-        ("reclaimPolicy", there.policy() == asked.policy()),
-        ("maxGraceSeconds", there.grace_max() == asked.grace_max()),
-        (
-            "allowRetain",
-            there.retain_allowed() == asked.retain_allowed(),
-        ),
-        (
-            "maxTtlSeconds",
-            there.max_ttl_seconds == asked.max_ttl_seconds,
-        ),
-    ];
-    validation::difference(fields)
 }

@@ -1,6 +1,7 @@
 //! Random commands against a model of lists and linear scans.
 
 mod naive;
+mod node_blocks;
 mod owned;
 mod world;
 
@@ -85,7 +86,7 @@ impl Run {
                 min: None,
                 cursor: None,
                 lifecycle: World::lives()[0],
-                mtu: None,
+                ..ModelPool::default()
             },
             ModelPool {
                 name: "pool1".into(),
@@ -97,7 +98,7 @@ impl Run {
                 min: None,
                 cursor: None,
                 lifecycle: World::lives()[1],
-                mtu: None,
+                ..ModelPool::default()
             },
         ];
         Self {
@@ -139,7 +140,7 @@ impl Run {
         // Which of two that are due at one moment goes first is not the model's business.
         if let Command::Expire { holds_max } = &mut command
             && *holds_max > 0
-            && self.model.has_ties()
+            && (self.model.has_ties() || self.model.empty_pools_due().len() > 1)
         {
             *holds_max = 1_000;
         }
@@ -188,6 +189,9 @@ impl Run {
             }
             Command::PoolCascade(cascade) => self.compare_cascade(cascade, &result),
             Command::OwnerRelease(release) => self.compare_owner_release(release, &result),
+            Command::ClaimCreate(spec) if spec.node_block.is_some() => {
+                self.compare_node_block(spec, &result)
+            }
             Command::ClaimCreate(spec) => {
                 self.compare(&Operation::CreateClaim(spec.clone()), &result);
             }
@@ -221,6 +225,7 @@ impl Run {
             }
             _ => assert!(result.is_err(), "{result:?}"),
         }
+        self.model.note_empty_pools();
         if let Ok(outcome) = &result {
             self.note(outcome);
         }
@@ -232,6 +237,7 @@ impl Run {
             .operation(operation, &mut self.ended, &self.world.generations);
         let found = result.as_ref().map(block_of).map_err(word);
         assert_eq!(found, expected, "{operation:?}");
+        self.model.note_empty_pools();
         if let Ok(Outcome::ClaimCreated(view)) = result {
             let claim = self.model.claim(view.spec.name.as_str()).unwrap();
             assert_eq!(view.returned, claim.returned);
@@ -317,29 +323,12 @@ impl Run {
             let same = there.parent.as_ref() == Some(&parent_name)
                 && there.blocks[0].length() == *length
                 && !there.drain
+                && there.keep_empty_seconds.is_none()
                 && there.mtu == spec.network_config.mtu;
             assert_eq!(result.is_ok(), same, "{result:?}");
             return;
         }
-        let parent = self.model.pool(&parent_name);
-        let widest =
-            parent.and_then(|parent| parent.blocks.iter().map(|block| block.length()).min());
-        let family_bits = parent.map(|parent| parent.blocks[0].family().bits());
-        let allowed = parent.is_some_and(|parent| !parent.drain)
-            && parent.is_some_and(|parent| parent.min.is_none_or(|min| min <= *length))
-            && widest.is_some_and(|widest| widest <= *length)
-            && family_bits.is_some_and(|bits| *length <= bits);
-        let free = if allowed {
-            self.model.choose_or_sweep(
-                &parent_name,
-                *length,
-                &[],
-                &mut self.ended,
-                &self.world.generations,
-            )
-        } else {
-            None
-        };
+        let free = self.block_for_child(&parent_name, *length);
         match (free, result) {
             (Some(free), Ok(Outcome::PoolCreated(view))) => {
                 assert_eq!(view.cidrs[0].cidr, free);
@@ -355,11 +344,34 @@ impl Run {
                     min: None,
                     cursor: None,
                     lifecycle: PoolLifecycle::default(),
-                    mtu: None,
+                    ..ModelPool::default()
                 });
             }
             (None, Err(_)) => {}
             (free, result) => panic!("{free:?} {result:?}"),
+        }
+    }
+
+    /// The block that a new child pool gets.
+    fn block_for_child(&mut self, parent_name: &str, length: u8) -> Option<Prefix> {
+        let parent = self.model.pool(parent_name);
+        let widest =
+            parent.and_then(|parent| parent.blocks.iter().map(|block| block.length()).min());
+        let family_bits = parent.map(|parent| parent.blocks[0].family().bits());
+        let allowed = parent.is_some_and(|parent| !parent.drain)
+            && parent.is_some_and(|parent| parent.min.is_none_or(|min| min <= length))
+            && widest.is_some_and(|widest| widest <= length)
+            && family_bits.is_some_and(|bits| length <= bits);
+        if allowed {
+            self.model.choose_or_sweep(
+                parent_name,
+                length,
+                &[],
+                &mut self.ended,
+                &self.world.generations,
+            )
+        } else {
+            None
         }
     }
 
@@ -378,6 +390,7 @@ impl Run {
             match change {
                 PoolChange::Drain(drain) => pool.drain = *drain,
                 PoolChange::Mtu(mtu) => pool.mtu = *mtu,
+                PoolChange::KeepEmptySeconds(keep) => pool.keep_empty_seconds = *keep,
                 PoolChange::MinPrefixLength(min) => pool.min = *min,
                 PoolChange::Cidrs(cidrs) => {
                     pool.blocks = cidrs.iter().map(|one| one.cidr).collect();
@@ -439,6 +452,12 @@ impl Run {
             let claims = self.model.claims.iter().filter(|one| of_pool(&one.pool));
             let kept = self.model.kept.iter().filter(|one| of_pool(&one.pool));
             let view = self.harness.view(&pool.name);
+            let children = self
+                .model
+                .pools
+                .iter()
+                .filter(|one| one.parent.as_ref() == Some(&pool.name));
+            assert_eq!(view.children, children.count() as u64);
             let counts = view.claims;
             assert_eq!(
                 (counts.allocated, counts.in_use, counts.released),
@@ -464,6 +483,19 @@ proptest! {
         commands in commands(80), strategy in strategies(), newest in any::<bool>(),
     ) {
         let mut run = Run::new(strategy, newest);
+        for one in &commands {
+            run.step(one);
+        }
+        run.finish();
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn node_blocks_come_and_go_as_in_the_model(commands in world::commands_with_node_blocks(80), strategy in strategies()) {
+        let mut run = Run::new(strategy, true);
         for one in &commands {
             run.step(one);
         }

@@ -21,7 +21,7 @@ pub(super) struct Model {
     pub(super) now_ms: u64,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ModelPool {
     pub(super) name: String,
     pub(super) blocks: Vec<Prefix>,
@@ -35,6 +35,9 @@ pub(super) struct ModelPool {
     pub(super) cursor: Option<u128>,
     pub(super) lifecycle: PoolLifecycle,
     pub(super) mtu: Option<u32>,
+    pub(super) host: Option<String>,
+    pub(super) keep_empty_seconds: Option<u32>,
+    pub(super) empty_since_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone)]
@@ -179,7 +182,7 @@ impl Model {
                 .min_by_key(|(block, cidr)| key(*block, *cidr))
                 .map(|(block, _)| *block)
         };
-        match self.strategy {
+        match self.strategy_of(pool) {
             Strategy::FirstFit => least(&|_, _| 0),
             Strategy::NextFit => least(&|block, _| {
                 let before = pool
@@ -331,6 +334,9 @@ impl Model {
         let mut counts = (0, 0, 0, false);
         for _ in 0..most.min(1_000) {
             let Some(one) = self.dues().into_iter().next() else {
+                if self.return_empty_pool() {
+                    continue;
+                }
                 return counts;
             };
             match one.due {
@@ -340,7 +346,7 @@ impl Model {
             }
             self.due_do(one.due, ended, current);
         }
-        counts.3 = !self.dues().is_empty();
+        counts.3 = !self.dues().is_empty() || !self.empty_pools_due().is_empty();
         counts
     }
 
@@ -406,7 +412,7 @@ impl Model {
             && spec.lifecycle.reclaim_policy.unwrap_or(policy) == policy
     }
 
-    fn take(
+    pub(super) fn take(
         &mut self,
         spec: &ClaimSpec,
         ended: &mut EndedBlocks,

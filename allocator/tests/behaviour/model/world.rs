@@ -106,6 +106,17 @@ pub(crate) enum One {
     Nonsense {
         which: u8,
     },
+    /// A claim with `nodeBlock`. The pod's number decides its host and its grace period.
+    PodAdd {
+        pod: u8,
+    },
+    PodDelete {
+        pod: u8,
+    },
+    KeepEmpty {
+        pool: u8,
+        seconds: Option<u32>,
+    },
 }
 
 fn part() -> impl proptest::strategy::Strategy<Value = One> {
@@ -120,7 +131,26 @@ fn part() -> impl proptest::strategy::Strategy<Value = One> {
 
 /// Random commands.
 pub(crate) fn commands(most: usize) -> impl proptest::strategy::Strategy<Value = Vec<One>> {
+    prop::collection::vec(one(), 1..most)
+}
+
+/// The same, among commands that need state version 3.
+pub(super) fn commands_with_node_blocks(
+    most: usize,
+) -> impl proptest::strategy::Strategy<Value = Vec<One>> {
     let one = prop_oneof![
+        8 => one(),
+        5 => (0_u8..12).prop_map(|pod| One::PodAdd { pod }),
+        3 => (0_u8..12).prop_map(|pod| One::PodDelete { pod }),
+        1 => (2_u8..6, prop::option::of(0_u32..4)).prop_map(|(pool, seconds)| One::KeepEmpty { pool, seconds }),
+        1 => (0_u8..6).prop_map(|seconds| One::Later { seconds }),
+        1 => (1_u32..4).prop_map(|most| One::Expire { most }),
+    ];
+    prop::collection::vec(one, 1..most)
+}
+
+fn one() -> impl proptest::strategy::Strategy<Value = One> {
+    prop_oneof![
         12 => part(),
         3 => (any::<bool>(), prop::collection::vec(part(), 0..6)).prop_map(|(atomic, parts)| One::Batch { atomic, parts }),
         2 => (0_u8..4, 0_u8..6, 1_u8..=4).prop_map(|(name, parent, length)| One::Carve { name, parent, length }),
@@ -141,8 +171,7 @@ pub(crate) fn commands(most: usize) -> impl proptest::strategy::Strategy<Value =
         1 => (0_u8..6, prop::option::of(any::<u8>())).prop_map(|(pool, mtu)| One::HandOut { pool, mtu }),
         1 => (0_u8..24, 0_u8..3).prop_map(|(name, owner)| One::Owned { name, owner }),
         1 => (0_u8..6).prop_map(|which| One::Nonsense { which }),
-    ];
-    prop::collection::vec(one, 1..most)
+    ]
 }
 
 /// All strategies.
@@ -357,6 +386,22 @@ impl World {
                 ms: u64::from(*seconds) * 1_000,
             },
             One::Nonsense { which } => nonsense(*which),
+            One::PodAdd { pod } => {
+                let mut spec = claim(&format!("pod{pod}"), "pool0", "");
+                spec.lifecycle.grace_seconds = Some(u32::from(pod % 3));
+                spec.node_block = Some(Box::new(allocator::command::NodeBlock {
+                    node: name(&format!("host{}", pod % 2)),
+                    prefix_length: 31,
+                    blocks_max: 2,
+                    keep_empty_seconds: u32::from(pod % 2) * 3,
+                }));
+                Command::ClaimCreate(Box::new(spec))
+            }
+            One::PodDelete { pod } => Command::ClaimRelease(release(&format!("pod{pod}"), None)),
+            One::KeepEmpty { pool, seconds } => pool_edit(
+                &format!("pool{pool}"),
+                vec![PoolChange::KeepEmptySeconds(*seconds)],
+            ),
         })
     }
 
@@ -445,6 +490,9 @@ impl World {
             | One::OwnerRelease { .. }
             | One::Expire { .. }
             | One::Later { .. }
+            | One::PodAdd { .. }
+            | One::PodDelete { .. }
+            | One::KeepEmpty { .. }
             | One::Nonsense { .. } => return None,
         })
     }

@@ -1,0 +1,349 @@
+//! The fields of a pool: their declaration, defaults, edits and comparison.
+//!
+//! Every list here is exhaustive, so a new field does not compile until each has it. See `CONTRIBUTING.md`.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::edit::{DnsChange, LabelsChange};
+use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
+use super::name::{Labels, Name, Owner};
+use super::network_config::{NetworkConfig, Route};
+use super::pool::{
+    Exclusion, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
+};
+use super::prefix::{Address, Family, Prefix};
+use crate::rules::FIRST;
+
+/// A pool as asked for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PoolSpec {
+    /// The tenant that will own it.
+    pub tenant: Name,
+    /// Its name.
+    pub name: Name,
+    /// Root or child.
+    pub source: PoolSource,
+    /// The family as a check; otherwise told by the blocks.
+    pub family: Option<Family>,
+    /// The holder of a child pool.
+    pub owner: Option<Owner>,
+    /// Smallest number (largest block) that may be asked for.
+    pub min_prefix_length: Option<u8>,
+    /// Largest number (smallest block) that may be asked for.
+    pub max_prefix_length: Option<u8>,
+    /// What a claim that names no length gets.
+    pub default_prefix_length: Option<u8>,
+    /// Which free block is handed out.
+    pub strategy: Strategy,
+    /// A pool of single addresses withholds those that no holder can use: in IPv4 the network and
+    /// broadcast addresses, in IPv6 the subnet-router anycast address.
+    pub usable_only: bool,
+    /// Every CIDR is RFC 1918 or RFC 4193.
+    pub private_only: bool,
+    /// Nothing new is handed out.
+    pub drain: bool,
+    /// Which other tenants may take from it.
+    pub shared_with: Sharing,
+    /// Its place among the candidates of a selector, the lowest first: 0 to [`PRIORITY_MAX`](super::pool::PRIORITY_MAX).
+    pub priority: u16,
+    /// What is withheld from allocation.
+    pub exclude: Vec<Exclusion>,
+    /// The on-link prefix that a holder configures, where it is not the CIDR itself.
+    pub subnet: Option<Prefix>,
+    /// The gateway that a holder configures.
+    pub gateway: Option<Gateway>,
+    /// What else a holder gets with its block.
+    pub network_config: NetworkConfig,
+    /// How long its blocks are held, and kept afterwards.
+    pub lifecycle: PoolLifecycle,
+    /// Its labels.
+    pub labels: Labels,
+    /// Its annotations.
+    pub annotations: Labels,
+    /// What it is for.
+    pub description: Box<str>,
+    /// A child pool that has held nothing for so long goes back to its parent by itself.
+    #[serde(with = "crate::versioned::v3")]
+    pub keep_empty_seconds: Option<u32>,
+}
+
+impl PoolSpec {
+    /// A pool of which nothing is stated but where its space comes from.
+    pub fn new(tenant: Name, name: Name, source: PoolSource) -> Self {
+        Self {
+            tenant,
+            name,
+            source,
+            family: None,
+            owner: None,
+            min_prefix_length: None,
+            max_prefix_length: None,
+            default_prefix_length: None,
+            strategy: Strategy::default(),
+            usable_only: false,
+            private_only: false,
+            drain: false,
+            shared_with: Sharing::default(),
+            priority: PRIORITY_DEFAULT,
+            exclude: Vec::new(),
+            subnet: None,
+            gateway: None,
+            network_config: NetworkConfig::default(),
+            lifecycle: PoolLifecycle::default(),
+            labels: Labels::new(),
+            annotations: Labels::new(),
+            description: Box::from(""),
+            keep_empty_seconds: None,
+        }
+    }
+
+    /// For each field that can be compared without the pool's blocks: its name in the API, and whether `other` has the same
+    /// value. A rejection names the first difference, so a new field goes last.
+    pub(crate) fn same_settings(&self, other: &Self) -> impl Iterator<Item = (&'static str, bool)> {
+        let Self {
+            tenant: _,
+            name: _,
+            // `state::pools::difference` compares these with the defaults that follow from the pool's blocks.
+            source: _,
+            family: _,
+            owner: _,
+            min_prefix_length: _,
+            max_prefix_length: _,
+            default_prefix_length: _,
+            strategy,
+            usable_only,
+            private_only,
+            drain,
+            shared_with,
+            priority,
+            exclude,
+            subnet,
+            gateway,
+            network_config:
+                NetworkConfig {
+                    routes,
+                    dns,
+                    mtu,
+                    parameters,
+                },
+            lifecycle:
+                lifecycle @ PoolLifecycle {
+                    grace_seconds: _,
+                    reclaim_policy: _,
+                    max_grace_seconds: _,
+                    allow_retain: _,
+                    max_ttl_seconds,
+                },
+            labels,
+            annotations,
+            description,
+            keep_empty_seconds,
+        } = self;
+        let (config, theirs) = (&other.network_config, &other.lifecycle);
+        [
+            ("strategy", *strategy == other.strategy),
+            ("usableOnly", *usable_only == other.usable_only),
+            ("privateOnly", *private_only == other.private_only),
+            ("drain", *drain == other.drain),
+            ("sharedWith", *shared_with == other.shared_with),
+            ("priority", *priority == other.priority),
+            ("exclude", same_exclusions(exclude, &other.exclude)),
+            ("subnet", *subnet == other.subnet),
+            ("gateway", *gateway == other.gateway),
+            ("routes", *routes == config.routes),
+            ("dns", *dns == config.dns),
+            ("mtu", *mtu == config.mtu),
+            ("parameters", *parameters == config.parameters),
+            ("graceSeconds", lifecycle.grace() == theirs.grace()),
+            ("reclaimPolicy", lifecycle.policy() == theirs.policy()),
+            (
+                "maxGraceSeconds",
+                lifecycle.grace_max() == theirs.grace_max(),
+            ),
+            (
+                "allowRetain",
+                lifecycle.retain_allowed() == theirs.retain_allowed(),
+            ),
+            ("maxTtlSeconds", *max_ttl_seconds == theirs.max_ttl_seconds),
+            ("labels", *labels == other.labels),
+            ("annotations", *annotations == other.annotations),
+            ("description", *description == other.description),
+            (
+                "keepEmptySeconds",
+                *keep_empty_seconds == other.keep_empty_seconds,
+            ),
+        ]
+        .into_iter()
+    }
+}
+
+/// One field of a pool.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PoolChange {
+    /// Immutable.
+    Name(Option<Name>),
+    /// Immutable.
+    Space(Option<Name>),
+    /// Immutable.
+    Family(Option<Family>),
+    /// Immutable.
+    Parent(Option<PoolRef>),
+    /// Immutable.
+    PrefixLength(Option<u8>),
+    /// Immutable: the block of a child.
+    Cidr(Option<Prefix>),
+    /// Immutable.
+    Owner(Option<Owner>),
+    /// The blocks of a root: it grows by those that are new and shrinks by those that are left out.
+    Cidrs(Vec<PoolCidr>),
+    /// Smallest number that may be asked for.
+    MinPrefixLength(Option<u8>),
+    /// Largest number that may be asked for.
+    MaxPrefixLength(Option<u8>),
+    /// What a claim that names no length gets.
+    DefaultPrefixLength(Option<u8>),
+    /// Which free block is handed out.
+    Strategy(Strategy),
+    /// Addresses that no holder can use are withheld.
+    UsableOnly(bool),
+    /// Every CIDR is private.
+    PrivateOnly(bool),
+    /// Nothing new is handed out.
+    Drain(bool),
+    /// Which other tenants may take from it from now on.
+    SharedWith(Sharing),
+    /// Its place among the candidates of a selector.
+    Priority(u16),
+    /// What is withheld.
+    Exclude(Vec<Exclusion>),
+    /// The on-link prefix.
+    Subnet(Option<Prefix>),
+    /// The gateway.
+    Gateway(Option<Gateway>),
+    /// All routes that holders get; none is as the parent says, like the next three.
+    Routes(Option<Vec<Route>>),
+    /// Parts of the resolver that holders get.
+    Dns(Option<Vec<DnsChange>>),
+    /// The MTU of a holder's interface.
+    Mtu(Option<u32>),
+    /// Parameters that mean something to holders only.
+    Parameters(Option<LabelsChange>),
+    /// For how long a released block is kept for its holder: of blocks that are released from now on.
+    GraceSeconds(Option<u32>),
+    /// What becomes of it then.
+    ReclaimPolicy(Option<ReclaimPolicy>),
+    /// The longest grace that a claim may state from now on.
+    MaxGraceSeconds(Option<u32>),
+    /// A claim may state `Retain` from now on.
+    AllowRetain(Option<bool>),
+    /// The longest lease from now on.
+    MaxTtlSeconds(Option<u32>),
+    /// Its labels.
+    Labels(LabelsChange),
+    /// Its annotations.
+    Annotations(LabelsChange),
+    /// What it is for.
+    Description(Box<str>),
+    /// How long a child pool stays that holds nothing.
+    KeepEmptySeconds(Option<u32>),
+}
+
+#[deny(clippy::wildcard_enum_match_arm)]
+impl PoolChange {
+    /// Sets the field in `spec`.
+    pub(crate) fn assign(&self, spec: &mut PoolSpec) {
+        match self {
+            // `state::pools::edit` checks or merges these.
+            Self::Name(_)
+            | Self::Space(_)
+            | Self::Family(_)
+            | Self::Parent(_)
+            | Self::PrefixLength(_)
+            | Self::Cidr(_)
+            | Self::Owner(_)
+            | Self::Cidrs(_)
+            | Self::Dns(_)
+            | Self::Parameters(_) => {}
+            Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
+            Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
+            Self::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
+            Self::Strategy(strategy) => spec.strategy = *strategy,
+            Self::UsableOnly(usable_only) => spec.usable_only = *usable_only,
+            Self::PrivateOnly(private_only) => spec.private_only = *private_only,
+            Self::Drain(drain) => spec.drain = *drain,
+            Self::Priority(priority) => spec.priority = *priority,
+            Self::SharedWith(sharing) => spec.shared_with.clone_from(sharing),
+            Self::Exclude(exclude) => spec.exclude.clone_from(exclude),
+            Self::Subnet(subnet) => spec.subnet = *subnet,
+            Self::Gateway(gateway) => spec.gateway = *gateway,
+            Self::Routes(routes) => {
+                spec.network_config.routes = routes.as_deref().map(Arc::from);
+            }
+            Self::Mtu(mtu) => spec.network_config.mtu = *mtu,
+            Self::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
+            Self::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
+            Self::MaxGraceSeconds(longest) => spec.lifecycle.max_grace_seconds = *longest,
+            Self::AllowRetain(allowed) => spec.lifecycle.allow_retain = *allowed,
+            Self::MaxTtlSeconds(longest) => spec.lifecycle.max_ttl_seconds = *longest,
+            Self::Labels(labels) => labels.apply(&mut spec.labels),
+            Self::Annotations(annotations) => annotations.apply(&mut spec.annotations),
+            Self::Description(description) => spec.description.clone_from(description),
+            Self::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
+        }
+    }
+
+    /// The first state version that has this change.
+    pub(crate) fn since(&self) -> u32 {
+        match self {
+            Self::KeepEmptySeconds(_) => 3,
+            Self::Name(_)
+            | Self::Space(_)
+            | Self::Family(_)
+            | Self::Parent(_)
+            | Self::PrefixLength(_)
+            | Self::Cidr(_)
+            | Self::Owner(_)
+            | Self::Cidrs(_)
+            | Self::MinPrefixLength(_)
+            | Self::MaxPrefixLength(_)
+            | Self::DefaultPrefixLength(_)
+            | Self::Strategy(_)
+            | Self::UsableOnly(_)
+            | Self::PrivateOnly(_)
+            | Self::Drain(_)
+            | Self::SharedWith(_)
+            | Self::Priority(_)
+            | Self::Exclude(_)
+            | Self::Subnet(_)
+            | Self::Gateway(_)
+            | Self::Routes(_)
+            | Self::Dns(_)
+            | Self::Mtu(_)
+            | Self::Parameters(_)
+            | Self::GraceSeconds(_)
+            | Self::ReclaimPolicy(_)
+            | Self::MaxGraceSeconds(_)
+            | Self::AllowRetain(_)
+            | Self::MaxTtlSeconds(_)
+            | Self::Labels(_)
+            | Self::Annotations(_)
+            | Self::Description(_) => FIRST,
+        }
+    }
+}
+
+/// The same runs for the same reasons; in which order and how they were written does not matter.
+fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
+    fn content(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
+        exclusions
+            .iter()
+            .map(|one| (one.first, one.last, &*one.reason))
+            .collect()
+    }
+    content(one) == content(other)
+}

@@ -1,0 +1,53 @@
+//! Conditions in the `status` of pools and claims, in the format of Kubernetes.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::scalar::Time;
+
+/// One aspect of an object's state, in the format of a Kubernetes condition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Condition {
+    /// `Allocated` or `Exhausted`.
+    #[serde(rename = "type")]
+    pub kind: Cow<'static, str>,
+    /// `True` or `False`.
+    pub status: Cow<'static, str>,
+    /// A machine-readable reason.
+    pub reason: Cow<'static, str>,
+    /// A human-readable explanation.
+    pub message: String,
+    /// When the status last changed.
+    pub last_transition_time: Time,
+}
+
+impl Condition {
+    /// A condition with status `True`.
+    pub(crate) fn holds(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
+        Self::new(kind, "True", reason, message, since_ms)
+    }
+
+    /// A condition with status `False`.
+    pub(crate) fn fails(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
+        Self::new(kind, "False", reason, message, since_ms)
+    }
+
+    fn new(
+        kind: &'static str,
+        status: &'static str,
+        reason: &'static str,
+        message: String,
+        since_ms: u64,
+    ) -> Self {
+        Self {
+            kind: kind.into(),
+            status: status.into(),
+            reason: reason.into(),
+            message,
+            last_transition_time: Time(since_ms),
+        }
+    }
+}

@@ -1,0 +1,510 @@
+//! The fields of a pool in the HTTP API, and their conversion to and from the allocator's `PoolSpec`.
+//!
+//! Every conversion here is exhaustive, so a new field does not compile until each has it. See `CONTRIBUTING.md`.
+
+pub(crate) mod status;
+
+use allocator::command::{
+    self, ChildBlock, Gateway, PRIORITY_DEFAULT, PRIORITY_MAX, PoolSource, PoolSpec, Range,
+    Sharing, Strategy,
+};
+use allocator::edit::{DnsChange, PoolChange};
+use allocator::lifecycle::{PoolLifecycle, ReclaimPolicy};
+use allocator::name::{self, Name, Owner};
+use allocator::network_config::NetworkConfig;
+use allocator::prefix::{Address, Family};
+use allocator::view::{self, PoolView};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use self::status::{CLOSED, PoolStatus};
+use crate::fields::{Exclusion, Labels, PoolCidr, PoolRef};
+use crate::network_config::{self, Dns, Route, routes_of};
+use crate::parse;
+use crate::patch::Stated;
+use crate::resource::resource;
+use crate::scalar::Cidr;
+use crate::validation::{Check, Checked, each};
+
+resource! {
+    /// A pool to make: a root with `cidrs`, or a child of `parent` with `prefixLength` or `cidr`. Repeating the request with
+    /// the same content answers 200.
+    request PoolCreate {
+        /// Its name, unique in its tenant.
+        #[schema(schema_with = crate::scalar::name_schema)]
+        pub name: String,
+    }
+    /// A pool: at the top what was stated, in `status` what is in force.
+    view Pool {
+        /// Its name, unique in its tenant.
+        #[schema(schema_with = crate::scalar::name_schema)]
+        pub name: Name,
+        /// Its tenant, in a list over all tenants.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schema(value_type = Option<String>)]
+        pub tenant: Option<Name>,
+    } status PoolStatus;
+
+    /// The routing domain of a root pool; `default` if absent. It never changes.
+    #[schema(value_type = Option<String>)]
+    space: Option<String> as Option<Name>,
+    /// The blocks of a root pool: at least one, all of one family, none overlapping another root pool of the tenant and
+    /// routing domain. An edit states all of them; a block that holds something cannot go.
+    cidrs: Vec<PoolCidr>,
+    /// The address family, as a check: the blocks decide it. It never changes.
+    #[schema(schema_with = crate::scalar::family_schema)]
+    family: Option<Family>,
+    /// The pool that a child pool takes its block from. It never changes.
+    parent: Option<PoolRef>,
+    /// The prefix length of a child pool, which gets the next free block. It never changes.
+    prefix_length: Option<u8>,
+    /// The exact block of a child pool. It never changes.
+    cidr: Option<String> as Option<Cidr>,
+    /// The owner of a child pool: a key, `/`-separated, the widest part first. It never changes.
+    #[schema(value_type = Option<String>)]
+    owner: Option<String> as Option<Owner>,
+    /// The smallest prefix length (the largest block) that a claim may ask for.
+    min_prefix_length: Option<u8>,
+    /// The largest prefix length (the smallest block) that a claim may ask for.
+    max_prefix_length: Option<u8>,
+    /// The prefix length of a claim that states none.
+    default_prefix_length: Option<u8>,
+    /// Which free block a claim gets.
+    #[schema(schema_with = crate::scalar::strategy_schema)]
+    strategy: Option<Strategy> as always Strategy,
+    /// In a pool of single addresses: withhold those that no host can use. These are the network and broadcast addresses in
+    /// IPv4, and the subnet-router anycast address in IPv6.
+    usable_only: bool,
+    /// Refuse CIDRs that are not private (RFC 1918, RFC 4193).
+    private_only: bool,
+    /// Hand out nothing new. What is held stays, and can be released.
+    drain: bool,
+    /// Other tenants that may take claims and child pools from it; `["*"]` is all, an empty list is none.
+    shared_with: Vec<String>,
+    /// Its rank among the pools that match a selector: the lowest first, 100 if absent.
+    #[schema(maximum = 1000)]
+    priority: Option<u16>,
+    /// Addresses that are never handed out.
+    exclude: Vec<Exclusion>,
+    /// The on-link prefix that holders configure; the CIDR itself if absent.
+    subnet: Option<String> as Option<Cidr>,
+    /// The gateway that holders configure: `first`, `last`, an address of the subnet or a link-local address.
+    gateway: Option<String>,
+    /// Routes that holders add, in order, at most 64. If `routes`, `dns`, `mtu` or `parameters` is absent, the parent's is
+    /// in force.
+    routes: Option<Vec<Route>>,
+    /// The resolver that holders use.
+    dns: Option<Dns>,
+    /// The MTU of a holder's interface, in bytes: at least 68 in an IPv4 pool, 1280 in an IPv6 pool.
+    #[schema(minimum = 68, maximum = 65535)]
+    mtu: Option<u32>,
+    /// At most 16 strings for holders alone, such as `interface`, `gatewayMac` or `vlan`.
+    parameters: Option<Labels>,
+    /// How long a released block is kept for its holder, in seconds; 0 if absent.
+    grace_seconds: Option<u32>,
+    /// What becomes of a released block after that; `Delete` if absent.
+    #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
+    reclaim_policy: Option<ReclaimPolicy>,
+    /// The longest `graceSeconds` that a claim may state; the pool's own if absent.
+    max_grace_seconds: Option<u32>,
+    /// Whether a claim may state `Retain`; if absent, only where that is the pool's own policy.
+    allow_retain: Option<bool>,
+    /// The longest lease, and that of a claim that states none. If absent, claims need no lease.
+    max_ttl_seconds: Option<u32>,
+    /// Its labels.
+    labels: Labels as always Labels,
+    /// Its annotations.
+    annotations: Labels,
+    /// A description of at most 1,024 bytes.
+    description: String,
+    /// Of a child pool: once it has held nothing for so long, in seconds, it goes back to its parent by itself. If absent, it
+    /// stays.
+    keep_empty_seconds: Option<u32>,
+}
+
+impl PoolCreate {
+    /// The fields that a new pool and an edit have in common.
+    pub(crate) fn spec(
+        &self,
+        check: &mut Check,
+        tenant: &Name,
+        name: Checked<Name>,
+        source: Checked<PoolSource>,
+    ) -> Checked<PoolSpec> {
+        let owner = check.optional("owner", self.owner.as_deref(), parse::owner);
+        let shared_with = sharing(check, &self.shared_with);
+        let priority = check.number("priority", self.priority, 0..=PRIORITY_MAX);
+        let exclude = each(&self.exclude, |index, item| {
+            exclusion(check, &format!("exclude[{index}]"), item)
+        });
+        let subnet = check.optional("subnet", self.subnet.as_deref(), parse::cidr);
+        let gateway = check.optional("gateway", self.gateway.as_deref(), parse::gateway);
+        let routes = self.routes.as_deref();
+        let routes = routes.map(|routes| network_config::read_routes(check, routes));
+        let dns = self
+            .dns
+            .as_ref()
+            .map(|dns| network_config::read_dns(check, dns));
+        let labels = check.labels("labels", &self.labels);
+        let annotations = check.labels("annotations", &self.annotations);
+        let description = check.description("description", &self.description);
+        Ok(PoolSpec {
+            tenant: tenant.clone(),
+            name: name?,
+            source: source?,
+            family: self.family,
+            owner: owner?,
+            min_prefix_length: self.min_prefix_length,
+            max_prefix_length: self.max_prefix_length,
+            default_prefix_length: self.default_prefix_length,
+            strategy: self.strategy.unwrap_or_default(),
+            usable_only: self.usable_only,
+            private_only: self.private_only,
+            drain: self.drain,
+            shared_with: shared_with?,
+            priority: priority?.unwrap_or(PRIORITY_DEFAULT),
+            exclude: exclude?,
+            subnet: subnet?,
+            gateway: gateway?,
+            network_config: NetworkConfig {
+                routes: routes.transpose()?.map(Into::into),
+                dns: dns.transpose()?.map(Into::into),
+                mtu: self.mtu,
+                // Their bounds are the state machine's to judge: after a merge they hold for what comes of it.
+                parameters: self
+                    .parameters
+                    .as_ref()
+                    .map(|set| name::Labels::from(set).into()),
+            },
+            lifecycle: PoolLifecycle {
+                grace_seconds: self.grace_seconds,
+                reclaim_policy: self.reclaim_policy,
+                max_grace_seconds: self.max_grace_seconds,
+                allow_retain: self.allow_retain,
+                max_ttl_seconds: self.max_ttl_seconds,
+            },
+            labels: labels?,
+            annotations: annotations?,
+            description: description?,
+            keep_empty_seconds: self.keep_empty_seconds,
+        })
+    }
+
+    /// The changes that a merge patch states.
+    pub(crate) fn changes(
+        &self,
+        check: &mut Check,
+        stated: &Stated,
+        tenant: &Name,
+        pool: &Name,
+    ) -> Checked<Vec<PoolChange>> {
+        let name = stated.text("name", &self.name);
+        let name = check.optional("name", name, parse::name);
+        let space = check.optional("space", self.space.as_deref(), parse::name);
+        let parent = self.parent.as_ref();
+        let parent = parent.map(|parent| check.pool_ref("parent", parent));
+        let cidr = check.optional("cidr", self.cidr.as_deref(), parse::cidr);
+        let cidrs = pool_cidrs(check, &self.cidrs);
+        // Where its blocks are from is judged by the fields above.
+        let source = PoolSource::Root {
+            space: None,
+            cidrs: Vec::new(),
+        };
+        let PoolSpec {
+            tenant: _,
+            name: _,
+            source: _,
+            family,
+            owner,
+            min_prefix_length,
+            max_prefix_length,
+            default_prefix_length,
+            strategy,
+            usable_only,
+            private_only,
+            drain,
+            shared_with,
+            priority,
+            exclude,
+            subnet,
+            gateway,
+            network_config:
+                NetworkConfig {
+                    routes,
+                    dns,
+                    mtu,
+                    parameters,
+                },
+            lifecycle:
+                PoolLifecycle {
+                    grace_seconds,
+                    reclaim_policy,
+                    max_grace_seconds,
+                    allow_retain,
+                    max_ttl_seconds,
+                },
+            labels,
+            annotations,
+            description,
+            keep_empty_seconds,
+        } = self.spec(check, tenant, Ok(pool.clone()), Ok(source))?;
+        let parameters = parameters.map(|set| name::Labels::clone(&set));
+        let parameters = parameters.map(|set| stated.labels("parameters", set));
+        let dns = dns.map(|dns| {
+            let dns = allocator::network_config::Dns::clone(&dns);
+            let parts = [
+                ("nameservers", DnsChange::Nameservers(dns.nameservers)),
+                ("domain", DnsChange::Domain(dns.domain)),
+                ("search", DnsChange::Search(dns.search)),
+                ("options", DnsChange::Options(dns.options)),
+            ];
+            stated.parts_of("dns", parts)
+        });
+        let labels = stated.labels("labels", labels);
+        let annotations = stated.labels("annotations", annotations);
+        Ok(stated.of([
+            ("name", PoolChange::Name(name?)),
+            ("space", PoolChange::Space(space?)),
+            ("family", PoolChange::Family(family)),
+            ("parent", PoolChange::Parent(parent.transpose()?)),
+            ("prefixLength", PoolChange::PrefixLength(self.prefix_length)),
+            ("cidr", PoolChange::Cidr(cidr?)),
+            ("owner", PoolChange::Owner(owner)),
+            ("cidrs", PoolChange::Cidrs(cidrs?)),
+            (
+                "minPrefixLength",
+                PoolChange::MinPrefixLength(min_prefix_length),
+            ),
+            (
+                "maxPrefixLength",
+                PoolChange::MaxPrefixLength(max_prefix_length),
+            ),
+            (
+                "defaultPrefixLength",
+                PoolChange::DefaultPrefixLength(default_prefix_length),
+            ),
+            ("strategy", PoolChange::Strategy(strategy)),
+            ("usableOnly", PoolChange::UsableOnly(usable_only)),
+            ("privateOnly", PoolChange::PrivateOnly(private_only)),
+            ("drain", PoolChange::Drain(drain)),
+            ("sharedWith", PoolChange::SharedWith(shared_with)),
+            ("priority", PoolChange::Priority(priority)),
+            ("exclude", PoolChange::Exclude(exclude)),
+            ("subnet", PoolChange::Subnet(subnet)),
+            ("gateway", PoolChange::Gateway(gateway)),
+            (
+                "routes",
+                PoolChange::Routes(routes.map(|routes| routes.to_vec())),
+            ),
+            ("dns", PoolChange::Dns(dns)),
+            ("mtu", PoolChange::Mtu(mtu)),
+            ("parameters", PoolChange::Parameters(parameters)),
+            ("graceSeconds", PoolChange::GraceSeconds(grace_seconds)),
+            (
+                "maxGraceSeconds",
+                PoolChange::MaxGraceSeconds(max_grace_seconds),
+            ),
+            ("maxTtlSeconds", PoolChange::MaxTtlSeconds(max_ttl_seconds)),
+            ("reclaimPolicy", PoolChange::ReclaimPolicy(reclaim_policy)),
+            ("allowRetain", PoolChange::AllowRetain(allow_retain)),
+            ("labels", PoolChange::Labels(labels)),
+            ("annotations", PoolChange::Annotations(annotations)),
+            ("description", PoolChange::Description(description)),
+            (
+                "keepEmptySeconds",
+                PoolChange::KeepEmptySeconds(keep_empty_seconds),
+            ),
+        ]))
+    }
+}
+
+impl Pool {
+    /// The pool is closed after a restore.
+    pub fn is_closed(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|condition| condition.kind == CLOSED)
+    }
+
+    /// As it stands in a list over all tenants.
+    pub fn with_tenant(view: &PoolView) -> Self {
+        Self {
+            tenant: Some(view.spec.tenant.clone()),
+            ..Self::from(view)
+        }
+    }
+}
+
+impl From<&PoolView> for Pool {
+    fn from(view: &PoolView) -> Self {
+        let spec = &view.spec;
+        let (space, cidrs, parent, block) = match &spec.source {
+            PoolSource::Root { cidrs, .. } => (
+                Some(view.space.clone()),
+                cidrs.iter().map(|cidr| root_cidr(view, cidr)).collect(),
+                None,
+                None,
+            ),
+            PoolSource::Child { parent, block } => {
+                (None, Vec::new(), Some(PoolRef::from(parent)), Some(*block))
+            }
+        };
+        let (prefix_length, cidr) = match block {
+            None => (None, None),
+            Some(ChildBlock::Length(length)) => (Some(length), None),
+            Some(ChildBlock::Cidr(cidr)) => (None, Some(Cidr(cidr))),
+        };
+        Self {
+            name: spec.name.clone(),
+            tenant: None,
+            space,
+            cidrs,
+            family: spec.family,
+            parent,
+            prefix_length,
+            cidr,
+            owner: spec.owner.clone(),
+            min_prefix_length: spec.min_prefix_length,
+            max_prefix_length: spec.max_prefix_length,
+            default_prefix_length: spec.default_prefix_length,
+            strategy: spec.strategy,
+            usable_only: spec.usable_only,
+            private_only: spec.private_only,
+            drain: spec.drain,
+            shared_with: sharing_texts(&spec.shared_with),
+            priority: (spec.priority != PRIORITY_DEFAULT).then_some(spec.priority),
+            exclude: spec.exclude.iter().map(Exclusion::from).collect(),
+            subnet: spec.subnet.map(Cidr),
+            gateway: match &*view.cidrs {
+                [only] if shows_gateway(view, only) => {
+                    only.gateway.as_ref().map(Address::to_string)
+                }
+                _ => spec.gateway.map(gateway_text),
+            },
+            routes: routes_of(&spec.network_config),
+            dns: spec.network_config.dns.as_deref().map(Dns::from),
+            mtu: spec.network_config.mtu,
+            parameters: spec.network_config.parameters.as_deref().map(Labels::from),
+            grace_seconds: spec.lifecycle.grace_seconds,
+            reclaim_policy: spec.lifecycle.reclaim_policy,
+            max_grace_seconds: spec.lifecycle.max_grace_seconds,
+            allow_retain: spec.lifecycle.allow_retain,
+            max_ttl_seconds: spec.lifecycle.max_ttl_seconds,
+            labels: Labels::from(&spec.labels),
+            annotations: Labels::from(&spec.annotations),
+            description: spec.description.to_string(),
+            keep_empty_seconds: spec.keep_empty_seconds,
+            status: PoolStatus::from(view),
+        }
+    }
+}
+
+/// An edit has left the gateway where it was. The rule would give another one to a copy of the pool, so the address is shown;
+/// of a pool of single addresses alone, since the rule is also that of its child pools.
+fn shows_gateway(view: &PoolView, cidr: &view::PoolCidrView) -> bool {
+    cidr.gateway_stays && view.default_prefix_length == Some(view.family.bits())
+}
+
+/// A block of a root pool as it was stated, with its own gateway where there are several and one has stayed.
+fn root_cidr(view: &PoolView, stated: &command::PoolCidr) -> PoolCidr {
+    let mut cidr = PoolCidr::from(stated);
+    if let [_, _, ..] = &*view.cidrs {
+        let mut there = view.cidrs.iter();
+        let stays = there.find(|one| one.cidr == stated.cidr && shows_gateway(view, one));
+        if let Some(gateway) = stays.and_then(|one| one.gateway) {
+            cidr.gateway = Some(gateway.to_string());
+        }
+    }
+    cidr
+}
+
+fn sharing_texts(sharing: &Sharing) -> Vec<String> {
+    match sharing {
+        Sharing::Private => Vec::new(),
+        Sharing::With(tenants) => tenants.iter().map(Name::to_string).collect(),
+        Sharing::Everyone => vec!["*".to_owned()],
+    }
+}
+
+fn gateway_text(gateway: Gateway) -> String {
+    match gateway {
+        Gateway::First => "first".to_owned(),
+        Gateway::Last => "last".to_owned(),
+        Gateway::Address(address) => address.to_string(),
+    }
+}
+
+/// The blocks of a root pool.
+pub(crate) fn pool_cidrs(check: &mut Check, cidrs: &[PoolCidr]) -> Checked<Vec<command::PoolCidr>> {
+    each(cidrs, |index, item| {
+        let place = format!("cidrs[{index}]");
+        let below = |field: &str| format!("{place}.{field}");
+        let cidr = match (&item.subnet, &item.gateway) {
+            (None, None) => check.text(&place, &item.cidr, parse::cidr),
+            _ => check.text(&below("cidr"), &item.cidr, parse::cidr),
+        };
+        let subnet = check.optional(&below("subnet"), item.subnet.as_deref(), parse::cidr);
+        let gateway = check.optional(&below("gateway"), item.gateway.as_deref(), parse::gateway);
+        Ok(command::PoolCidr {
+            cidr: cidr?,
+            subnet: subnet?,
+            gateway: gateway?,
+        })
+    })
+}
+
+/// Tenants that may use a pool, or `*` alone.
+fn sharing(check: &mut Check, tenants: &[String]) -> Checked<Sharing> {
+    const FIELD: &str = "sharedWith";
+    if tenants == ["*"] {
+        return Ok(Sharing::Everyone);
+    }
+    if tenants.len() > Sharing::TENANTS_MAX {
+        let problem = format_args!("has {} entries", tenants.len());
+        let allowed = format_args!("at most {}, or \"*\" alone", Sharing::TENANTS_MAX);
+        return check.refuse(FIELD, problem, allowed);
+    }
+    let names = check.texts(FIELD, tenants, parse::name)?;
+    Ok(Sharing::with(names.into_iter().collect()))
+}
+
+/// Addresses to withhold, and why.
+fn exclusion(check: &mut Check, field: &str, stated: &Exclusion) -> Checked<command::Exclusion> {
+    let below = |name: &str| format!("{field}.{name}");
+    let (range, reason) = match &stated.reason {
+        None => (
+            check.text(field, &stated.addresses, parse::range),
+            Ok("".into()),
+        ),
+        Some(reason) => (
+            check.text(&below("addresses"), &stated.addresses, parse::range),
+            check.description(&below("reason"), reason),
+        ),
+    };
+    let Range { first, last } = range?;
+    Ok(command::Exclusion {
+        first,
+        last,
+        reason: reason?,
+        text: stated.addresses.as_str().into(),
+    })
+}
+
+impl From<&command::PoolCidr> for PoolCidr {
+    fn from(cidr: &command::PoolCidr) -> Self {
+        Self {
+            cidr: cidr.cidr.to_string(),
+            subnet: cidr.subnet.map(|subnet| subnet.to_string()),
+            gateway: cidr.gateway.map(gateway_text),
+        }
+    }
+}
+
+impl From<&command::Exclusion> for Exclusion {
+    fn from(exclusion: &command::Exclusion) -> Self {
+        let reason = (!exclusion.reason.is_empty()).then(|| exclusion.reason.to_string());
+        Self {
+            addresses: exclusion.text.to_string(),
+            reason,
+        }
+    }
+}

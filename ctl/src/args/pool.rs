@@ -1,0 +1,359 @@
+//! The flags of `pool create` and `pool edit`, and the request and merge patch that they make.
+//!
+//! A pool field without a flag fails the build (`create`) or the test below (`edit`).
+
+use allocator::name::Name;
+use api::fields::{Ignored, PoolRef};
+use api::requests;
+use clap::Args;
+use serde_json::{Map, Value, json};
+
+use super::edit::{AboutEdit, Bound, about, bound, insert, keys};
+use super::network_config::{NetworkConfig, NetworkConfigEdit};
+use super::shared::{About, DryRun, Family, ReclaimPolicy, Strategy, meant, name, pool_ref, word};
+use crate::failure::Failure;
+use crate::output;
+
+/// Whether addresses are handed out that no host can use.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Hosts {
+    /// Reserve the addresses that no host can use
+    #[arg(long)]
+    pub(crate) usable_only: bool,
+    /// Allocate all addresses of a pool with a gateway, including network and broadcast address
+    #[arg(long, conflicts_with = "usable_only")]
+    pub(crate) all_addresses: bool,
+}
+
+/// `pool create`
+#[derive(Debug, Args)]
+pub(crate) struct PoolCreate {
+    /// Its name
+    pub(crate) name: String,
+    /// A CIDR of a root pool (may be repeated), or the exact block of a child pool
+    #[arg(long, value_name = "CIDR")]
+    pub(crate) cidr: Vec<String>,
+    /// The parent of a child pool: NAME or TENANT/NAME
+    #[arg(long, value_parser = pool_ref, value_name = "POOL")]
+    pub(crate) parent: Option<PoolRef>,
+    /// Prefix length of a child pool, which gets the next free block
+    #[arg(
+        long,
+        requires = "parent",
+        conflicts_with = "cidr",
+        value_name = "LENGTH"
+    )]
+    pub(crate) length: Option<u8>,
+    /// The routing domain of a root pool [default: default]
+    #[arg(long, conflicts_with = "parent", value_name = "NAME")]
+    pub(crate) space: Option<String>,
+    /// Address family, as a check
+    #[arg(long, value_enum)]
+    pub(crate) family: Option<Family>,
+    /// Owner of a child pool
+    #[arg(long, requires = "parent", value_name = "OWNER")]
+    pub(crate) owner: Option<String>,
+    /// Smallest prefix length (largest block) that may be claimed
+    #[arg(long, value_name = "LENGTH")]
+    pub(crate) min_length: Option<u8>,
+    /// Largest prefix length (smallest block) that may be claimed
+    #[arg(long, value_name = "LENGTH")]
+    pub(crate) max_length: Option<u8>,
+    /// Prefix length of claims that state none
+    #[arg(long, value_name = "LENGTH")]
+    pub(crate) default_length: Option<u8>,
+    /// Which free block a claim gets [default: the lowest]
+    #[arg(long, value_enum)]
+    pub(crate) strategy: Option<Strategy>,
+    #[command(flatten)]
+    pub(crate) hosts: Hosts,
+    /// Refuse CIDRs that are not private
+    #[arg(long)]
+    pub(crate) private_only: bool,
+    /// Create it without allocating blocks yet
+    #[arg(long)]
+    pub(crate) drain: bool,
+    /// A tenant that may use the pool, or * for all; may be repeated
+    #[arg(long, value_name = "TENANT")]
+    pub(crate) share_with: Vec<String>,
+    /// Rank among pools that match a selector: 0 to 1000, the lowest first
+    #[arg(long)]
+    pub(crate) priority: Option<u16>,
+    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated
+    #[arg(long, value_name = "ADDRESSES")]
+    pub(crate) exclude: Vec<String>,
+    /// On-link prefix that holders configure
+    #[arg(long, value_name = "CIDR")]
+    pub(crate) subnet: Option<String>,
+    /// Gateway that holders configure: first, last or an address
+    #[arg(long, value_name = "GATEWAY")]
+    pub(crate) gateway: Option<String>,
+    #[command(flatten)]
+    pub(crate) network_config: NetworkConfig,
+    /// Seconds for which a released block is kept for its holder
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) grace: Option<u32>,
+    /// What happens to a released block after that
+    #[arg(long, value_enum, value_name = "POLICY")]
+    pub(crate) reclaim_policy: Option<ReclaimPolicy>,
+    /// Longest --grace that a claim may state
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) max_grace: Option<u32>,
+    /// Whether claims may state --reclaim-policy Retain
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) allow_retain: Option<bool>,
+    /// Longest lease; every claim then has one
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) max_ttl: Option<u32>,
+    /// Return a child pool to its parent after it has been empty for this long
+    #[arg(long, requires = "parent", value_name = "SECONDS")]
+    pub(crate) keep_empty: Option<u32>,
+    #[command(flatten)]
+    pub(crate) about: About,
+    #[command(flatten)]
+    pub(crate) dry_run: DryRun,
+}
+
+/// `pool edit`
+#[derive(Debug, Args)]
+pub(crate) struct PoolEdit {
+    /// Its name
+    #[arg(value_parser = name)]
+    pub(crate) name: Name,
+    /// Only if the pool still has this revision
+    #[arg(long, value_name = "REVISION")]
+    pub(crate) if_revision: Option<u64>,
+    /// Smallest prefix length (largest block) that may be claimed; none: that of the largest CIDR
+    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
+    pub(crate) min_length: Option<Bound>,
+    /// Largest prefix length (smallest block) that may be claimed; none: a single address
+    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
+    pub(crate) max_length: Option<Bound>,
+    /// Prefix length of claims that state none
+    #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
+    pub(crate) default_length: Option<Bound>,
+    /// Which free block a claim gets
+    #[arg(long, value_enum)]
+    pub(crate) strategy: Option<Strategy>,
+    /// Reserve the addresses that no host can use
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) usable_only: Option<bool>,
+    /// Refuse CIDRs that are not private
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) private_only: Option<bool>,
+    /// A tenant that may use the pool, or * for all; may be repeated; replaces the present list
+    #[arg(long, conflicts_with = "share_with_nobody", value_name = "TENANT")]
+    pub(crate) share_with: Vec<String>,
+    /// Stop sharing the pool
+    #[arg(long)]
+    pub(crate) share_with_nobody: bool,
+    /// Rank among pools that match a selector, the lowest first
+    #[arg(long, value_parser = bound, value_name = "0..1000|none")]
+    pub(crate) priority: Option<Bound>,
+    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated; replaces the present list
+    #[arg(long, conflicts_with = "exclude_nothing", value_name = "ADDRESSES")]
+    pub(crate) exclude: Vec<String>,
+    /// Exclude nothing any more
+    #[arg(long)]
+    pub(crate) exclude_nothing: bool,
+    /// On-link prefix that holders configure; none: the CIDR itself
+    #[arg(long, value_name = "CIDR|none")]
+    pub(crate) subnet: Option<String>,
+    /// Gateway that holders configure: first, last, an address or none
+    #[arg(long, value_name = "GATEWAY|none")]
+    pub(crate) gateway: Option<String>,
+    #[command(flatten)]
+    pub(crate) network_config: NetworkConfigEdit,
+    /// Seconds for which a released block is kept for its holder, from now on
+    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
+    pub(crate) grace: Option<Bound>,
+    /// What happens to a released block after that
+    #[arg(long, value_enum)]
+    pub(crate) reclaim_policy: Option<ReclaimPolicy>,
+    /// Longest --grace that a claim may state; none: the pool's own
+    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
+    pub(crate) max_grace: Option<Bound>,
+    /// Whether claims may state --reclaim-policy Retain
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) allow_retain: Option<bool>,
+    /// Longest lease; none: claims need no lease
+    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
+    pub(crate) max_ttl: Option<Bound>,
+    /// Return a child pool to its parent after it has been empty for this long; none: never
+    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
+    pub(crate) keep_empty: Option<Bound>,
+    #[command(flatten)]
+    pub(crate) about: AboutEdit,
+    #[command(flatten)]
+    pub(crate) dry_run: DryRun,
+}
+
+/// The request that `pool create` sends. With `--parent`, `--cidr` is the child's own block.
+pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, Failure> {
+    let (cidr, cidrs) = match (&create.parent, create.cidr.as_slice()) {
+        (None, cidrs) => (
+            None,
+            cidrs.iter().map(|cidr| cidr.as_str().into()).collect(),
+        ),
+        (Some(_), []) => (None, Vec::new()),
+        (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
+        (Some(_), _) => return Err(Failure::Usage("a child pool takes one --cidr".to_owned())),
+    };
+    Ok(requests::PoolCreate {
+        name: create.name.clone(),
+        space: create.space.clone(),
+        cidrs,
+        family: meant(create.family),
+        parent: create.parent.clone(),
+        prefix_length: create.length,
+        cidr,
+        owner: create.owner.clone(),
+        min_prefix_length: create.min_length,
+        max_prefix_length: create.max_length,
+        default_prefix_length: create.default_length,
+        strategy: meant(create.strategy),
+        usable_only: create.hosts.usable_only || hands_out_hosts(create),
+        private_only: create.private_only,
+        drain: create.drain,
+        shared_with: create.share_with.clone(),
+        priority: create.priority,
+        exclude: create
+            .exclude
+            .iter()
+            .map(|addresses| addresses.as_str().into())
+            .collect(),
+        subnet: create.subnet.clone(),
+        gateway: create.gateway.clone(),
+        routes: create.network_config.routes(),
+        dns: create.network_config.dns(),
+        mtu: create.network_config.mtu,
+        parameters: create.network_config.parameters(),
+        grace_seconds: create.grace,
+        reclaim_policy: meant(create.reclaim_policy),
+        max_grace_seconds: create.max_grace,
+        allow_retain: create.allow_retain,
+        max_ttl_seconds: create.max_ttl,
+        labels: create.about.labels(),
+        annotations: create.about.annotations(),
+        description: create.about.description.clone(),
+        keep_empty_seconds: create.keep_empty,
+        status: Ignored::default(),
+    })
+}
+
+/// A pool with a gateway is a network of hosts, unless it hands out blocks. Its first host is not to get the network address.
+fn hands_out_hosts(create: &PoolCreate) -> bool {
+    let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
+    let hosts = create.gateway.is_some()
+        && !create.hosts.all_addresses
+        && is_single(create.default_length)
+        && is_single(create.max_length);
+    if hosts && !create.hosts.usable_only {
+        output::note(
+            "addresses that no host can use are reserved (usableOnly); --all-addresses allocates them too",
+        );
+    }
+    hosts
+}
+
+/// The merge patch that `pool edit` sends.
+pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure> {
+    let mut patch = about(&edit.about);
+    let lengths = [
+        ("minPrefixLength", edit.min_length),
+        ("maxPrefixLength", edit.max_length),
+        ("defaultPrefixLength", edit.default_length),
+    ];
+    for (field, length) in lengths {
+        insert(&mut patch, field, length.map(|length| length.0));
+    }
+    insert(&mut patch, "strategy", word(edit.strategy));
+    insert(&mut patch, "usableOnly", edit.usable_only);
+    insert(&mut patch, "privateOnly", edit.private_only);
+    if edit.share_with_nobody || !edit.share_with.is_empty() {
+        patch.insert("sharedWith".to_owned(), json!(edit.share_with));
+    }
+    insert(&mut patch, "priority", edit.priority.map(|place| place.0));
+    if edit.exclude_nothing || !edit.exclude.is_empty() {
+        patch.insert("exclude".to_owned(), json!(edit.exclude));
+    }
+    insert(&mut patch, "subnet", edit.subnet.as_deref().map(or_none));
+    insert(&mut patch, "gateway", edit.gateway.as_deref().map(or_none));
+    network_config(&mut patch, &edit.network_config)?;
+    let times = [
+        ("graceSeconds", edit.grace),
+        ("maxGraceSeconds", edit.max_grace),
+        ("maxTtlSeconds", edit.max_ttl),
+        ("keepEmptySeconds", edit.keep_empty),
+    ];
+    for (field, seconds) in times {
+        insert(&mut patch, field, seconds.map(|seconds| seconds.0));
+    }
+    insert(&mut patch, "reclaimPolicy", word(edit.reclaim_policy));
+    insert(&mut patch, "allowRetain", edit.allow_retain);
+    Ok(patch)
+}
+
+/// What a pool hands out: of each part its own, or the parent's.
+fn network_config(patch: &mut Map<String, Value>, edit: &NetworkConfigEdit) -> Result<(), Failure> {
+    insert(patch, "routes", edit.own.routes());
+    insert(patch, "dns", edit.own.dns());
+    insert(patch, "mtu", edit.own.mtu);
+    keys(
+        patch,
+        "parameters",
+        edit.own.parameters().unwrap_or_default().0,
+        &edit.parameters_removed,
+    );
+    for part in &edit.inherit {
+        let field = part.field();
+        if patch.get(field).is_some_and(|stated| !stated.is_null()) {
+            let reason = format!("--inherit {field} cannot be combined with a value for {field}");
+            return Err(Failure::Usage(reason));
+        }
+        patch.insert(field.to_owned(), Value::Null);
+    }
+    Ok(())
+}
+
+fn or_none(text: &str) -> Option<&str> {
+    (text != "none").then_some(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    /// Every flag of `pool edit` that sets a field.
+    const EVERY_FLAG: &str = "edit p --min-length 1 --max-length 1 --default-length 1 --strategy FirstFit --usable-only true
+        --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
+        --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
+        --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1";
+    const IMMUTABLE: &[&str] = &[
+        "name",
+        "space",
+        "family",
+        "parent",
+        "prefixLength",
+        "cidr",
+        "owner",
+    ];
+    /// `pool resize` and `pool drain` edit these.
+    const OTHER_COMMANDS: &[&str] = &["cidrs", "drain"];
+
+    #[test]
+    fn every_mutable_field_has_a_flag_in_pool_edit() {
+        let matches = PoolEdit::augment_args(Command::new("edit"))
+            .get_matches_from(EVERY_FLAG.split_whitespace());
+        let patch = pool_patch(&PoolEdit::from_arg_matches(&matches).unwrap()).unwrap();
+        let mut missing = requests::PoolCreate::field_types();
+        missing.retain(|field, _| {
+            !patch.contains_key(field)
+                && !IMMUTABLE.contains(&field.as_str())
+                && !OTHER_COMMANDS.contains(&field.as_str())
+        });
+        assert!(missing.is_empty(), "no flag sets {missing:?}");
+    }
+}

@@ -359,3 +359,27 @@ async fn a_bound_that_forgets_the_past_is_asked_for_or_said() {
         ]
     );
 }
+
+#[tokio::test]
+async fn node_blocks_and_empty_pools_have_flags() {
+    let node = Node::start([
+        ("POST /v1/tenants/acme/claims", 201, claim("pod", 1)),
+        ("POST /v1/tenants/acme/pools", 201, pool()),
+    ])
+    .await;
+    for line in [
+        "claim create pod --pool pods --node-block host-1 --node-block-length 26 --keep-empty 5",
+        "pool create p --parent pods --length 26 --keep-empty 5",
+    ] {
+        assert_eq!(acme(&node, line).await.code, 0, "{line}");
+    }
+    assert_eq!(
+        node.asked(),
+        [
+            r#"POST /v1/tenants/acme/claims {"name":"pod","nodeBlock":{"parent":"pods","prefixLength":26,"blocksMax":20,"keepEmptySeconds":5,"owner":"host-1"}}"#,
+            r#"POST /v1/tenants/acme/pools {"name":"p","parent":"pods","prefixLength":26,"keepEmptySeconds":5}"#,
+        ]
+    );
+    let without_length = "claim create pod --pool pods --node-block host-1";
+    assert_eq!(acme(&node, without_length).await.code, 2);
+}

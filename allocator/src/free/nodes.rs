@@ -118,7 +118,7 @@ impl<A: Width> Nodes<A> {
     pub(super) fn insert_held(&mut self, length: u8, block: Block<A>, allocation: u32) -> u32 {
         let node = Node::new(block.address, block.length, length);
         let number = self.all.insert(node);
-        self.allocation(number, block, allocation);
+        self.allocate(number, block, allocation);
         number
     }
 
@@ -136,7 +136,7 @@ impl<A: Width> Nodes<A> {
         let number = self.all.insert(Node::new(block.address, places, length));
         self.hang(number, below);
         if block.length <= places {
-            self.allocation(number, block, allocation);
+            self.allocate(number, block, allocation);
         } else {
             let other = self.insert_held(places, block, allocation);
             self.hang(number, other);
@@ -146,7 +146,7 @@ impl<A: Width> Nodes<A> {
 
     /// Marks a free block, which covers one or more of the node's places, as allocated.
     #[inline]
-    pub(super) fn allocation(&mut self, number: u32, block: Block<A>, allocation: u32) {
+    pub(super) fn allocate(&mut self, number: u32, block: Block<A>, allocation: u32) {
         let node = self.all.get_mut(number);
         let place = node.place(block.address);
         node.links = self.links.add(node.links, node.starts, place, allocation);

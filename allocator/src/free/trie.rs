@@ -108,7 +108,7 @@ impl<A: Width> Trie<A> {
             Self::refresh(nodes, number);
             return Ok(());
         }
-        nodes.allocation(number, block, allocation);
+        nodes.allocate(number, block, allocation);
         // Mostly there are holes of the same sizes as before, and nobody has to be told.
         if nodes.node(number).used.hole_sizes() != sizes {
             Self::refresh(nodes, number);

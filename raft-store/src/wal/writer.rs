@@ -87,13 +87,13 @@ pub(super) struct Writer {
 
 enum Phase {
     Ready,
-    Written(PendingRestore),
-    Synced(PendingRestore),
+    Written(Waiting),
+    Synced(Waiting),
 }
 
 /// The callers to notify after the next sync.
 #[derive(Default)]
-struct PendingRestore {
+struct Waiting {
     callbacks: Vec<LogFlushed<TypeConfig>>,
     votes: Vec<oneshot::Sender<()>>,
     vote: Option<Vote>,
@@ -172,7 +172,7 @@ impl Writer {
         if self.backlog.is_empty() {
             return self.quiet();
         }
-        let mut waiting = PendingRestore::default();
+        let mut waiting = Waiting::default();
         let mut placed = Vec::new();
         let before = self.head;
         let mut group = self.begin_group()?;
@@ -208,9 +208,9 @@ impl Writer {
                 self.parts.options.idle.saturating_sub(quiet),
             )));
         }
-        let mut waiting = PendingRestore {
+        let mut waiting = Waiting {
             sync: true,
-            ..PendingRestore::default()
+            ..Waiting::default()
         };
         if self.tail.synced == self.tail.end {
             let group = self.begin_group()?;
@@ -236,7 +236,7 @@ impl Writer {
         request: Request,
         group: &mut GroupBuilder,
         placed: &mut Vec<Placed>,
-        waiting: &mut PendingRestore,
+        waiting: &mut Waiting,
     ) -> Result<(), WriteError> {
         match request {
             Request::Append { entries, callback } => {
@@ -370,7 +370,7 @@ impl Writer {
     }
 
     /// Makes what was written durable: the log, then the second copy of the vote.
-    fn sync(&mut self, waiting: &PendingRestore) -> Result<(), WriteError> {
+    fn sync(&mut self, waiting: &Waiting) -> Result<(), WriteError> {
         self.sync_log()?;
         if let Some(vote) = waiting.vote {
             self.parts.sync_clock.begin(self.parts.env.monotonic());
@@ -394,7 +394,7 @@ impl Writer {
     }
 
     /// Notifies the waiting callers, and releases what is no longer needed.
-    fn synced(&mut self, waiting: PendingRestore) {
+    fn synced(&mut self, waiting: Waiting) {
         // The clock runs until here, because in the simulation a sync takes its time between steps.
         if let Some(began) = self.parts.sync_clock.end()
             && waiting.sync
@@ -456,7 +456,7 @@ impl Writer {
             reason: reason.clone(),
         });
         let waiting = match std::mem::replace(&mut self.phase, Phase::Ready) {
-            Phase::Ready => PendingRestore::default(),
+            Phase::Ready => Waiting::default(),
             Phase::Written(waiting) | Phase::Synced(waiting) => waiting,
         };
         for callback in waiting.callbacks {

@@ -35,7 +35,7 @@ impl Draw {
         match self.random.random_range(0..100) {
             0..20 => self.of_group(Group::Hot, [45, 20, 0, 25], known, seen),
             20..38 => self.of_group(Group::Exact, [45, 25, 0, 15], known, seen),
-            38..52 => self.of_group(Group::ClientLoad, [60, 12, 0, 14], known, seen),
+            38..52 => self.of_group(Group::Contended, [60, 12, 0, 14], known, seen),
             52..62 => self.of_group(Group::Kept, [45, 25, 0, 15], known, seen),
             62..76 => self.of_group(Group::Lease, [35, 5, 40, 20], known, seen),
             76..90 => self.own(known, seen),
@@ -111,7 +111,7 @@ impl Draw {
             }
             2 => vec![hot.claim(), exact.claim()],
             _ => {
-                let crowd = self.one_of(Group::ClientLoad);
+                let crowd = self.one_of(Group::Contended);
                 let release = self.release(&hot, known);
                 vec![release, crowd.claim(), self.own_new().claim()]
             }

@@ -21,7 +21,7 @@ pub(super) enum Group {
     /// Contended blocks: each of these names wants an exact one.
     Exact,
     /// What keeps the small pool full.
-    ClientLoad,
+    Contended,
     /// More of the pool with grace.
     Kept,
     /// Names with a lease.
@@ -43,7 +43,7 @@ impl Group {
         match self {
             Self::Hot | Self::Kept => 16,
             Self::Exact | Self::Lease => 24,
-            Self::ClientLoad => 40,
+            Self::Contended => 40,
         }
     }
 
@@ -53,7 +53,7 @@ impl Group {
             Self::Hot if number.is_multiple_of(2) => ("hot", SMALL),
             Self::Hot => ("hot", GRACE),
             Self::Exact => ("exact", EXACT),
-            Self::ClientLoad => ("crowd", SMALL),
+            Self::Contended => ("crowd", SMALL),
             Self::Kept => ("kept", GRACE),
             Self::Lease => ("lease", LEASES),
         };
@@ -163,7 +163,7 @@ mod tests {
         let groups = [
             Group::Hot,
             Group::Exact,
-            Group::ClientLoad,
+            Group::Contended,
             Group::Kept,
             Group::Lease,
         ];

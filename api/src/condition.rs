@@ -26,12 +26,22 @@ pub struct Condition {
 
 impl Condition {
     /// A condition with status `True`.
-    pub(crate) fn holds(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
+    pub(crate) fn holds(
+        kind: &'static str,
+        reason: &'static str,
+        message: String,
+        since_ms: u64,
+    ) -> Self {
         Self::new(kind, "True", reason, message, since_ms)
     }
 
     /// A condition with status `False`.
-    pub(crate) fn fails(kind: &'static str, reason: &'static str, message: String, since_ms: u64) -> Self {
+    pub(crate) fn fails(
+        kind: &'static str,
+        reason: &'static str,
+        message: String,
+        since_ms: u64,
+    ) -> Self {
         Self::new(kind, "False", reason, message, since_ms)
     }
 

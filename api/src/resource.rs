@@ -1,16 +1,16 @@
-//! One list of fields for each resource. It makes both the request that creates the object and the view that shows it.
+//! The `resource!` macro: declares a resource's fields once, and generates both its create request and its response type.
 //!
-//! A patch has no struct: it is read as the request, and only the stated fields count ([`patch`](crate::patch)). So a field's
-//! name, meaning and bounds stand in one place.
+//! A patch has no struct: it is parsed as the request, and only the fields present are applied ([`patch`](crate::patch)). So a
+//! field's name, meaning and limits are declared in one place.
 
-/// Makes two structs of one list of fields.
+/// Generates a request struct and a view struct from one list of fields.
 ///
 /// - `field: T,` has the type `T` in both.
 /// - `field: T as U,` is a `T` in the request and a `U` in the view.
-/// - `field: T as always U,` is shown even if it is empty; other empty fields are left out.
+/// - `field: T as always U,` is shown even if it is empty; other empty fields are omitted.
 ///
-/// The fields in braces belong to one struct alone. Both end with `status`: the request ignores it, so that what was read can
-/// be sent back.
+/// The fields in braces belong to one struct only. Both end with `status`: the request ignores it, so that a response can be sent
+/// back as a request.
 macro_rules! resource {
     (
         $(#[$request_doc:meta])*
@@ -76,7 +76,7 @@ macro_rules! resource {
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         $($request)* {
             $($in_request)*
-            /// Accepted and ignored: what was read can be sent back.
+            /// Accepted and ignored, so that a response can be sent back as a request.
             #[serde(default, skip_serializing)]
             #[schema(value_type = Object)]
             pub status: crate::fields::Ignored,
@@ -86,14 +86,14 @@ macro_rules! resource {
         #[serde(rename_all = "camelCase")]
         $($view)* {
             $($in_view)*
-            /// What the system assigned.
+            /// Fields set by the server.
             pub status: $status,
         }
     };
 }
 pub(crate) use resource;
 
-/// Nothing is stated: the field is left out.
+/// Whether a field is empty, and so omitted.
 pub(crate) fn is_absent<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -147,9 +147,9 @@ fn root_pools() {
                   cidrs[0] is the number 7; allowed: a CIDR, or {cidr, subnet, gateway}
             {"name":"p","cidrs":["10.0.0.0/16"],"prefixLength":24,"cidr":"10.0.0.0/24","owner":"n"}
                 422 invalid_field
-                  prefixLength is stated for a root pool; allowed: only beside parent
-                  cidr is stated for a root pool; allowed: only beside parent
-                  owner is stated for a root pool; allowed: only beside parent
+                  prefixLength is set for a root pool; allowed: only with parent
+                  cidr is set for a root pool; allowed: only with parent
+                  owner is set for a root pool; allowed: only with parent
             {"name":"p","cidrs":["10.0.0.0/16"],"minPrefixLength":129}
                 422 invalid_field
                   minPrefixLength is the number 129; allowed: a whole number from 0 to 128
@@ -165,7 +165,7 @@ fn root_pools() {
             {"name":"","space":"-","cidrs":["10.0.0.1/16"],"subnet":"x","gateway":"y","owner":"a b"}
                 422 invalid_field
                   name is ""; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
-                  owner is stated for a root pool; allowed: only beside parent
+                  owner is set for a root pool; allowed: only with parent
                   space is "-"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
                   cidrs[0] is "10.0.0.1/16", which has host bits set; allowed: 10.0.0.0/16
                   owner is "a b"; allowed: 1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty
@@ -188,16 +188,16 @@ fn child_pools() {
                 PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None })
             {"name":"c","parent":"p"}
                 422 invalid_field
-                  prefixLength is missing; allowed: beside parent: prefixLength or cidr
+                  prefixLength is missing; allowed: prefixLength or cidr, for a child pool
             {"name":"c","parent":"p","prefixLength":24,"cidr":"10.0.1.0/24"}
                 422 invalid_field
-                  cidr is stated beside prefixLength; allowed: either prefixLength or cidr
+                  cidr is set together with prefixLength; allowed: either prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidrs":["10.0.0.0/8"]}
                 422 invalid_field
-                  parent is stated beside cidrs; allowed: either cidrs or parent
+                  parent is set together with cidrs; allowed: either cidrs or parent
             {"name":"c","parent":"p","prefixLength":24,"space":"blue"}
                 422 invalid_field
-                  space is stated for a child pool; allowed: only for a root pool; a child has its parent's
+                  space is set for a child pool; allowed: only for a root pool; a child has its parent's
             {"name":"c","parent":"","prefixLength":24}
                 422 invalid_field
                   parent is ""; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric

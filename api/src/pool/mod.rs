@@ -27,89 +27,89 @@ use crate::scalar::Cidr;
 use crate::validation::{Check, Checked, each};
 
 resource! {
-    /// A pool to make: a root with `cidrs`, or a child of `parent` with `prefixLength` or `cidr`. Repeating the request with
-    /// the same content answers 200.
+    /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength` or `cidr`. Repeating it
+    /// with the same content returns 200.
     request PoolCreate {
         /// Its name, unique in its tenant.
         #[schema(schema_with = crate::scalar::name_schema)]
         pub name: String,
     }
-    /// A pool: at the top what was stated, in `status` what is in force.
+    /// A pool. The top-level fields are its configuration; `status` has the effective values and the usage.
     view Pool {
         /// Its name, unique in its tenant.
         #[schema(schema_with = crate::scalar::name_schema)]
         pub name: Name,
-        /// Its tenant, in a list over all tenants.
+        /// Its tenant. Present in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(value_type = Option<String>)]
         pub tenant: Option<Name>,
     } status PoolStatus;
 
-    /// The routing domain of a root pool; `default` if absent. It never changes.
+    /// The address space (routing domain) of a root pool. Defaults to `default`. Immutable.
     #[schema(value_type = Option<String>)]
     space: Option<String> as Option<Name>,
-    /// The blocks of a root pool: at least one, all of one family, none overlapping another root pool of the tenant and
-    /// routing domain. An edit states all of them; a block that holds something cannot go.
+    /// The CIDRs of a root pool: at least one, all of one family, and none overlapping another root pool in the same tenant and
+    /// space. An edit must list all of them, and cannot remove one that is in use.
     cidrs: Vec<PoolCidr>,
-    /// The address family, as a check: the blocks decide it. It never changes.
+    /// The expected address family; the request is refused if the CIDRs have another. Immutable.
     #[schema(schema_with = crate::scalar::family_schema)]
     family: Option<Family>,
-    /// The pool that a child pool takes its block from. It never changes.
+    /// The pool from which a child pool is carved. Immutable.
     parent: Option<PoolRef>,
-    /// The prefix length of a child pool, which gets the next free block. It never changes.
+    /// The prefix length of a child pool, which gets the next free block. Immutable.
     prefix_length: Option<u8>,
-    /// The exact block of a child pool. It never changes.
+    /// The exact block of a child pool. Immutable.
     cidr: Option<String> as Option<Cidr>,
-    /// The owner of a child pool: a key, `/`-separated, the widest part first. It never changes.
+    /// The owner of a child pool: a `/`-separated key with the broadest part first. Immutable.
     #[schema(value_type = Option<String>)]
     owner: Option<String> as Option<Owner>,
     /// The smallest prefix length (the largest block) that a claim may ask for.
     min_prefix_length: Option<u8>,
     /// The largest prefix length (the smallest block) that a claim may ask for.
     max_prefix_length: Option<u8>,
-    /// The prefix length of a claim that states none.
+    /// The prefix length of a claim that specifies none.
     default_prefix_length: Option<u8>,
-    /// Which free block a claim gets.
+    /// The strategy that chooses a free block for a claim.
     #[schema(schema_with = crate::scalar::strategy_schema)]
     strategy: Option<Strategy> as always Strategy,
-    /// In a pool of single addresses: withhold those that no host can use. These are the network and broadcast addresses in
-    /// IPv4, and the subnet-router anycast address in IPv6.
+    /// In a pool of single addresses: reserve those that no host can use. These are the network and broadcast addresses in IPv4,
+    /// and the subnet-router anycast address in IPv6.
     usable_only: bool,
     /// Refuse CIDRs that are not private (RFC 1918, RFC 4193).
     private_only: bool,
-    /// Hand out nothing new. What is held stays, and can be released.
+    /// Accept no new claims. Existing allocations stay, and can be released.
     drain: bool,
-    /// Other tenants that may take claims and child pools from it; `["*"]` is all, an empty list is none.
+    /// The other tenants that may allocate claims and child pools from it. `["*"]` means all, and an empty list none.
     shared_with: Vec<String>,
-    /// Its rank among the pools that match a selector: the lowest first, 100 if absent.
+    /// Its rank among the pools that match a selector, lowest first. Defaults to 100.
     #[schema(maximum = 1000)]
     priority: Option<u16>,
-    /// Addresses that are never handed out.
+    /// Addresses that are never allocated.
     exclude: Vec<Exclusion>,
-    /// The on-link prefix that holders configure; the CIDR itself if absent.
+    /// The on-link prefix that holders configure. Defaults to the CIDR itself.
     subnet: Option<String> as Option<Cidr>,
     /// The gateway that holders configure: `first`, `last`, an address of the subnet or a link-local address.
     gateway: Option<String>,
-    /// Routes that holders add, in order, at most 64. If `routes`, `dns`, `mtu` or `parameters` is absent, the parent's is
-    /// in force.
+    /// The routes that holders add, in order; at most 64. If `routes`, `dns`, `mtu` or `parameters` is absent, it is inherited from
+    /// the parent.
     routes: Option<Vec<Route>>,
-    /// The resolver that holders use.
+    /// The DNS resolver configuration for holders.
     dns: Option<Dns>,
     /// The MTU of a holder's interface, in bytes: at least 68 in an IPv4 pool, 1280 in an IPv6 pool.
     #[schema(minimum = 68, maximum = 65535)]
     mtu: Option<u32>,
-    /// At most 16 strings for holders alone, such as `interface`, `gatewayMac` or `vlan`.
+    /// At most 16 key-value pairs for holders, such as `interface`, `gatewayMac` or `vlan`. The server does not interpret them.
     parameters: Option<Labels>,
-    /// How long a released block is kept for its holder, in seconds; 0 if absent.
+    /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to 0.
     grace_seconds: Option<u32>,
-    /// What becomes of a released block after that; `Delete` if absent.
+    /// What happens to a released block after the grace period. Defaults to `Delete`.
     #[schema(schema_with = crate::scalar::reclaim_policy_schema)]
     reclaim_policy: Option<ReclaimPolicy>,
-    /// The longest `graceSeconds` that a claim may state; the pool's own if absent.
+    /// The longest `graceSeconds` that a claim may set. Defaults to the pool's own `graceSeconds`.
     max_grace_seconds: Option<u32>,
-    /// Whether a claim may state `Retain`; if absent, only where that is the pool's own policy.
+    /// Whether a claim may set the reclaim policy `Retain`. By default only if that is the pool's own policy.
     allow_retain: Option<bool>,
-    /// The longest lease, and that of a claim that states none. If absent, claims need no lease.
+    /// The longest lease in seconds, and the default for claims that set none. If absent, claims need no lease.
     max_ttl_seconds: Option<u32>,
     /// Its labels.
     labels: Labels as always Labels,
@@ -117,8 +117,8 @@ resource! {
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
-    /// Of a child pool: once it has held nothing for so long, in seconds, it goes back to its parent by itself. If absent, it
-    /// stays.
+    /// For a child pool: once it has been empty for this many seconds, it is deleted and its block returns to the parent. If
+    /// absent, it stays.
     keep_empty_seconds: Option<u32>,
 }
 
@@ -190,7 +190,7 @@ impl PoolCreate {
         })
     }
 
-    /// The changes that a merge patch states.
+    /// The changes in a merge patch.
     pub(crate) fn changes(
         &self,
         check: &mut Check,
@@ -325,7 +325,7 @@ impl Pool {
         conditions.any(|condition| condition.kind == CLOSED)
     }
 
-    /// As it stands in a list over all tenants.
+    /// Adds the tenant, for a list across tenants.
     pub fn with_tenant(view: &PoolView) -> Self {
         Self {
             tenant: Some(view.spec.tenant.clone()),
@@ -398,13 +398,13 @@ impl From<&PoolView> for Pool {
     }
 }
 
-/// An edit has left the gateway where it was. The rule would give another one to a copy of the pool, so the address is shown;
-/// of a pool of single addresses alone, since the rule is also that of its child pools.
+/// Whether to show the gateway as an address instead of its rule. After an edit that left the gateway in place, the rule would give
+/// a copy of the pool a different one. Only for pools of single addresses, since other pools pass the rule on to their children.
 fn shows_gateway(view: &PoolView, cidr: &view::PoolCidrView) -> bool {
     cidr.gateway_stays && view.default_prefix_length == Some(view.family.bits())
 }
 
-/// A block of a root pool as it was stated, with its own gateway where there are several and one has stayed.
+/// A root pool's CIDR as configured. If there are several, it includes a gateway that stayed in place after an edit.
 fn root_cidr(view: &PoolView, stated: &command::PoolCidr) -> PoolCidr {
     let mut cidr = PoolCidr::from(stated);
     if let [_, _, ..] = &*view.cidrs {
@@ -467,7 +467,7 @@ fn sharing(check: &mut Check, tenants: &[String]) -> Checked<Sharing> {
     Ok(Sharing::with(names.into_iter().collect()))
 }
 
-/// Addresses to withhold, and why.
+/// Addresses to exclude, with the reason.
 fn exclusion(check: &mut Check, field: &str, stated: &Exclusion) -> Checked<command::Exclusion> {
     let below = |name: &str| format!("{field}.{name}");
     let (range, reason) = match &stated.reason {

@@ -13,79 +13,79 @@ use crate::fields::{Labels, PoolRef};
 use crate::network_config::{Dns, Route, routes_of};
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
-/// What the system assigned to a pool.
+/// The status of a pool: effective settings, capacity and conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolStatus {
-    /// Whether it can serve claims: it can, it hands out nothing new, or no block of its default length
-    /// is free (where it has none: no address).
+    /// `Ready`; `Draining` if it accepts no new claims; or `Exhausted` if no block of its default length is free (without a default
+    /// length: no address).
     #[schema(schema_with = phase_schema)]
     pub phase: PoolPhase,
-    /// The blocks that it has.
+    /// The pool's CIDRs.
     #[serde(rename = "allocatedCIDRs")]
     pub allocated_cidrs: Vec<Cidr>,
-    /// The same blocks, each with what its holders configure.
+    /// The same CIDRs, each with its subnet and gateway.
     pub cidrs: Vec<ResolvedCidr>,
-    /// The routing domain in which it lies.
+    /// Its address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// Its family.
+    /// The address family.
     #[schema(schema_with = crate::scalar::family_schema)]
     pub family: Family,
     /// `private` or `shared`.
     pub visibility: String,
-    /// The smallest number in force.
+    /// The effective minimum prefix length.
     pub min_prefix_length: u8,
-    /// The largest number in force.
+    /// The effective maximum prefix length.
     pub max_prefix_length: u8,
-    /// The default in force; absent where a claim must name its length.
+    /// The effective default prefix length. Absent if a claim must specify its length.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_prefix_length: Option<u8>,
-    /// Routes that holders of its blocks get: its own, else those of the next pool above that states
-    /// some. So with the next three.
+    /// The routes that holders get. Like `dns`, `mtu` and `parameters`, this is the pool's own value, or else that of its nearest
+    /// ancestor that sets one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<Vec<Route>>,
-    /// The resolver.
+    /// The DNS resolver configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Dns>,
     /// The MTU of the holder's interface, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
-    /// Strings that mean something to holders only.
+    /// Key-value pairs for the holder. The server does not interpret them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
-    /// In addresses.
+    /// The capacity in addresses.
     pub capacity: Capacity,
-    /// In blocks of the default length.
+    /// The capacity in blocks of the default length.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocks: Option<Blocks>,
     /// (allocated + released) / (total − reserved).
     pub utilization: Ratio,
     /// 1 − largest free block / free.
     pub fragmentation: Ratio,
-    /// Length of the largest free block; absent when nothing is free.
+    /// The prefix length of the largest free block. Absent if nothing is free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub largest_free_prefix_length: Option<u8>,
     /// How many child pools it has.
     pub children: u64,
     /// Its claims by phase.
     pub claims: ClaimCounts,
-    /// Claims and child pools that its present policy would not have allowed.
+    /// Number of claims and child pools that its current policy would not allow.
     #[serde(default)]
     pub out_of_policy: u64,
-    /// The revision at which it was made or last edited.
+    /// The revision at which it was created or last edited.
     pub revision: u64,
-    /// The revision at which what it holds last changed.
+    /// The revision at which its allocations last changed.
     pub content_revision: u64,
-    /// When it was made.
+    /// When it was created.
     pub created_at: Time,
     /// When it was last edited.
     pub updated_at: Time,
-    /// What holds of it.
+    /// Kubernetes-style conditions.
     pub conditions: Vec<Condition>,
 }
 
-/// One block of a pool with what its holders configure.
+/// One CIDR of a pool, with its subnet and gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResolvedCidr {
@@ -93,7 +93,7 @@ pub struct ResolvedCidr {
     pub cidr: Cidr,
     /// The on-link prefix.
     pub subnet: Cidr,
-    /// The gateway; absent where there is none.
+    /// The gateway, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,
@@ -103,15 +103,15 @@ pub struct ResolvedCidr {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Capacity {
-    /// All.
+    /// All addresses.
     pub total: Decimal,
     /// Held by claims and child pools.
     pub allocated: Decimal,
-    /// The part of `allocated` that is in use.
+    /// The part of `allocated` whose use is confirmed.
     pub in_use: Decimal,
-    /// Given back and kept for their holders.
+    /// Released, but still kept for their previous holders.
     pub released: Decimal,
-    /// Withheld.
+    /// Excluded or reserved.
     pub reserved: Decimal,
     /// Free.
     pub available: Decimal,
@@ -121,11 +121,11 @@ pub struct Capacity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Blocks {
-    /// The length.
+    /// The default prefix length.
     pub prefix_length: u8,
-    /// How many there are in all.
+    /// The total number of such blocks.
     pub total: Decimal,
-    /// How many more claims of that length succeed now.
+    /// How many can still be claimed.
     pub available: Decimal,
 }
 
@@ -133,11 +133,11 @@ pub struct Blocks {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimCounts {
-    /// All that are not released.
+    /// Claims that are not released.
     pub allocated: u64,
-    /// The part of `allocated` that is in use.
+    /// The part of `allocated` whose use is confirmed.
     pub in_use: u64,
-    /// Given back and kept for their holders.
+    /// Released claims whose blocks are still kept for their previous holders.
     pub released: u64,
 }
 

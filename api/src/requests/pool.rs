@@ -29,7 +29,7 @@ impl PoolCreate {
             .collect()
     }
 
-    /// The command that a body asks for in `tenant`.
+    /// Parses the body into a command for `tenant`.
     pub fn parse(body: &[u8], tenant: &Name) -> Result<Command, Problem> {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
@@ -50,9 +50,11 @@ impl PoolCreate {
                 "is missing",
                 "the cidrs of a root pool, or the parent of a child pool",
             ),
-            (Some(_), false) => {
-                check.refuse("parent", "is stated beside cidrs", "either cidrs or parent")
-            }
+            (Some(_), false) => check.refuse(
+                "parent",
+                "is set together with cidrs",
+                "either cidrs or parent",
+            ),
         }
     }
 
@@ -64,7 +66,7 @@ impl PoolCreate {
             ("keepEmptySeconds", self.keep_empty_seconds.is_some()),
         ];
         for (field, _) in of_children.iter().filter(|(_, stated)| *stated) {
-            check.note(field, "is stated for a root pool", "only beside parent");
+            check.note(field, "is set for a root pool", "only with parent");
         }
         let space = self.space.as_deref().unwrap_or(SPACE_DEFAULT);
         let space = check.text("space", space, parse::name);
@@ -78,7 +80,7 @@ impl PoolCreate {
     fn child(&self, check: &mut Check, parent: &PoolRef) -> Checked<PoolSource> {
         if self.space.is_some() {
             let allowed = "only for a root pool; a child has its parent's";
-            check.note("space", "is stated for a child pool", allowed);
+            check.note("space", "is set for a child pool", allowed);
         }
         let parent = check.pool_ref("parent", parent);
         let cidr = check.optional("cidr", self.cidr.as_deref(), parse::cidr);
@@ -86,12 +88,12 @@ impl PoolCreate {
             (Some(length), None) => Ok(ChildBlock::Length(length)),
             (None, Some(cidr)) => Ok(ChildBlock::Cidr(cidr)),
             (None, None) => {
-                let allowed = "beside parent: prefixLength or cidr";
+                let allowed = "prefixLength or cidr, for a child pool";
                 check.refuse("prefixLength", "is missing", allowed)
             }
             (Some(_), Some(_)) => {
                 let allowed = "either prefixLength or cidr";
-                check.refuse("cidr", "is stated beside prefixLength", allowed)
+                check.refuse("cidr", "is set together with prefixLength", allowed)
             }
         };
         Ok(PoolSource::Child {
@@ -106,7 +108,7 @@ impl PoolCreate {
 pub struct PoolPatch;
 
 impl PoolPatch {
-    /// The command that a body asks for.
+    /// Parses the body into a command.
     pub fn parse(
         body: &[u8],
         tenant: &Name,

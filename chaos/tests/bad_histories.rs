@@ -26,7 +26,7 @@ use rand::{Rng, SeedableRng};
 use corruptions::{CORRUPTIONS, Facts};
 use simulator::{Setup, simulate};
 
-/// Each bad history and who must say so; `NAME.good.jsonl` is its mended twin.
+/// Each faulty history with the checkers that must reject it. `NAME.good.jsonl` is its corrected twin.
 const BY_HAND: &[(&str, &[&str])] = &[
     ("atomic_batch_half_done", &["whole_batches"]),
     ("different_digests", &["digests"]),
@@ -176,7 +176,8 @@ fn right_histories_are_accepted_and_corrupted_ones_are_rejected() -> Result<()> 
     Ok(())
 }
 
-/// One answer is changed at random, which need not be wrong: what an operation of unknown outcome may explain is not.
+/// Changes one response at random. That need not be a violation, since an operation with unknown outcome may explain
+/// it.
 #[test]
 fn most_answers_cannot_be_changed_unnoticed() -> Result<()> {
     let (mut caught, mut tried) = (BTreeMap::<&str, u32>::new(), BTreeMap::<&str, u32>::new());

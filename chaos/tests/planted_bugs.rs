@@ -11,7 +11,7 @@ use allocator::planted_bugs::{Bug, choose};
 use anyhow::{Context, Result, ensure};
 use cluster_tests::requirements::say;
 
-/// The bug, the seed, and what is said when it is found.
+/// Each bug, its seed, and the expected message.
 const FOUND: [(Bug, u64, &str); Bug::ALL.len()] = [
     (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
     (Bug::VoteNotSynced, 3, "votes are kept"),
@@ -45,7 +45,7 @@ const FOUND: [(Bug, u64, &str); Bug::ALL.len()] = [
     (Bug::RevokedTokenAccepted, 1, "a revoked token is refused"),
 ];
 
-/// A world in a process of its own, since a node that panics takes it down: whether every promise was kept, and what was said.
+/// Runs a simulation in its own process, since a node's panic ends it. Returns whether it succeeded, and its output.
 fn live(seed: u64, planted: Option<Bug>) -> Result<(bool, String)> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ipam-chaos"));
     command.args(["sim", "--seed", &seed.to_string()]);

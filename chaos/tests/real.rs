@@ -20,11 +20,11 @@ use tokio::sync::Mutex;
 /// One run at a time: two on two cores would disturb each other.
 static TURN: Mutex<()> = Mutex::const_new(());
 
-/// For the end of a run, the rest of its nodes included.
+/// The deadline for a run to end, including the nodes' convergence.
 const ENDED_WITHIN: Duration = Duration::from_mins(3);
-/// For the first fault, where the daemon has to be built first, too.
+/// The deadline for the first fault, including a possible build of the daemon.
 const BROKEN_WITHIN: Duration = Duration::from_mins(5);
-/// For what belongs to a run that was killed to be gone: less than an end in good order takes.
+/// The deadline for a killed run's resources to disappear. It is shorter than a graceful shutdown.
 const GONE_WITHIN: Duration = Duration::from_secs(5);
 
 fn run(folder: &TempDir, duration: &str, faults: &str) -> Result<Process> {

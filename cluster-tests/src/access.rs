@@ -12,10 +12,11 @@ use crate::cluster::{READY_WITHIN, TestCluster};
 use crate::http::Connection;
 use crate::{binary, wait};
 
-/// The first administrator's token of [`closed`].
+/// The bootstrap admin token of [`closed`].
 pub const FIRST_TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef";
 
-/// Nodes with access control and further switches, started and ready. The folder has the first token.
+/// Starts a cluster with access control and extra flags, and waits until it is ready. The directory contains the
+/// bootstrap token.
 pub async fn closed(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)> {
     let folder = TempDir::with_prefix("ipam-access-")?;
     let file = folder.path().join("token");
@@ -37,7 +38,7 @@ pub async fn closed(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)>
     Ok((cluster, folder))
 }
 
-/// Makes a token; its secret.
+/// Creates a token, and returns its secret.
 pub async fn token(admin: &mut Connection, name: &str, roles: Value) -> Result<String> {
     let body = json!({ "name": name, "roles": roles });
     let made = admin.post("/v1/tokens", &body).await?.expect(201)?;
@@ -46,12 +47,12 @@ pub async fn token(admin: &mut Connection, name: &str, roles: Value) -> Result<S
     Ok(token.to_owned())
 }
 
-/// Authorities, and the certificates that they have signed.
+/// Test CAs and the certificates that they have signed.
 #[derive(Debug)]
 pub struct Certificates(TempDir);
 
 impl Certificates {
-    /// Those of these authorities.
+    /// Creates CAs with these names.
     pub fn new(authorities: &[&str]) -> Result<Self> {
         let certificates = Self(TempDir::with_prefix("ipam-certificates-")?);
         for authority in authorities {
@@ -60,7 +61,7 @@ impl Certificates {
         Ok(certificates)
     }
 
-    /// The folder of a node's certificate, which is made anew.
+    /// Issues a new certificate for a node, and returns its directory.
     pub fn node(&self, authority: &str, name: &str, host: &str) -> Result<PathBuf> {
         self.run(&["node", authority, name, "--host", host])?;
         Ok(self.0.path().join(authority).join(name))
@@ -72,7 +73,7 @@ impl Certificates {
         Ok(self.0.path().join(authority).join(name))
     }
 
-    /// The certificate of an authority.
+    /// The certificate of a CA.
     pub fn authority(&self, authority: &str) -> PathBuf {
         self.0.path().join(authority).join("ca.crt")
     }

@@ -10,19 +10,19 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// Names the daemon to test in place of the one that was built here.
+/// The environment variable that overrides the path of `ipamd`.
 pub const IPAMD: &str = "IPAMD_BIN";
 
-/// Names the command line in place of the one that was built here.
+/// The environment variable that overrides the path of `ipamctl`.
 pub const IPAMCTL: &str = "IPAMCTL_BIN";
 
-/// Names the CNI plugin in place of the one that was built here.
+/// The environment variable that overrides the path of `ipam-cni`.
 pub const IPAM_CNI: &str = "IPAM_CNI_BIN";
 
-/// A program of the workspace.
+/// A binary of the workspace.
 struct Program {
     name: &'static str,
-    /// The variable that names another one.
+    /// The environment variable that overrides its path.
     variable: &'static str,
     /// The crates that it is made of.
     sources: &'static [&'static str],

@@ -18,7 +18,7 @@ use crate::process::Process;
 use crate::requirements::say;
 use crate::wait;
 
-/// For a cluster to form, or a node to come back.
+/// The deadline for a cluster to form or a node to restart.
 pub const READY_WITHIN: Duration = Duration::from_secs(30);
 
 /// Set to keep the logs and data of every cluster, not only of one whose test panicked.
@@ -29,10 +29,10 @@ pub const KEEP: &str = "IPAM_TESTS_KEEP";
 pub struct TestCluster {
     nodes: Vec<Member>,
     extra: Vec<String>,
-    /// Where the nodes are told to find each other, by order of id.
+    /// The peer addresses that the nodes are configured with, in id order.
     meeting: Vec<SocketAddr>,
     ports: PortBlock,
-    /// Where the nodes hear each other, if not at ports of ours: their memberships may name others.
+    /// The peer addresses that the nodes listen on, if not their reserved ports. The membership may name others.
     peers: Vec<SocketAddr>,
     folder: Option<TempDir>,
     /// Sent with every request.
@@ -44,7 +44,7 @@ struct Member {
     id: u64,
     data: PathBuf,
     log: PathBuf,
-    /// Another daemon than the one that was built here.
+    /// A different `ipamd` binary than the one built here.
     program: Option<PathBuf>,
     /// A command that starts the daemon, with its arguments; may be empty.
     launcher: Vec<String>,
@@ -57,7 +57,7 @@ impl TestCluster {
         Self::with_flags(&[]).await
     }
 
-    /// Three nodes with further switches of `ipamd serve`, started and ready.
+    /// Three nodes with extra flags for `ipamd serve`, started and ready.
     pub async fn with_flags(extra: &[&str]) -> Result<Self> {
         Self::prepared(3, extra, None)?.started().await
     }
@@ -98,8 +98,8 @@ impl TestCluster {
         })
     }
 
-    /// The nodes find each other at these addresses, by order of id: something stands there that leads to where they listen.
-    /// To be said before one starts.
+    /// Makes the nodes reach each other through these addresses, such as those of proxies, in id order. Call this
+    /// before starting a node.
     pub fn meet_at(&mut self, addresses: &[SocketAddr]) {
         assert!(
             addresses.len() == self.nodes.len(),
@@ -108,24 +108,25 @@ impl TestCluster {
         self.meeting = addresses.to_vec();
     }
 
-    /// Only the first so many form the cluster; the others wait to be added. To be said before one starts.
+    /// Only the first `count` nodes bootstrap the cluster; the others wait to be added. Call this before starting a
+    /// node.
     pub fn form_with(&mut self, count: usize) {
         self.meeting.truncate(count);
     }
 
-    /// The nodes hear each other at these addresses, by order of id. To be said before one starts.
+    /// Makes the nodes listen for peers on these addresses, in id order. Call this before starting a node.
     pub fn hear_peers_at(&mut self, addresses: &[SocketAddr]) {
         self.meet_at(addresses);
         self.peers = addresses.to_vec();
     }
 
-    /// Nodes get these switches too, from their next start on.
+    /// Adds flags for all nodes, from their next start.
     pub fn add_flags(&mut self, extra: &[&str]) {
         self.extra
             .extend(extra.iter().map(|word| (*word).to_owned()));
     }
 
-    /// Node `id` runs this daemon from its next start on; the one that was built here where `None`.
+    /// Sets the binary that node `id` runs from its next start; `None` is the one built here.
     pub fn run_by(&mut self, id: u64, program: Option<PathBuf>) {
         self.node_mut(id).program = program;
     }
@@ -145,7 +146,7 @@ impl TestCluster {
         self.ports.http(id)
     }
 
-    /// Where node `id` hears its peers.
+    /// The peer address of node `id`.
     pub fn peer_address(&self, id: u64) -> SocketAddr {
         let place = usize::try_from(id - 1).unwrap_or(usize::MAX);
         let named = self.peers.get(place).copied();
@@ -240,7 +241,7 @@ impl TestCluster {
         process.kill()
     }
 
-    /// Has node `id` stop in good order.
+    /// Stops node `id` gracefully.
     pub async fn stop(&mut self, id: u64) -> Result<()> {
         let mut process = self.process_take(id)?;
         let status = process.stop(READY_WITHIN).await?;
@@ -248,7 +249,7 @@ impl TestCluster {
         Ok(())
     }
 
-    /// `kill -9` of all that run, none of which sees another die first.
+    /// Kills all running nodes with `SIGKILL`, so that none sees another die first.
     pub fn kill_all(&mut self) -> Result<()> {
         let mut running: Vec<Process> = self
             .nodes
@@ -270,7 +271,7 @@ impl TestCluster {
             .signal(signal)
     }
 
-    /// Takes node `id` out of the cluster's care.
+    /// Takes ownership of the process of node `id`.
     pub fn process_take(&mut self, id: u64) -> Result<Process> {
         self.node_mut(id).process.take().context("a running node")
     }
@@ -288,7 +289,7 @@ impl TestCluster {
         self.ready_within(id, READY_WITHIN).await
     }
 
-    /// The same of a node that has much to load.
+    /// Like `ready`, with a longer deadline for a node that has much to load.
     pub async fn ready_within(&self, id: u64, within: Duration) -> Result<()> {
         let address = self.address(id);
         wait::until(&format!("node {id} is ready"), within, || async move {
@@ -312,7 +313,7 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Has the leader take in node `id`, whose directory is empty, as a learner.
+    /// Adds node `id`, whose directory is empty, as a learner.
     pub async fn add(&self, leader: u64, id: u64) -> Result<()> {
         let body = json!({
             "address": self.peer_address(id).to_string(),
@@ -321,13 +322,14 @@ impl TestCluster {
         self.change_member(leader, id, "", &body).await
     }
 
-    /// Has the leader make a voter of the learner `id`.
+    /// Promotes the learner `id` to a voter.
     pub async fn promote(&self, leader: u64, id: u64) -> Result<()> {
         self.change_member(leader, id, "/promote", &Value::Null)
             .await
     }
 
-    /// Asks until it is done: a node that has just started is not heard of at once, and a learner has to catch up.
+    /// Retries a membership change until it succeeds, since a new node is not reachable at once and a learner must
+    /// catch up.
     async fn change_member(&self, leader: u64, id: u64, what: &str, body: &Value) -> Result<()> {
         let path = format!("/v1/cluster/members/{id}{what}");
         let body = (!body.is_null()).then(|| Bytes::from(body.to_string()));
@@ -363,7 +365,7 @@ impl TestCluster {
         connection.get(&path).await?.expect(200)
     }
 
-    /// The digest that all nodes have at the latest revision; an error where they differ.
+    /// The digest of all nodes at the latest revision; an error if they differ.
     pub async fn same_digest(&self) -> Result<Value> {
         let first = self.digest(1, None).await?;
         for id in self.ids() {
@@ -385,7 +387,7 @@ impl TestCluster {
         self.leader_but(0).await
     }
 
-    /// The same, whatever node `other` says.
+    /// Like `leader`, ignoring node `other`.
     pub async fn leader_but(&self, other: u64) -> Result<(u64, u64)> {
         let running: Vec<u64> = self
             .nodes

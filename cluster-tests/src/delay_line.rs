@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 /// Bytes that are read at once.
 const PIECE_BYTES: usize = 64 << 10;
-/// Pieces on their way: a hundred thousand a second with a delay of 10 ms. Beyond them nothing is read.
+/// Maximum number of chunks in flight, enough for 100,000 per second at a delay of 10 ms. Reading pauses beyond that.
 const PIECES_MAX: usize = 1_024;
 
 /// Where bytes go in.
@@ -49,7 +49,8 @@ pub fn delay_line() -> io::Result<(Entrance, Exit)> {
 }
 
 impl Entrance {
-    /// Reads to the end, or until nobody is at the exit; `delay` says how long each piece takes. None overtakes another.
+    /// Reads until the end of the stream, or until the exit is dropped. `delay` gives each chunk's delay, and order is
+    /// preserved.
     pub async fn fill(self, mut read: impl AsyncRead + Unpin, mut delay: impl FnMut() -> Duration) {
         let mut buffer = BytesMut::new();
         let mut latest = Instant::now();
@@ -71,7 +72,7 @@ impl Entrance {
 }
 
 impl Exit {
-    /// The next piece, when its time has come; `None` behind the last one.
+    /// The next chunk, after its delay; `None` at the end.
     pub async fn next(&mut self) -> Option<Bytes> {
         let piece = self.pieces.recv().await?;
         self.timer.until(piece.due).await.ok()?;
@@ -79,8 +80,8 @@ impl Exit {
     }
 }
 
-/// A descriptor that can be read when a time has come. Tokio's wrapper of any descriptor wants unsafe code; its reader of
-/// pipes, unchecked, does the same with one: it waits until there is something, and reads.
+/// A timer file descriptor. Tokio's generic wrapper needs unsafe code, so this uses its pipe reader, which also waits
+/// until the descriptor is readable.
 #[derive(Debug)]
 struct Timer(pipe::Receiver);
 

@@ -37,7 +37,7 @@ impl Drop for Events {
 }
 
 impl Events {
-    /// Opens a watch behind an event that was seen, or behind all that has happened.
+    /// Opens a watch after the event `last`, or from now on.
     ///
     /// # Errors
     /// No connection, or another answer than 200.
@@ -79,7 +79,7 @@ impl Events {
         }
     }
 
-    /// The id and the data of the next event, be it a bookmark. Dropping the future loses nothing.
+    /// The id and data of the next event, including bookmarks. It is cancellation-safe.
     ///
     /// # Errors
     /// As [`Events::next`].

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::http::Connection;
 use crate::tenant::{Held, Tenant};
 
-/// After a 429 a client of a flood comes back at once, but for this: it measures the server, not its own spinning.
+/// The pause after a 429, so that the test loads the server rather than spinning.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// A flood.
@@ -24,7 +24,7 @@ pub struct Flood {
     pub connections: usize,
     /// For how long.
     pub lasts: Duration,
-    /// Whose claims.
+    /// The tenant.
     pub tenant: Tenant,
     /// From which pool.
     pub pool: String,
@@ -33,11 +33,11 @@ pub struct Flood {
 /// How the requests of a flood ended.
 #[derive(Debug, Clone, Default)]
 pub struct Seen {
-    /// Done as asked.
+    /// Successful requests.
     pub taken: u64,
     /// 429, with `Retry-After`.
     pub refused: u64,
-    /// Every other end, and how often.
+    /// The counts of all other outcomes.
     pub other: BTreeMap<String, u64>,
 }
 
@@ -48,7 +48,7 @@ impl Seen {
 }
 
 impl Flood {
-    /// Lets it come.
+    /// Runs the flood.
     pub async fn run(&self) -> Result<Seen> {
         let until = Instant::now() + self.lasts;
         let mut clients = JoinSet::new();

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// For an answer, unless told otherwise; longer than the server's own deadline for a write.
+/// The default response deadline, which is longer than the server's own for a write.
 pub const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A connection that opens itself when it is used, and again after it broke.
@@ -95,7 +95,7 @@ impl Connection {
         Self { deadline, ..self }
     }
 
-    /// The same that shows a token with each request.
+    /// The same connection, sending a token with each request.
     #[must_use]
     pub fn with_token(self, token: &str) -> Self {
         Self {
@@ -104,7 +104,7 @@ impl Connection {
         }
     }
 
-    /// Where it leads.
+    /// The node's address.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -152,7 +152,7 @@ impl Connection {
         self.send(Method::GET, path, None).await
     }
 
-    /// A GET with a header more.
+    /// A GET with one extra header.
     pub async fn get_with(&mut self, path: &str, header: &str, value: &str) -> Result<Reply> {
         let request = Request::get(path)
             .header(HOST, self.address.to_string())

@@ -6,18 +6,18 @@ use anyhow::{Result, bail, ensure};
 
 use crate::tenant::Held;
 
-/// The clients' side of the story.
+/// The claims as the clients know them.
 #[derive(Debug, Default, Clone)]
 pub struct Ledger {
     /// Claims that were acknowledged and whose release was not asked for.
     pub held: BTreeMap<String, Held>,
-    /// Names with a request whose outcome nobody was told.
+    /// Names with a request whose outcome is unknown.
     pub unknown: BTreeSet<String>,
 }
 
 impl Ledger {
-    /// Judges a list of all claims, read over HTTP: no block twice, every acknowledged claim there with its block and
-    /// generation, nothing there that nobody asked for.
+    /// Checks a list of all claims: no block appears twice, every acknowledged claim has its block and generation, and
+    /// there is no claim that was never requested.
     pub fn judge(&self, listed: &BTreeMap<String, Held>) -> Result<()> {
         let mut holder_of = BTreeMap::new();
         for (name, held) in listed {

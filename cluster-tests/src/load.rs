@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep};
 use crate::http::{Connection, Reply};
 use crate::tenant::{Held, Tenant};
 
-/// For one job, its repeats included: longer than any fault in a test lasts.
+/// The deadline for one job, including retries. It is longer than any fault in a test.
 const JOB_WITHIN: Duration = Duration::from_mins(1);
-/// After a refusal that may be repeated.
+/// The pause before a retry.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// What one client does.
@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub enum Job {
     /// Claims one address for a name.
     Claim(String),
-    /// Releases a name's holding.
+    /// Releases a name's allocation.
     Release(String, Held),
 }
 
@@ -36,21 +36,21 @@ pub enum Done {
     Exhausted(String),
 }
 
-/// Where the crowd claims.
+/// The configuration of the clients.
 #[derive(Debug, Clone)]
 pub struct ClientLoad {
     /// The nodes, over which the clients are spread.
     pub addresses: Vec<SocketAddr>,
     /// How many clients, each with one connection.
     pub clients: usize,
-    /// Whose claims.
+    /// The tenant.
     pub tenant: Tenant,
     /// From which pool.
     pub pool: String,
 }
 
 impl ClientLoad {
-    /// Does all jobs, each until it has a definite answer; any refusal that should not be is an error.
+    /// Runs all jobs, retrying each until it has a definite result. An unexpected rejection is an error.
     pub async fn work(&self, jobs: &[Job]) -> Result<Vec<Done>> {
         let mut clients = JoinSet::new();
         for number in 0..self.clients {

@@ -12,7 +12,7 @@ use anyhow::{Result, bail};
 const FIRST: u16 = 10_240;
 /// Blocks of [`SIZE`] ports below 32,768, where Linux's range for outgoing connections begins.
 const BLOCKS: u16 = 1_400;
-/// Ports in a block; the last is the one that holds it.
+/// The ports in a block. The last one stays bound as its lock.
 const SIZE: u16 = 16;
 
 /// A block of ports on loopback, ours while this lives.
@@ -45,7 +45,7 @@ impl PortBlock {
         self.port(2 * id - 2)
     }
 
-    /// Where node `id` (from 1) hears its peers.
+    /// The peer address of node `id` (from 1).
     pub fn peer(&self, id: u64) -> SocketAddr {
         self.port(2 * id - 1)
     }

@@ -55,7 +55,7 @@ impl Process {
         Ok(())
     }
 
-    /// Asks it to stop in good order and waits for that.
+    /// Stops it gracefully, and waits until it has exited.
     pub async fn stop(&mut self, within: Duration) -> Result<ExitStatus> {
         self.signal(Signal::TERM)?;
         self.exited(within).await

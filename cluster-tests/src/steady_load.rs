@@ -27,7 +27,7 @@ pub struct SteadyLoad {
     clients: JoinSet<Result<Told>>,
 }
 
-/// What the clients were told.
+/// The clients' results.
 #[derive(Debug, Default)]
 pub struct Told {
     /// All claims.
@@ -37,7 +37,7 @@ pub struct Told {
 }
 
 impl SteadyLoad {
-    /// Begins: so many claims a second, of single addresses of a pool.
+    /// Starts claiming single addresses from a pool at a fixed rate.
     pub fn begin(
         nodes: &[SocketAddr],
         tenant: &str,
@@ -98,7 +98,7 @@ impl SteadyLoad {
         Ok(Self { ended, clients })
     }
 
-    /// Ends, and says what was told.
+    /// Stops the load, and returns the results.
     ///
     /// # Errors
     /// A claim failed.

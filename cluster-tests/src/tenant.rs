@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use crate::http::{Connection, Reply};
 
-/// A holding, as a client was told of it.
+/// An allocation, as a response showed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Held {
     /// The block, as `status.allocatedCIDR` shows it.
     pub block: String,
-    /// The number that fences this holding.
+    /// The allocation's generation.
     pub generation: u64,
 }
 
@@ -33,7 +33,7 @@ impl Held {
     }
 }
 
-/// One tenant's corner of the interface.
+/// A tenant, for building its requests.
 #[derive(Debug, Clone)]
 pub struct Tenant {
     name: String,
@@ -58,7 +58,7 @@ impl Tenant {
         Ok(tenant)
     }
 
-    /// The path of something of the tenant's.
+    /// The URL path of one of the tenant's resources.
     pub fn path(&self, rest: &str) -> String {
         format!("/v1/tenants/{}/{rest}", self.name)
     }
@@ -84,7 +84,7 @@ impl Tenant {
         connection.post(&self.path("claims"), claim).await
     }
 
-    /// Releases a holding by its generation.
+    /// Releases an allocation by its generation.
     pub async fn release(
         &self,
         connection: &mut Connection,

@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use tokio::time::{Instant, sleep};
 
-/// Between two looks.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Looks until there is something to see; past `within` it is an error that names what was waited for.
+/// Polls until `look` yields a value. After `within`, fails with an error that names `what`.
 pub async fn until<T, F, Fut>(what: &str, within: Duration, mut look: F) -> Result<T>
 where
     F: FnMut() -> Fut,

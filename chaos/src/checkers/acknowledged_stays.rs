@@ -47,7 +47,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// The holding had been shown before, and nothing can have ended it yet.
+/// Whether the allocation was seen earlier and cannot have ended yet.
 fn is_too_early(holding: &Holding<'_>, seen: &Observation) -> bool {
     let behind = if seen.is_linearizable && seen.invoked > holding.first_shown() {
         true

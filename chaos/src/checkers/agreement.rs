@@ -46,7 +46,8 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// What sees another holding is judged by that one's revisions, and an acknowledged release by itself.
+/// Whether the observation denies the allocation. Sightings of another allocation and acknowledged releases are checked
+/// separately.
 fn is_denied(holding: &Holding<'_>, seen: &Observation) -> bool {
     match seen.sees {
         Sees::Holds(_) => false,
@@ -55,7 +56,7 @@ fn is_denied(holding: &Holding<'_>, seen: &Observation) -> bool {
     }
 }
 
-/// The holding that was seen at or around a revision; `held` is in the order of revisions.
+/// The allocation that was seen at or around a revision. `held` is sorted by revision.
 fn around<'h, 'a>(held: &[&'h Holding<'a>], revision: u64) -> Option<&'h Holding<'a>> {
     let behind = held.partition_point(|holding| holding.revisions.0 <= revision);
     let last = held.get(behind.checked_sub(1)?)?;

@@ -31,7 +31,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// The first name of which two lists say different things.
+/// The first name on which two lists differ.
 fn difference(one: &List<'_>, other: &List<'_>) -> Option<String> {
     let names = one.held.keys().chain(other.held.keys());
     let differs = names

@@ -41,10 +41,10 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// A revision at which a generation was surely given, and the line that says so.
+/// A revision at which a generation was certainly issued, and the line that proves it.
 type GivenAt = (u64, Proof);
 
-/// Of two generations the greater was given at the greater revision, or both in one batch.
+/// Checks that a greater generation was issued at a greater revision, or in the same batch.
 fn with_revisions(notes: &mut Notes, case: &Case<'_>) {
     let mut told: BTreeMap<u64, GivenAt> = BTreeMap::new();
     for ((revision, _), (change, at)) in &case.watched.changes {
@@ -75,7 +75,7 @@ fn with_revisions(notes: &mut Notes, case: &Case<'_>) {
     }
 }
 
-/// What was given later has a greater generation.
+/// Checks that a later allocation has a greater generation.
 fn with_time(notes: &mut Notes, case: &Case<'_>) {
     let mut given: Vec<(&Given, u64)> = case
         .holdings

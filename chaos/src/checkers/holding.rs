@@ -6,7 +6,7 @@ use allocator::prefix::Prefix;
 use super::parsed_history::At;
 use super::verdict::Proof;
 
-/// Stands for "never", in microseconds.
+/// "Never", in microseconds.
 pub(super) const NEVER_US: u64 = u64::MAX;
 
 #[derive(Debug)]
@@ -14,26 +14,25 @@ pub(super) struct Holding<'a> {
     pub(super) generation: u64,
     pub(super) name: &'a str,
     pub(super) block: Prefix,
-    /// The acknowledged claims that it was given by: one, or something is wrong; none, where the claim's outcome was
-    /// unknown.
+    /// The acknowledged claims that created it: one, or none if the outcome was unknown. More than one is a violation.
     pub(super) given: Vec<Given>,
     /// In the order of the lines.
     pub(super) sightings: Vec<Sighting>,
     /// Attempts to end it, in the order in which they were invoked.
     pub(super) endings: Vec<Ending>,
-    /// What set a lease: the claim, and renewals.
+    /// The operations that set its lease: the claim and its renewals.
     pub(super) terms: Vec<Term>,
-    /// When the lease that it was given with may end.
+    /// The earliest expiry of its original lease.
     pub(super) first_lease_ends_us: u64,
-    /// Earliest time at which it may have ended; [`NEVER_US`] where nothing can have ended it.
+    /// The earliest time at which it may have ended; [`NEVER_US`] if nothing can have ended it.
     pub(super) may_end_us: u64,
     /// The least and the greatest revision at which it was seen.
     pub(super) revisions: (u64, u64),
-    /// For how long its block is kept afterwards for the same name.
+    /// The length of its grace period.
     pub(super) grace_us: u64,
 }
 
-/// An acknowledged claim that was given something new.
+/// An acknowledged claim that got a new allocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Given {
     pub(super) id: u64,
@@ -42,23 +41,23 @@ pub(super) struct Given {
     pub(super) revision: u64,
 }
 
-/// Somebody was told of a holding.
+/// A response or event that showed the allocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sighting {
     pub(super) invoked: At,
     pub(super) shown: At,
     pub(super) revision: u64,
-    /// It was so at some time between the two, not only before.
+    /// Whether it reflects a state between request and response, rather than a possibly stale one.
     pub(super) is_linearizable: bool,
     pub(super) id: Option<u64>,
 }
 
-/// Somebody asked for the end of a holding.
+/// A request to end the allocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ending {
     pub(super) id: u64,
     pub(super) invoked: At,
-    /// When it was acknowledged, and the state that was shown.
+    /// When it was acknowledged, and at which revision.
     pub(super) done: Option<(At, u64)>,
 }
 
@@ -66,9 +65,9 @@ pub(super) struct Ending {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Term {
     pub(super) invoked: At,
-    /// Absent where the outcome is unknown.
+    /// `None` if the outcome is unknown.
     pub(super) answered: Option<At>,
-    /// Not before this; [`NEVER_US`] without a lease.
+    /// The earliest expiry; [`NEVER_US`] without a lease.
     pub(super) ends_us: u64,
 }
 
@@ -106,7 +105,7 @@ impl<'a> Holding<'a> {
         ends.map(Sighting::proof).collect()
     }
 
-    /// The lines that show that it was given, and that something may have ended it.
+    /// The lines that show its creation and its possible end.
     pub(super) fn proof(&self) -> Vec<Proof> {
         let first = self.sightings.first().map(Sighting::proof);
         let ending = self.endings.first();
@@ -114,8 +113,8 @@ impl<'a> Holding<'a> {
         first.into_iter().chain(ending).collect()
     }
 
-    /// It was released by an acknowledged release that no other attempt and no lease can have come before: then the
-    /// release changed something, and shows its own revision.
+    /// The acknowledged release that certainly ended it, because no other release or expiry can have come first. Its
+    /// revision is then that of the end.
     pub(super) fn sure_release(&self) -> Option<(Ending, u64)> {
         match &self.endings[..] {
             [one] if self.terms.iter().all(|term| term.ends_us == NEVER_US) => {
@@ -125,7 +124,7 @@ impl<'a> Holding<'a> {
         }
     }
 
-    /// The least revision at which it was surely over, by an acknowledged release.
+    /// The lowest revision at which an acknowledged release shows that it had ended.
     pub(super) fn over_at(&self) -> Option<(u64, Ending)> {
         let done = self
             .endings
@@ -134,7 +133,7 @@ impl<'a> Holding<'a> {
         done.min_by_key(|(revision, _)| *revision)
     }
 
-    /// When it may have ended by something whose outcome nobody knows: a release, or a renewal to a shorter lease.
+    /// The earliest end by an operation with unknown outcome: a release, or a renewal with a shorter lease.
     pub(super) fn may_end_unknown_us(&self) -> u64 {
         let releases = self
             .endings
@@ -156,8 +155,8 @@ impl<'a> Holding<'a> {
         }
     }
 
-    /// When its end was first asked for, or its lease may have been over: what comes after its end counts from then,
-    /// also where it took effect later. (A leader counts the grace from when it takes a release in.)
+    /// The first request for its end, or its earliest expiry. The grace period counts from then even if the end took
+    /// effect later, since the leader counts from when it receives the release.
     pub(super) fn asked_or_over(&self) -> u64 {
         let released = self.endings.iter().map(|ending| ending.invoked.us).min();
         released.unwrap_or(NEVER_US).min(self.lease_may_end())
@@ -175,7 +174,7 @@ impl<'a> Holding<'a> {
         self.asked_or_over().max(held.unwrap_or(0))
     }
 
-    /// The lease in force is that of the last renewal; of those that overlap, either may be the last.
+    /// The earliest expiry under the last renewal. Of concurrent renewals, any may be the last.
     fn lease_may_end(&self) -> u64 {
         let done: Vec<(At, At, u64)> = self
             .terms
@@ -205,7 +204,7 @@ impl Sighting {
     }
 }
 
-/// A change that says that the holding goes on behind it.
+/// Whether the allocation still exists after an event of this kind.
 pub(super) fn shows_a_holding(kind: &str) -> bool {
     matches!(
         kind,
@@ -213,12 +212,12 @@ pub(super) fn shows_a_holding(kind: &str) -> bool {
     )
 }
 
-/// A change that gives a block to a name.
+/// Whether an event of this kind allocates a block.
 pub(super) fn gives(kind: &str) -> bool {
     matches!(kind, "allocated" | "returned")
 }
 
-/// A change that ends a holding.
+/// Whether an event of this kind ends an allocation.
 pub(super) fn ends(kind: &str) -> bool {
     matches!(kind, "released" | "expired")
 }

@@ -16,7 +16,7 @@ pub(super) struct Holdings<'a> {
     pub(super) by_generation: BTreeMap<u64, Holding<'a>>,
     /// Generations of each name, in their order.
     names: BTreeMap<&'a str, Vec<u64>>,
-    /// Sightings that call the same generation something else.
+    /// Sightings that give the same generation a different name or block.
     pub(super) clashes: Vec<Clash<'a>>,
 }
 
@@ -69,13 +69,13 @@ impl<'a> Holdings<'a> {
         self.by_generation.values()
     }
 
-    /// Each name with its holdings, by generation.
+    /// Each name with its allocations, by generation.
     pub(super) fn by_name(&self) -> impl Iterator<Item = (&'a str, Vec<&Holding<'a>>)> {
         let names = self.names.keys();
         names.map(|name| (*name, self.of_name(name).collect()))
     }
 
-    /// The holdings of a name, by generation.
+    /// The allocations of a name, by generation.
     pub(super) fn of_name(&self, name: &str) -> impl Iterator<Item = &Holding<'a>> {
         let generations = self.names.get(name).into_iter().flatten();
         generations.filter_map(|generation| self.get(*generation))
@@ -159,7 +159,7 @@ impl<'a> Holdings<'a> {
         }
     }
 
-    /// A lookup does not tell which block is held, only one inside of it, and a renewal tells none.
+    /// Adds the sightings from lookups and renewals, which do not show the exact block.
     fn see_lookups(&mut self, story: &ParsedHistory<'a>) {
         for (operation, part) in story.parts() {
             let Fate::Answered { at, revision } = operation.fate else {
@@ -229,7 +229,7 @@ impl<'a> Holdings<'a> {
         }
     }
 
-    /// Notes a sighting; the holding, unless it is known under another name or block.
+    /// Records a sighting and returns the allocation, unless that is known under another name or block.
     fn see(
         &mut self,
         generation: u64,
@@ -280,7 +280,7 @@ fn pools_of_names<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, &'a str> {
     claims.collect()
 }
 
-/// For each name, the leases that its claims of unknown outcome may have begun.
+/// For each name, the leases that its claims with unknown outcome may have started.
 fn leases_of_unknown_claims<'a>(story: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<Term>> {
     let mut unknown: BTreeMap<&str, Vec<Term>> = BTreeMap::new();
     for (operation, part) in story.parts() {

@@ -8,7 +8,7 @@ use super::parsed_history::Operation;
 use super::search::{End, Model, Searched, Task, search};
 use super::verdict::Notes;
 
-/// Operations that a finding shows before the one that fits into no order.
+/// The number of operations that a finding shows before the one that cannot be linearized.
 const CONTEXT_MAX: usize = 6;
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl<M: Model> Default for Tasks<M> {
 }
 
 impl<M: Model> Tasks<M> {
-    /// Adds an operation that was answered; the time of its answer goes into what it does.
+    /// Adds an answered operation, which is built from the time of its response.
     pub(super) fn answered(
         &mut self,
         place: usize,
@@ -39,7 +39,7 @@ impl<M: Model> Tasks<M> {
         }
     }
 
-    /// Adds what was not answered, but happened between these lines.
+    /// Adds an operation that was not answered, but must have taken effect between these lines.
     pub(super) fn inferred(&mut self, window: Window, op: impl FnOnce(u64) -> M::Op) {
         self.0.push(Task {
             from: window.from.line,
@@ -51,7 +51,7 @@ impl<M: Model> Tasks<M> {
     }
 }
 
-/// Searches the key, and notes what comes of it.
+/// Runs the search for the key, and records the result.
 pub(super) fn report<M: Model>(notes: &mut Notes, case: &Case<'_>, what: &str, tasks: Tasks<M>) {
     let mut tasks = tasks.0;
     let Searched {

@@ -62,10 +62,10 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// What an answer says of blocks.
+/// What a response implies about blocks.
 enum Said {
     Step(Prefix, Step),
-    /// It was refused for something that nobody need have seen.
+    /// The rejection may be due to an allocation that no client saw.
     Unjudged,
     Nothing,
 }
@@ -198,11 +198,11 @@ enum Step {
     Sees {
         generation: u64,
     },
-    /// Nobody holds a block around this one.
+    /// No allocation contains this block.
     Free {
         block: Prefix,
     },
-    /// Something stands in this name's way.
+    /// Another allocation conflicts with this name's block.
     Taken {
         block: Prefix,
         name: usize,
@@ -219,12 +219,12 @@ enum Step {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct State {
-    /// The greatest generation that was given in the group.
+    /// The greatest generation issued in the group.
     given: u64,
-    /// No two of all these overlap.
+    /// The allocations, which never overlap.
     held: Vec<Held>,
     kept: Vec<Kept>,
-    /// Nothing that was answered before can come from here on.
+    /// Operations answered before this time cannot be ordered after this state.
     not_before_us: u64,
 }
 
@@ -233,9 +233,9 @@ struct Held {
     block: Prefix,
     name: usize,
     generation: u64,
-    /// Its lease cannot be over before this.
+    /// The earliest expiry of its lease.
     ends_us: u64,
-    /// Something of unknown outcome may have ended it from then on.
+    /// From this time on, an operation with unknown outcome may have ended it.
     may_end_us: u64,
     grace_us: u64,
 }
@@ -262,7 +262,7 @@ impl Held {
 }
 
 impl State {
-    /// What is held of `block` has ended by itself, if that can be so by then.
+    /// Ends the matching allocations without an acknowledged release, if that is possible by then.
     fn ended(mut self, us: u64, touches: impl Fn(Prefix) -> bool) -> Option<Self> {
         let (over, still) = self.held.drain(..).partition(|held| touches(held.block));
         self.held = still;
@@ -279,7 +279,7 @@ impl State {
         Some(self)
     }
 
-    /// Makes room for a holding.
+    /// Removes the allocations that conflict with a new one, if that is possible.
     fn room(self, new: &Held, us: u64) -> Option<Self> {
         let mut state = self.ended(us, |block| block.overlaps(new.block))?;
         for kept in &state.kept {

@@ -52,7 +52,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// What an answer says of a name.
+/// What a response implies about a name.
 fn step<'a>(
     case: &Case<'a>,
     operation: &Operation<'a>,
@@ -135,18 +135,18 @@ enum Step {
     Given {
         generation: u64,
         block: Prefix,
-        /// Its lease cannot be over before this.
+        /// The earliest expiry of its lease.
         ends_us: u64,
-        /// Something of unknown outcome may have ended it from then on, whatever its lease is.
+        /// From this time on, an operation with unknown outcome may have ended it, regardless of its lease.
         may_end_us: u64,
     },
     Sees {
         generation: u64,
-        /// Absent where only the generation was told.
+        /// `None` if the response showed only the generation.
         block: Option<Prefix>,
     },
     SeesNothing,
-    /// Something is held, but not this.
+    /// The name has a different allocation.
     SeesAnother {
         generation: u64,
     },
@@ -161,10 +161,10 @@ enum Step {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 struct State {
-    /// The greatest generation that the name was given.
+    /// The greatest generation issued to the name.
     given: u64,
     held: Option<Held>,
-    /// Nothing that was answered before can come from here on.
+    /// Operations answered before this time cannot be ordered after this state.
     not_before_us: u64,
 }
 
@@ -183,7 +183,7 @@ impl Held {
 }
 
 impl State {
-    /// The state in which nothing is held, if that can be so by then.
+    /// The state without an allocation, if that is possible by then.
     fn without(&self, us: u64) -> Option<Self> {
         let Some(held) = &self.held else {
             return Some(self.clone());

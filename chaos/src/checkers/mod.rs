@@ -57,7 +57,7 @@ use parsed_history::{Ask, Operation, ParsedHistory, Part};
 use verdict::Notes;
 use watched::Watched;
 
-/// Looks at one promise.
+/// Checks one guarantee.
 type Checker = fn(&Case<'_>) -> Notes;
 
 /// All of them, in the order in which they are reported.
@@ -79,7 +79,7 @@ const CHECKERS: &[Checker] = &[
     final_lists::check,
 ];
 
-/// Judges a history.
+/// Runs all checkers on a history.
 pub fn check(lines: &[Line]) -> Verdict {
     let mut verdict = Verdict::default();
     let mut notes = Notes::new("well_formed", "the history is one by its format");
@@ -92,7 +92,7 @@ pub fn check(lines: &[Line]) -> Verdict {
     verdict
 }
 
-/// What all checkers look at.
+/// The input of the checkers.
 #[derive(Debug)]
 struct Case<'a> {
     story: &'a ParsedHistory<'a>,
@@ -101,7 +101,7 @@ struct Case<'a> {
     watched: Watched<'a>,
     overlaps: Overlaps,
     observations: Observations<'a>,
-    /// Operations and parts that concern a name, by their places.
+    /// The indexes of the operations and parts that concern each name.
     parts: BTreeMap<&'a str, Vec<(usize, usize)>>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// What was asked of a name, with the operations that it belongs to.
+    /// The requests about a name, with the operations that they belong to.
     fn parts_of(&self, name: &str) -> impl Iterator<Item = (&Operation<'a>, &Part<'a>)> {
         let places = self.parts.get(name).into_iter().flatten();
         places.map(|(operation, part)| {
@@ -135,7 +135,7 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Holdings of blocks that may overlap, by generation.
+    /// The allocations in each group of overlapping blocks, by generation.
     fn groups(&self) -> BTreeMap<Prefix, Vec<&Holding<'a>>> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for holding in self.holdings.iter() {

@@ -46,7 +46,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// From and up to, both included.
+/// An inclusive interval.
 type Span = (u64, u64);
 
 fn by_time(holding: &Holding<'_>) -> Option<Span> {

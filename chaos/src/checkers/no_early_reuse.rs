@@ -39,7 +39,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// The end of the grace, where there is one and the holding may have ended at all.
+/// The earliest end of the grace period, if there is one and the allocation may have ended.
 fn kept_until_us(holding: &Holding<'_>) -> Option<u64> {
     let from_us = holding.asked_or_over();
     let is_kept = holding.grace_us > 0 && from_us != NEVER_US;

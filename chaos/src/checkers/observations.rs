@@ -14,11 +14,11 @@ use super::verdict::Proof;
 pub(super) struct Observations<'a> {
     /// By name: those of operations in the order in which they were invoked, then those of watches and of lists.
     pub(super) of_names: BTreeMap<&'a str, Vec<Observation>>,
-    /// Lookups that showed nothing.
+    /// Lookups that found no holder.
     pub(super) free: Vec<(Prefix, Observation)>,
 }
 
-/// Something was said of a name at a revision.
+/// An observation of a name at a revision.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Observation {
     pub(super) invoked: At,
@@ -33,9 +33,9 @@ pub(super) struct Observation {
 pub(super) enum Sees {
     /// It holds this generation.
     Holds(u64),
-    /// It holds nothing.
+    /// It has no allocation.
     Nothing,
-    /// This generation is over.
+    /// This generation has ended.
     Over(u64),
     /// It does not hold this generation.
     Another(u64),
@@ -50,7 +50,7 @@ impl Observation {
         vec![at(self.invoked), at(self.shown)]
     }
 
-    /// It says that this generation is not held.
+    /// Whether the observation implies that this generation is not allocated.
     pub(super) fn denies(&self, generation: u64) -> bool {
         match self.sees {
             Sees::Holds(seen) => seen != generation,
@@ -165,7 +165,7 @@ impl<'a> Observations<'a> {
     }
 }
 
-/// What an answer says, and of whom; a lookup that shows nothing speaks of no name.
+/// What a response implies, and about which name. An empty lookup has no name.
 fn said<'a>(part: &Part<'a>) -> Option<(Option<&'a str>, Sees)> {
     let name = part.ask.name();
     let sees = match part.shown? {

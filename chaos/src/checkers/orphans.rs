@@ -24,17 +24,17 @@ use super::watched::Watched;
 
 #[derive(Debug, Default)]
 pub(super) struct Orphans<'a> {
-    /// By generation; `None` where no claim can have been given it.
+    /// The intervals by generation; `None` if no claim can have created the allocation.
     pub(super) windows: BTreeMap<u64, Option<Window>>,
-    /// Names of which a claim of unknown outcome is left over.
+    /// The claims with unknown outcome that remain unmatched, by name.
     spare: BTreeMap<&'a str, Vec<Unknown<'a>>>,
-    /// No change up to this revision went unseen.
+    /// Every change up to this revision was observed.
     told_up_to: u64,
     /// Line and revision of the last list.
     last_list: Option<(usize, u64)>,
 }
 
-/// Lines between which something took effect.
+/// The lines between which an operation took effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Window {
     pub(super) from: At,
@@ -84,7 +84,7 @@ impl<'a> Orphans<'a> {
         orphans
     }
 
-    /// A claim of that name whose outcome nobody saw may have held something for a while.
+    /// Whether an unobserved claim of that name may have had an allocation for a while.
     pub(super) fn may_hold_unseen(&self, name: &str, shown: At, revision: u64) -> bool {
         self.spare.get(name).is_some_and(|claims| {
             claims
@@ -93,7 +93,7 @@ impl<'a> Orphans<'a> {
         })
     }
 
-    /// Something that nobody saw may have stood in the way of a block, when somebody else was refused it.
+    /// Whether an unobserved allocation can explain why a claim for this block was rejected.
     pub(super) fn may_be_in_the_way(
         &self,
         story: &ParsedHistory<'_>,
@@ -119,7 +119,7 @@ impl<'a> Orphans<'a> {
         revision > self.told_up_to && (claim.has_lease || !listed)
     }
 
-    /// `nobodys` by generation, `claims` by invocation.
+    /// Matches orphans (`nobodys`, sorted by generation) with `claims` (sorted by invocation).
     fn assign(&mut self, nobodys: &[&Holding<'_>], claims: &[Unknown<'_>], bounds: &Bounds) {
         // What was given before another holding of the name was given before that one was shown.
         let mut shown_by: Vec<At> = nobodys.iter().map(|one| one.first_shown()).collect();
@@ -136,7 +136,7 @@ impl<'a> Orphans<'a> {
     }
 }
 
-/// What the acknowledged claims say of when a generation was given.
+/// The bounds that acknowledged claims put on when a generation was issued.
 struct Bounds {
     /// By generation: the last invocation among this and smaller ones, the first answer among this and greater ones.
     acknowledged: BTreeMap<u64, (At, At)>,

@@ -15,7 +15,7 @@ use crate::history::{Change, Consistency, Held, Line, Op, PoolFact, Reply, What}
 const FORMAT: u32 = 1;
 
 impl<'a> ParsedHistory<'a> {
-    /// Reads a history; what is no history is noted, and left out.
+    /// Parses a history. Invalid lines are reported and skipped.
     pub(super) fn read(lines: &'a [Line], notes: &mut Notes) -> Self {
         notes.looked_at("lines", lines.len());
         let first = lines.first().map(|line| &line.what);
@@ -44,7 +44,7 @@ impl<'a> ParsedHistory<'a> {
 struct Parser<'n, 'a> {
     notes: &'n mut Notes,
     story: ParsedHistory<'a>,
-    /// Place of an operation by its id, and whether something was said to it.
+    /// Each operation's index by its id, and whether it has completed.
     asked: BTreeMap<u64, (usize, bool)>,
 }
 
@@ -196,7 +196,7 @@ impl<'a> Parser<'_, 'a> {
         })
     }
 
-    /// The question that something is said to, for the first time.
+    /// The request that a response belongs to, if it had none before.
     fn question(&mut self, at: At, id: u64) -> Option<usize> {
         match self.asked.get_mut(&id) {
             None => {
@@ -365,7 +365,7 @@ fn local(consistency: Consistency) -> Option<u64> {
     }
 }
 
-/// Whether an answer is one to that question at all; inside a batch nothing is refused by itself.
+/// Whether the response is of a kind that fits the request. Operations inside a batch are not rejected individually.
 fn is_answer_to(ask: Ask<'_>, shown: Shown<'_>, in_batch: bool) -> bool {
     match (ask, shown) {
         (_, Shown::Refused { .. }) => !in_batch,

@@ -12,7 +12,7 @@ use allocator::prefix::Prefix;
 use super::verdict::Proof;
 use crate::history::Change;
 
-/// Where something stands in a history.
+/// A position in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct At {
     /// Counted from 1.
@@ -38,7 +38,7 @@ pub(super) struct Pool {
     pub(super) grace_us: u64,
 }
 
-/// A question, and what became of it.
+/// A request and its outcome.
 #[derive(Debug)]
 pub(super) struct Operation<'a> {
     pub(super) id: u64,
@@ -49,36 +49,36 @@ pub(super) struct Operation<'a> {
     pub(super) is_batch: bool,
 }
 
-/// What became of a question.
+/// The outcome of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// The state machine answered; a refusal of what is no batch is an answer to its part.
+    /// The state machine answered. Outside a batch, a rejection counts as an answer.
     Answered {
         at: At,
-        /// The state that was shown.
+        /// The revision of the response.
         revision: u64,
     },
-    /// The state machine refused the batch: nothing of it was done.
+    /// The state machine rejected the whole batch.
     BatchRefused {
         at: At,
-        /// The state that refused it.
+        /// The revision of the rejection.
         revision: u64,
     },
-    /// It was not done.
+    /// It definitely had no effect.
     Failed,
-    /// Nobody knows; it may yet be done.
+    /// The outcome is unknown, and it may still take effect.
     Open,
 }
 
-/// One thing that was asked for, and what was said to it.
+/// A single operation and its response.
 #[derive(Debug)]
 pub(super) struct Part<'a> {
     pub(super) ask: Ask<'a>,
-    /// Absent where there is no answer, or that of a batch that was refused.
+    /// `None` if there was no response, or the batch was rejected.
     pub(super) shown: Option<Shown<'a>>,
 }
 
-/// What was asked for.
+/// A request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ask<'a> {
     Claim {
@@ -98,7 +98,7 @@ pub(super) enum Ask<'a> {
     },
     Get {
         name: &'a str,
-        /// The least revision, for a local read.
+        /// The minimum revision, for a local read.
         local: Option<u64>,
     },
     Lookup {
@@ -107,7 +107,7 @@ pub(super) enum Ask<'a> {
     },
 }
 
-/// What was said to it.
+/// A response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shown<'a> {
     Holds {
@@ -135,16 +135,16 @@ pub(super) enum Shown<'a> {
     },
 }
 
-/// What a refusal says of who holds what.
+/// What a rejection implies about allocations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Implied {
     /// The name (or block) is not held.
     Nothing,
-    /// The name holds another generation than the one that was given.
+    /// The name has a different generation than the requested one.
     Another,
     /// The name holds something.
     Something,
-    /// Something stands in the way of the block.
+    /// Another allocation conflicts with the block.
     Taken,
     /// Nothing that a history could contradict.
     Unjudged,
@@ -158,16 +158,16 @@ pub(super) struct Told<'a> {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Tells<'a> {
-    /// It begins or goes on behind a revision.
+    /// The watch starts or resumes after a revision.
     From(u64),
     Event {
         revision: u64,
         ordinal: u64,
         change: &'a Change,
-        /// Its block, where it can be read.
+        /// Its block, if that can be parsed.
         block: Option<Prefix>,
     },
-    /// Everything up to this revision has been told.
+    /// All events up to this revision have been delivered.
     Bookmark(u64),
 }
 
@@ -192,7 +192,7 @@ pub(super) struct List<'a> {
 }
 
 impl<'a> ParsedHistory<'a> {
-    /// Each thing that was asked for, with the operation that it belongs to.
+    /// Each single operation, with the request that it belongs to.
     pub(super) fn parts(&self) -> impl Iterator<Item = (&Operation<'a>, &Part<'a>)> {
         self.operations
             .iter()
@@ -220,7 +220,7 @@ impl Operation<'_> {
         self.fate == Fate::Open
     }
 
-    /// The least revision that a local read may show; `None` for what is linearizable.
+    /// The minimum revision of a local read; `None` for a linearizable operation.
     pub(super) fn local(&self) -> Option<u64> {
         match self.parts.first().map(|part| part.ask) {
             Some(Ask::Get { local, .. } | Ask::Lookup { local, .. }) => local,
@@ -228,14 +228,14 @@ impl Operation<'_> {
         }
     }
 
-    /// It asks for the end of this holding.
+    /// Whether it requests the release of this generation.
     pub(super) fn releases(&self, generation: u64) -> bool {
         self.parts.iter().any(
             |part| matches!(part.ask, Ask::Release { generation: one, .. } if one == generation),
         )
     }
 
-    /// It has surely changed something: it was given a new block, or a lease began anew.
+    /// Whether it certainly changed the state, by allocating a block or renewing a lease.
     pub(super) fn surely_changed(&self) -> bool {
         self.parts.iter().any(|part| {
             matches!(
@@ -245,14 +245,14 @@ impl Operation<'_> {
         })
     }
 
-    /// The lines of question and answer.
+    /// The lines of the request and the response.
     pub(super) fn proof(&self) -> Vec<Proof> {
         let lines = [Some(self.invoked), self.answered().map(|(at, _)| at)];
         let lines = lines.into_iter().flatten();
         lines.map(|at| at.proof_of(self.id)).collect()
     }
 
-    /// What was asked and answered, for a sentence.
+    /// Describes the request and the response, for a finding.
     pub(super) fn words(&self) -> String {
         let parts: Vec<String> = self.parts.iter().map(Part::words).collect();
         let what = match (self.is_batch, &parts[..]) {
@@ -277,7 +277,7 @@ impl Part<'_> {
         }
     }
 
-    /// What its refusal says; nothing where it was not refused.
+    /// What its rejection implies; `None` if it was not rejected.
     pub(super) fn implied(&self) -> Option<Implied> {
         let Some(Shown::Refused { code }) = self.shown else {
             return None;
@@ -309,7 +309,7 @@ impl<'a> Ask<'a> {
 }
 
 impl Pool {
-    /// A claim without a CIDR may be given this block.
+    /// Whether a claim without a CIDR may get this block.
     pub(super) fn may_give(&self, block: Prefix) -> bool {
         block.length() == self.prefix_length && self.contains(block)
     }

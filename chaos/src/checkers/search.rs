@@ -17,26 +17,26 @@ use std::rc::Rc;
 use todc_utils::specifications::Specification;
 use todc_utils::{Action, History, WGLChecker};
 
-/// Steps of the model that a search between two cuts may take.
+/// Maximum number of model steps per search.
 pub(super) const STEPS_MAX: u64 = 200_000;
-/// Bytes that its memory may grow to: two flags for each operation at each step.
+/// Maximum memory of a search, which needs two flags per operation and step.
 const MEMORY_MAX: u64 = 256 << 20;
 
-/// One key as it should be.
+/// The sequential model of one key.
 pub(super) trait Model: Debug {
-    /// What the key holds; the default is the state before the first operation.
+    /// The key's state. The default is the initial state.
     type State: Clone + Eq + Hash + Debug + Default;
-    /// What an operation did to it, as it was answered.
+    /// An operation with its response.
     type Op: Debug;
 
-    /// The state after an operation; `None` where it cannot have been answered so.
+    /// The state after an operation; `None` if its response is impossible.
     fn step(state: &Self::State, op: &Self::Op) -> Option<Self::State>;
 
-    /// The state after an operation that overlapped no other, where it follows from the operation and from what was
-    /// given before.
+    /// The state after an operation that overlapped no other, if that follows from the operation and the greatest
+    /// earlier generation.
     fn settled(op: &Self::Op, given: u64) -> Option<Self::State>;
 
-    /// The greatest generation that the operation gives; 0 where it gives none.
+    /// The greatest generation that the operation issues, or 0.
     fn gives(op: &Self::Op) -> u64;
 }
 
@@ -45,9 +45,9 @@ pub(super) trait Model: Debug {
 pub(super) struct Task<M: Model> {
     pub(super) from: usize,
     pub(super) to: usize,
-    /// Its interval is not its own: it has the lines of others at its ends, and may come first there or last.
+    /// Whether its interval is inferred from other operations' lines, so that it may come before or after those.
     pub(super) is_inferred: bool,
-    /// Where the operation stands among all; `None` for what was inferred.
+    /// The operation's index in the history; `None` if it was inferred.
     pub(super) operation: Option<usize>,
     pub(super) op: Rc<M::Op>,
 }
@@ -57,18 +57,18 @@ pub(super) struct Searched {
     pub(super) end: End,
     /// Steps of the model that were tried.
     pub(super) steps: u64,
-    /// Searches that the key was cut into.
+    /// The number of searches that the key was split into.
     pub(super) searches: usize,
 }
 
-/// How a search ended. The numbers are places among the tasks as they are sorted then.
+/// The result of a search. The numbers are indexes into the sorted tasks.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum End {
     /// There is an order.
     Fits,
-    /// There is none: the first answer that fits into none, and what came before it since the last cut.
+    /// There is no order: the first response that does not fit, and the start of its segment.
     Contradiction { culprit: usize, since: usize },
-    /// It was given up between these.
+    /// The search between these tasks exceeded its limit.
     Undecided { first: usize, last: usize },
 }
 
@@ -106,7 +106,7 @@ fn search_within<M: Model>(tasks: &mut [Task<M>], steps_max: u64) -> Searched {
     searched
 }
 
-/// The stretches between the operations behind which the state is certain, each with the state before it.
+/// Splits the tasks wherever the state is certain. Returns each segment with its initial state.
 fn cuts<M: Model>(tasks: &[Task<M>]) -> Vec<(std::ops::Range<usize>, M::State)> {
     let mut stretches = Vec::new();
     let (mut start, mut state) = (0, M::State::default());
@@ -138,8 +138,8 @@ enum Fits {
     GivenUp,
 }
 
-/// Looks for an order of the `answered` tasks that are answered first. Those that began meanwhile may be part of it or
-/// not; those that began later are left out.
+/// Searches for an order of the first `answered` tasks to be answered. Concurrent tasks are optional, and later ones
+/// are omitted.
 fn attempt<M: Model>(
     state: &M::State,
     tasks: &[Task<M>],
@@ -194,7 +194,7 @@ fn attempt<M: Model>(
     (end, steps)
 }
 
-/// The task whose answer is the first that fits into no order: where so many answers fit, fewer do, too.
+/// The first task whose response cannot be linearized. If a prefix of the responses fits, so does every shorter one.
 fn culprit<M: Model>(state: &M::State, tasks: &[Task<M>], bound: u64) -> usize {
     let (mut fits, mut fails) = (0, tasks.len());
     while fails - fits > 1 {
@@ -229,10 +229,10 @@ struct Entry<M: Model> {
 
 #[derive(Debug)]
 enum Kind<M: Model> {
-    /// The state at the last cut.
+    /// The state at the start of the segment.
     Begin(M::State),
     Do(Rc<M::Op>),
-    /// From here on, what is still under way need not be done.
+    /// The end marker, after which operations still in flight are optional.
     Over,
 }
 

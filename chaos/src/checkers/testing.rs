@@ -46,7 +46,7 @@ pub(crate) fn history(text: &str) -> Vec<Line> {
     lines
 }
 
-/// Reads a table, which must be a history, and hands the story over.
+/// Parses a table, which must be a valid history, and passes it to `look`.
 pub(crate) fn with_story<T>(text: &str, look: impl FnOnce(&ParsedHistory<'_>) -> T) -> T {
     let lines = history(text);
     let mut notes = Notes::new("well_formed", "");
@@ -55,7 +55,7 @@ pub(crate) fn with_story<T>(text: &str, look: impl FnOnce(&ParsedHistory<'_>) ->
     look(&story)
 }
 
-/// What a checker says of a table.
+/// A checker's findings for a table.
 pub(crate) fn said(text: &str, check: impl FnOnce(&super::Case<'_>) -> Notes) -> Vec<String> {
     with_story(text, |story| {
         let notes = check(&super::Case::new(story));
@@ -64,8 +64,8 @@ pub(crate) fn said(text: &str, check: impl FnOnce(&super::Case<'_>) -> Notes) ->
     })
 }
 
-/// Of two tables with the same beginning: the one thing that a checker says of the first contains a text, and of the second it
-/// says nothing.
+/// Asserts, for two tables with the same beginning, that the checker has one finding with this text for the first and
+/// none for the second.
 pub(crate) fn tells_apart(
     check: impl Fn(&super::Case<'_>) -> Notes,
     before: &str,
@@ -216,7 +216,7 @@ fn reply(text: &str, revision: u64) -> Reply {
     }
 }
 
-/// What stands on one line of a history.
+/// Parses one line of a history.
 fn single(text: &str) -> What {
     let words: Vec<&str> = text.split_whitespace().collect();
     let at_revision = || number(words[2].trim_start_matches('@'));

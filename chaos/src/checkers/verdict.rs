@@ -2,25 +2,25 @@
 
 use std::fmt;
 
-/// Findings that one checker states in full; the rest are counted.
+/// Maximum number of findings that a checker reports in full. The rest are counted.
 const FINDINGS_MAX: u64 = 20;
 
-/// What a checker counts that it can say nothing of.
+/// The name of the count of operations that a checker could not check.
 const NOT_JUDGED: &str = "not judged";
 
-/// All that the checkers have to say of one history.
+/// The result of all checkers for one history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Verdict {
     /// What is wrong or undecided, in the order of the checkers.
     pub findings: Vec<Finding>,
-    /// What each checker looked at.
+    /// What each checker examined.
     pub checkers: Vec<Examined>,
 }
 
-/// One thing that should not be so.
+/// A violation, or an undecided search.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// Which checker says so.
+    /// The checker that found it.
     pub checker: &'static str,
     /// Whether it is certain.
     pub kind: Kind,
@@ -33,9 +33,9 @@ pub struct Finding {
 /// Whether a finding is certain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The history cannot have come about by keeping every promise.
+    /// The history violates a guarantee.
     Wrong,
-    /// A search was given up at its bound of work: nothing is known, which is not "ok".
+    /// A search exceeded its work limit. This does not count as success.
     Undecided,
 }
 
@@ -50,16 +50,16 @@ pub struct Proof {
     pub id: Option<u64>,
 }
 
-/// What one checker looked at: one that looked at nothing has shown nothing.
+/// What one checker examined. If that is nothing, its success proves nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Examined {
     /// Its name, that of its file.
     pub checker: &'static str,
-    /// The promise that it checks.
+    /// The guarantee that it checks.
     pub promise: &'static str,
     /// How many of what.
     pub counts: Vec<(&'static str, u64)>,
-    /// Everything that it found wrong, those counted that are not stated.
+    /// The number of violations, including those not reported in full.
     pub wrong: u64,
     /// What it left undecided.
     pub undecided: u64,
@@ -73,7 +73,7 @@ impl Verdict {
             .all(|checker| checker.wrong == 0 && checker.undecided == 0)
     }
 
-    /// Operations of which a checker could say nothing.
+    /// The number of operations that could not be checked.
     pub fn not_judged(&self) -> u64 {
         let checkers = self.checkers.iter();
         checkers
@@ -87,7 +87,7 @@ impl Verdict {
         accusers.map(|checker| checker.checker).collect()
     }
 
-    /// What a checker counted under a name; 0 where it has no such count.
+    /// A checker's count with this name, or 0.
     pub fn count(&self, checker: &str, what: &str) -> u64 {
         let examined = self.checkers.iter().find(|one| one.checker == checker);
         let counts = examined.map_or(&[][..], |one| &one.counts);
@@ -104,7 +104,7 @@ impl Verdict {
 }
 
 impl Examined {
-    /// There was nothing in the history for it to look at: it has shown nothing.
+    /// Whether the history had nothing for this checker to examine.
     pub fn is_idle(&self) -> bool {
         self.counts.iter().all(|(_, count)| *count == 0)
     }
@@ -141,7 +141,7 @@ impl fmt::Display for Proof {
     }
 }
 
-/// What a checker writes down while it looks.
+/// Collects a checker's findings and counts.
 #[derive(Debug)]
 pub(super) struct Notes {
     findings: Vec<Finding>,
@@ -162,7 +162,7 @@ impl Notes {
         }
     }
 
-    /// So many more of something were looked at. A count of 0 stands there, too.
+    /// Adds to a count of examined items. A count of 0 is reported too.
     pub(super) fn looked_at(&mut self, what: &'static str, count: usize) {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
         let counts = &mut self.examined.counts;
@@ -172,7 +172,7 @@ impl Notes {
         }
     }
 
-    /// So many more operations stand for nothing: what decides them was not seen, or not found within the bound of work.
+    /// Counts operations that could not be checked, because the evidence is missing or the work limit was reached.
     pub(super) fn not_judged(&mut self, count: usize) {
         self.looked_at(NOT_JUDGED, count);
     }
@@ -203,7 +203,7 @@ impl Notes {
         });
     }
 
-    /// What was stated so far, for tests.
+    /// The findings so far, for tests.
     #[cfg(test)]
     pub(super) fn sentences(&self) -> Vec<&str> {
         let sentences = self.findings.iter().map(|finding| finding.says.as_str());

@@ -7,33 +7,33 @@ use crate::history::Change;
 
 #[derive(Debug, Default)]
 pub(super) struct Watched<'a> {
-    /// By revision and ordinal: the change, where it was told first.
+    /// Each change and the line that first reported it, by revision and ordinal.
     pub(super) changes: BTreeMap<(u64, u64), (&'a Change, At)>,
-    /// Places at which another change was told later than at first, with both lines.
+    /// Event ids that were reported with different changes, and both lines.
     pub(super) conflicts: Vec<((u64, u64), At, At)>,
     /// In the order of the watches, then of the lines.
     pub(super) stretches: Vec<Stretch>,
     told_up_to: u64,
 }
 
-/// A watch from where it begins or goes on to where it breaks off.
+/// One uninterrupted segment of a watch.
 #[derive(Debug, Clone)]
 pub(super) struct Stretch {
     pub(super) watch: u64,
     pub(super) began: At,
-    /// It is owed every change behind this revision.
+    /// It must deliver every change after this revision.
     pub(super) after: u64,
-    /// Where it goes on in the middle of that revision: what it told last.
+    /// The last event delivered, if it resumes in the middle of that revision.
     pub(super) after_place: Option<(u64, u64)>,
-    /// Every change up to this revision has been told.
+    /// Every change up to this revision has been delivered.
     pub(super) covered: u64,
-    /// What it told, in its order.
+    /// The delivered events, in order.
     pub(super) told: Vec<Step>,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Step {
-    /// Revision and ordinal; a bookmark stands behind all of its revision.
+    /// Revision and ordinal. A bookmark sorts after all events of its revision.
     pub(super) place: (u64, u64),
     pub(super) at: At,
     pub(super) is_change: bool,
@@ -49,7 +49,7 @@ impl<'a> Watched<'a> {
         watched
     }
 
-    /// No change up to this revision, among those since the first question, went untold.
+    /// The revision up to which every change since the first request was delivered.
     pub(super) fn told_up_to(&self) -> u64 {
         self.told_up_to
     }
@@ -109,7 +109,7 @@ impl<'a> Watched<'a> {
         self.stretches.extend(current);
     }
 
-    /// A watch that began before the first question goes on to its end, from there another one may.
+    /// How far the watches cover the history without a gap, starting from one that began before the first request.
     fn complete_up_to(&self, story: &ParsedHistory<'_>) -> u64 {
         let Some(first) = story.operations.first() else {
             return 0;

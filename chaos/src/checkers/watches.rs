@@ -69,7 +69,7 @@ fn follows((revision, ordinal): (u64, u64), next: (u64, u64)) -> bool {
     next.1 == if within { ordinal + 1 } else { 0 }
 }
 
-/// What any watch told of was told by this one too, as far as it has come.
+/// Checks that this segment delivered every event in its range that any watch delivered.
 fn complete(notes: &mut Notes, case: &Case<'_>, stretch: &Stretch) {
     let own: BTreeSet<(u64, u64)> = stretch.told.iter().map(|told| told.place).collect();
     let covered = (stretch.after.saturating_add(1), 0)..=(stretch.covered, u64::MAX);
@@ -145,7 +145,7 @@ fn acknowledged_are_told(notes: &mut Notes, case: &Case<'_>) {
     }
 }
 
-/// The change that an answer surely made: its kinds, and the generation.
+/// The event that a response implies: its possible kinds, and its generation.
 fn change_of(case: &Case<'_>, part: &Part<'_>) -> Option<(&'static [&'static str], u64)> {
     match part.shown? {
         Shown::Holds {

@@ -31,7 +31,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     notes
 }
 
-/// The least revision at which something was seen that only this batch can have done.
+/// The lowest revision at which a client saw an effect that only this batch can have had.
 fn seen_by(case: &Case<'_>, batch: &Operation<'_>) -> Option<(u64, Vec<Proof>)> {
     let seen = batch.parts.iter().filter_map(|part| match part.ask {
         Ask::Claim { name, .. } => {
@@ -51,7 +51,7 @@ fn seen_by(case: &Case<'_>, batch: &Operation<'_>) -> Option<(u64, Vec<Proof>)> 
     seen.min_by_key(|(revision, _)| *revision)
 }
 
-/// What the batch gave to a name, if nothing else can have given it.
+/// The allocation that the batch made for a name, if nothing else can have made it.
 fn only_holding_of<'c, 'a>(
     case: &'c Case<'a>,
     batch: &Operation<'_>,
@@ -67,7 +67,7 @@ fn only_holding_of<'c, 'a>(
     (claims.is_some_and(|(one, _)| one.id == batch.id) && more.is_none()).then_some(holding)
 }
 
-/// Nothing of a batch that was not done may be seen.
+/// Checks that a batch that was not applied has no visible effect.
 fn undone(notes: &mut Notes, case: &Case<'_>, batch: &Operation<'_>) {
     for part in &batch.parts {
         if let Ask::Claim { name, .. } = part.ask
@@ -84,7 +84,7 @@ fn undone(notes: &mut Notes, case: &Case<'_>, batch: &Operation<'_>) {
     }
 }
 
-/// Each part of a batch that was done by a revision is seen to be done from there on.
+/// Checks that each part of an applied batch is visible from its revision on.
 fn whole(
     notes: &mut Notes,
     case: &Case<'_>,
@@ -149,7 +149,7 @@ fn missing_claim<'a>(
     Some((name, *seen))
 }
 
-/// What was said of a name.
+/// The observations of a name.
 fn said_of<'c>(case: &'c Case<'_>, name: &str) -> impl Iterator<Item = &'c Observation> {
     let said = case.observations.of_names.get(name);
     said.into_iter().flatten()

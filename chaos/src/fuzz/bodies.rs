@@ -13,7 +13,7 @@ use api::requests::{
 };
 use raft_store::types::Payload;
 
-/// What stands in the state before: a tenant, two pools, a claim, by the bodies that make them.
+/// The request bodies that create the initial state: a tenant, two pools and a claim.
 const BEFORE: [(u8, &str); 5] = [
     (0, r#"{"name": "acme"}"#),
     (
@@ -34,8 +34,8 @@ const BEFORE: [(u8, &str); 5] = [
     ),
 ];
 
-/// The first byte says what the rest asks for. A command that was made of it fits into the log, and is done or refused;
-/// the state stays sound, and the answer can be shown.
+/// The first byte selects the route for the rest. A parsed command must fit into the log and leave the state
+/// consistent, and its result must be renderable.
 pub(super) fn read(input: &[u8]) -> bool {
     let Some((kind, body)) = input.split_first() else {
         return false;

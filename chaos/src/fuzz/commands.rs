@@ -17,8 +17,8 @@ use allocator::prefix::Prefix;
 const COMMANDS_MAX: usize = 48;
 const OPERATIONS_MAX: usize = 5;
 
-/// Two replicas do the same commands; each answers as the other, and as it said before it did it. Both stay sound, and
-/// are the same when they are read again from their pages.
+/// Applies the same commands to two replicas. Their results must match each other and the dry runs, and both states
+/// must stay consistent and survive a reload.
 pub(super) fn read(input: &[u8]) -> bool {
     let mut choices = Choices(input);
     let mut replicas = [State::new(), State::new()];
@@ -79,7 +79,7 @@ fn apply(replicas: &mut [State; 2], index: usize, command: Command, mono_ms: u64
     assert_eq!(one.digest(), other.digest(), "{:?}", entry.commands);
 }
 
-/// Decisions, one byte each; when there are no more, all are 0.
+/// Random choices of one byte each. Once the input is exhausted, all are 0.
 struct Choices<'a>(&'a [u8]);
 
 impl Choices<'_> {

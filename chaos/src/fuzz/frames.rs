@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use node::peers::decode::understood;
 
-/// What was understood is understood again, as the same, when it is sent on.
+/// A frame that decodes must be the same after it is encoded and decoded again.
 pub(super) fn read(input: &[u8]) -> bool {
     let messages = understood(BytesMut::from(input));
     for message in &messages {

@@ -8,9 +8,9 @@ use raft_store::types::{LogEntry, LogId};
 use super::seal;
 use super::store::{Machine, process};
 
-/// An even first byte: the rest is a segment as it is. An odd one: its checksums are made right first.
+/// If the first byte is even, the rest is used as the segment unchanged. If it is odd, the checksums are fixed first.
 ///
-/// The log opens or is refused. One that has opened can be read and goes on, and is the same when it is opened again.
+/// The log may be rejected. If it opens, it must be readable and writable, and unchanged after reopening.
 pub(super) fn read(input: &[u8]) -> bool {
     let Some((mode, bytes)) = input.split_first() else {
         return false;

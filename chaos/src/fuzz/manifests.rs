@@ -3,7 +3,7 @@
 use allocator::name::Name;
 use ctl::reading::documents;
 
-/// What was taken is described by one document each, and that one is taken as the same.
+/// Each accepted object must be written as one document that parses to the same object.
 pub(super) fn read(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else {
         return false;

@@ -14,12 +14,12 @@ mod seal;
 mod snapshots;
 mod store;
 
-/// Something that reads bytes.
+/// A fuzz target.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
-    /// Its name, that of its program in `chaos/fuzz` and of its folder in the corpus.
+    /// Its name, which is also that of its binary in `chaos/fuzz` and of its corpus directory.
     pub name: &'static str,
-    /// Reads one input, and tells whether something of it was taken.
+    /// Runs one input, and returns whether any of it was accepted.
     pub read: fn(&[u8]) -> bool,
 }
 

@@ -9,7 +9,8 @@ use api::pool_selector::PoolSelector;
 use api::requests::{path, query};
 use api::scalar::{Cidr, Decimal, Hex128, Ratio, Time};
 
-/// What was taken is written in one way, and that is read as the same. What is no name is none in a query either.
+/// An accepted value must have one canonical text that parses to the same value. An invalid name must be invalid in a
+/// query too.
 pub(super) fn read(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else {
         return false;

@@ -7,11 +7,11 @@ const BLOCK: usize = 512;
 const GROUP_HEADER: usize = 64;
 const RECORD_HEADER: usize = 9;
 const GROUP_MAGIC: &[u8] = b"IPAMgrp\x01";
-/// What a segment says of the machine that it is of.
+/// The bytes of a segment header that identify its owner.
 const OWNER: std::ops::Range<usize> = 24..48;
 
-/// Makes `bytes` a segment of that number, on the machine of the segment `sound`: its header, and each group and record
-/// that it has, where they are.
+/// Turns `bytes` into segment `number` with the same owner as `sound`, and fixes the checksums of its header, groups
+/// and records.
 pub(super) fn segment(bytes: &mut [u8], number: u64, sound: &[u8]) {
     let Some((header, _)) = bytes.split_at_mut_checked(BLOCK) else {
         return;
@@ -32,7 +32,7 @@ pub(super) fn segment(bytes: &mut [u8], number: u64, sound: &[u8]) {
     }
 }
 
-/// Seals the group at the beginning of `bytes`, and tells how many of them it is.
+/// Fixes the checksums of the group at the start of `bytes`, and returns its size.
 fn group(bytes: &mut [u8], number: u64, offset: usize) -> usize {
     let body = u32_at(bytes, 48) as usize;
     let size = (GROUP_HEADER + body).next_multiple_of(BLOCK);
@@ -66,7 +66,7 @@ pub(super) fn snapshot(bytes: &mut [u8]) {
     }
 }
 
-/// The checksum of what stands at that place of the log.
+/// The checksum of data at this position in the log.
 fn sum(segment: u64, offset: usize, parts: &[&[u8]]) -> u32 {
     let place = [segment.to_le_bytes(), (offset as u64).to_le_bytes()].concat();
     let parts = parts.iter();

@@ -7,9 +7,9 @@ use raft_store::Store;
 use super::seal;
 use super::store::{Machine, process};
 
-/// An even first byte: the rest is a snapshot as it is. An odd one: its checksum is made right first.
+/// If the first byte is even, the rest is used as the snapshot unchanged. If it is odd, the checksum is fixed first.
 ///
-/// It is refused, or the state that it makes is sound, and is the same when the store is opened again.
+/// The snapshot may be rejected. Otherwise its state must be consistent, and unchanged after reopening the store.
 pub(super) fn read(input: &[u8]) -> bool {
     let Some((mode, bytes)) = input.split_first() else {
         return false;

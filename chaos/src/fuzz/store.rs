@@ -13,10 +13,10 @@ use raft_store::{OpenError, Store, StoreOptions};
 const DIR: &str = "/node/data";
 /// Small, so that an input can be all of a segment.
 const SEGMENT_BYTES: u64 = 16 << 10;
-/// All that is random on the machine follows from it.
+/// The seed of the simulated host.
 const SEED: u64 = 1;
 
-/// A machine, which outlives the processes on it.
+/// A simulated host, which outlives its processes.
 #[derive(Debug)]
 pub(super) struct Machine {
     disk: SimFs,
@@ -61,7 +61,7 @@ impl Machine {
         (path, bytes)
     }
 
-    /// Puts a file in the place of another.
+    /// Replaces a file's contents.
     pub(super) fn replace(&self, path: &Path, bytes: &[u8]) {
         self.disk.remove(path).expect("it is there");
         let file = self.disk.create(path).expect("there is room");
@@ -70,7 +70,7 @@ impl Machine {
     }
 }
 
-/// Runs one process of a machine: its tasks end with it, and its time passes at once.
+/// Runs one simulated process. Its tasks end with it, and its timers do not wait in real time.
 pub(super) fn process<R>(process: impl Future<Output = R>) -> R {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()

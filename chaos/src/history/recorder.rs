@@ -18,12 +18,12 @@ struct Recorded {
 }
 
 impl Recorder {
-    /// Adds a line. Lines stand in the order in which they were added.
+    /// Appends a line.
     pub fn note(&self, at_us: u64, what: What) {
         self.lock().lines.push(Line { at_us, what });
     }
 
-    /// Adds a question; its id, for the answer.
+    /// Records a request, and returns its id for the response.
     pub fn invoke(&self, at_us: u64, client: u64, node: u64, op: Op) -> u64 {
         let mut recorded = self.lock();
         let id = recorded.next_id;

@@ -8,23 +8,23 @@ use anyhow::{Result, ensure};
 
 use super::Told;
 
-/// What a client was told.
+/// An acknowledged write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledged {
-    /// The revision of the answer: the change is at it or before it.
+    /// The revision of the response. The change is at or before it.
     pub revision: u64,
     /// The name.
     pub name: String,
-    /// The block; `None` where the holding is over.
+    /// The block; `None` for a release.
     pub block: Option<String>,
-    /// The holding.
+    /// The allocation's generation.
     pub generation: u64,
 }
 
-/// What was acknowledged, and what nodes have told of.
+/// The acknowledged writes, and the events that nodes have reported.
 #[derive(Debug, Default)]
 pub(super) struct AcknowledgedStays {
-    /// By generation: name and block, and the revision at which they were given.
+    /// By generation: the name, the block, and the revision of the allocation.
     given: BTreeMap<u64, ((String, String), u64)>,
     /// By generation: the revision at which it ended.
     over: BTreeMap<u64, u64>,
@@ -33,17 +33,17 @@ pub(super) struct AcknowledgedStays {
 }
 
 impl AcknowledgedStays {
-    /// Somebody is about to ask for the end of a holding.
+    /// Records that a client is about to release an allocation.
     pub(super) fn release_asked(&mut self, generation: u64) {
         self.asked.insert(generation);
     }
 
-    /// A client was told.
+    /// Records an acknowledged write.
     pub(super) fn acknowledged(&mut self, acknowledged: Acknowledged) {
         self.waiting.push(acknowledged);
     }
 
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn told(&mut self, told: &Told) -> Result<()> {
         let Some((name, block, generation)) = &told.change.held else {
             return Ok(());
@@ -70,7 +70,7 @@ impl AcknowledgedStays {
         Ok(())
     }
 
-    /// All that was acknowledged up to a revision must have been told of.
+    /// Checks that every acknowledged write up to a revision has its event.
     pub(super) fn settle(&mut self, reaches: u64) -> Result<()> {
         let due = self.waiting.extract_if(.., |told| told.revision <= reaches);
         for told in due {

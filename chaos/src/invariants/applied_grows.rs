@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::NodeObservation;
 
-/// How far each start of each node has come.
+/// The applied index and revision of each node, per process start.
 #[derive(Debug, Default)]
 pub(super) struct AppliedGrows {
     reached: BTreeMap<(u64, u64), (Option<u64>, u64)>,

@@ -5,12 +5,12 @@ use anyhow::{Result, ensure};
 
 use super::NodeObservation;
 
-/// Remembers nothing: time has one beginning.
+/// The check is stateless.
 #[derive(Debug)]
 pub(super) struct ClockNotAhead;
 
 impl ClockNotAhead {
-    /// Compares with the time since the world began.
+    /// Compares the log clock with the elapsed simulated time.
     #[expect(clippy::unused_self, reason = "as its neighbours")]
     pub(super) fn check(&self, at_ms: u64, glimpse: &NodeObservation) -> Result<()> {
         ensure!(

@@ -14,7 +14,7 @@ pub(super) struct CommandsOnce {
 }
 
 impl CommandsOnce {
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn check(&mut self, told: &Told) -> Result<()> {
         let source = &told.change.source;
         if !source.contains('.') {

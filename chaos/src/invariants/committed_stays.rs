@@ -13,7 +13,7 @@ pub(super) struct CommittedStays {
 }
 
 impl CommittedStays {
-    /// Compares with whoever was seen at this index first.
+    /// Compares with the first node that was seen at this index.
     pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         if let Some(applied) = glimpse.applied {
             let first = *self.entries.entry(applied.index).or_insert(applied);

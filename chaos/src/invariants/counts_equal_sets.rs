@@ -8,22 +8,22 @@ use anyhow::{Result, ensure};
 
 use super::Told;
 
-/// What a pool says of itself.
+/// A pool's own counters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolCounts {
     /// Its name.
     pub pool: String,
-    /// Claims that hold something.
+    /// Active claims.
     pub held: u64,
-    /// Blocks that are kept for those who left.
+    /// Blocks in their grace period.
     pub kept: u64,
 }
 
-/// What each pool's events come to.
+/// The allocations that follow from each pool's events.
 #[derive(Debug)]
 pub(super) struct CountsEqualSets {
     grace_ms: fn(&str) -> u64,
-    /// By pool and block: held, or kept.
+    /// By pool and block: whether it is allocated or in its grace period.
     blocks: BTreeMap<(String, String), bool>,
 }
 
@@ -35,7 +35,7 @@ impl CountsEqualSets {
         }
     }
 
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn told(&mut self, told: &Told) {
         let Some((_, block, _)) = &told.change.held else {
             return;

@@ -45,16 +45,16 @@ use same_state_at_same_index::SameStateAtSameIndex;
 use votes_are_kept::VotesAreKept;
 use watch_without_gap::WatchWithoutGap;
 
-/// What one node shows of itself at one step.
+/// The observed state of one node at one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeObservation {
     /// The node.
     pub node: u64,
-    /// Counts its starts: what it showed before a crash binds nobody but its disk.
+    /// The number of its process starts. Only its disk carries anything across a crash.
     pub start: u64,
-    /// Counts the disks that it has had: an empty one has promised nothing.
+    /// The number of disks that it has had. An empty disk has no earlier votes.
     pub disk: u64,
-    /// The vote that it has given: the term, and to whom.
+    /// Its vote: the term and the candidate.
     pub vote: (u64, u64),
     /// The leader that it knows.
     pub leader: Option<u64>,
@@ -64,33 +64,33 @@ pub struct NodeObservation {
     pub revision: u64,
     /// Digest of its state.
     pub digest: u128,
-    /// The log's clock in its state, in milliseconds.
+    /// The log clock in its state, in milliseconds.
     pub clock_ms: u64,
-    /// How often a snapshot has taken its state's place since this start.
+    /// How often a snapshot has replaced its state since this start.
     pub replaced: u64,
 }
 
-/// An entry of the log: the leadership that appended it, and its place.
+/// The id of a log entry: the leadership that appended it, and its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryId {
     /// The term of the leadership.
     pub term: u64,
     /// The leader.
     pub node: u64,
-    /// Its place in the log.
+    /// Its index in the log.
     pub index: u64,
 }
 
-/// What the world promised its clients before it was built.
+/// The grace periods and leases of the simulation's workload.
 #[derive(Debug, Clone, Copy)]
 pub struct Rules {
-    /// For how long a released block of a pool goes to nobody else, in milliseconds.
+    /// A pool's grace period, in milliseconds.
     pub grace_ms: fn(pool: &str) -> u64,
-    /// The lease of a name, in milliseconds; `None` where it has none.
+    /// A name's lease in milliseconds, if it has one.
     pub ttl_ms: fn(name: &str) -> Option<u64>,
 }
 
-/// All of them.
+/// All invariants.
 #[derive(Debug)]
 pub struct Invariants {
     one_leader_a_vote: OneLeaderAVote,
@@ -134,10 +134,10 @@ impl Invariants {
         }
     }
 
-    /// Looks at one node, `at_ms` after the world began.
+    /// Checks one node, `at_ms` after the start of the simulation.
     ///
     /// # Errors
-    /// What does not hold, with its name.
+    /// The violated invariant.
     pub fn look(&mut self, at_ms: u64, glimpse: &NodeObservation) -> Result<()> {
         self.one_leader_a_vote
             .check(glimpse)
@@ -159,20 +159,20 @@ impl Invariants {
             .context("the log's clock is not ahead of time")
     }
 
-    /// A node told a candidate that it has its vote.
+    /// Records that a node granted its vote to a candidate.
     ///
     /// # Errors
-    /// It had promised otherwise.
+    /// This contradicts an earlier vote.
     pub fn promised(&mut self, promise: Promise) -> Result<()> {
         self.votes_are_kept
             .promised(promise)
             .context("votes are kept")
     }
 
-    /// Takes in what a node tells of, in order. True where nobody had told of it before.
+    /// Processes a node's next event. Returns true if no node has reported it before.
     ///
     /// # Errors
-    /// It contradicts what another has told, or itself.
+    /// It contradicts an earlier report.
     pub fn told(&mut self, told: &Told) -> Result<bool> {
         let new = self.one_history.check(told).context("one history")?;
         if new {
@@ -199,7 +199,7 @@ impl Invariants {
         Ok(new)
     }
 
-    /// A member has left: whoever comes in its place has promised nothing.
+    /// Forgets a removed member's votes, which do not bind its replacement.
     pub fn left(&mut self, node: u64) {
         self.votes_are_kept.left(node);
     }
@@ -209,68 +209,68 @@ impl Invariants {
         self.one_history.reaches()
     }
 
-    /// A client is about to ask for the end of a holding.
+    /// Records that a client is about to release an allocation.
     pub fn release_asked(&mut self, generation: u64) {
         self.acknowledged_stays.release_asked(generation);
     }
 
-    /// A client was told that something was done.
+    /// Records an acknowledged write.
     pub fn acknowledged(&mut self, acknowledged: Acknowledged) {
         self.acknowledged_stays.acknowledged(acknowledged);
     }
 
-    /// All that was acknowledged must have been told of, as far as events reach.
+    /// Checks that every acknowledged write has its event, as far as events have been reported.
     ///
     /// # Errors
-    /// Something was acknowledged that nobody knows of.
+    /// An acknowledged write is missing.
     pub fn settle(&mut self) -> Result<()> {
         self.acknowledged_stays
             .settle(self.one_history.reaches())
             .context("what was acknowledged stays")
     }
 
-    /// All that was acknowledged must have been told of.
+    /// Checks that every acknowledged write has its event.
     ///
     /// # Errors
-    /// Something was acknowledged that nobody knows of.
+    /// An acknowledged write is missing.
     pub fn settle_all(&mut self) -> Result<()> {
         self.acknowledged_stays
             .settle(u64::MAX)
             .context("what was acknowledged stays")
     }
 
-    /// The counts that a node shows of its pools, at the newest revision that anybody has told of.
+    /// Checks a node's pool counters at the newest reported revision.
     ///
     /// # Errors
-    /// They are not what its holdings come to.
+    /// They do not match the allocations.
     pub fn counts(&self, counts: &[PoolCounts]) -> Result<()> {
         self.counts_equal_sets
             .check(counts)
             .context("counts equal sets")
     }
 
-    /// A client was answered from a state of a revision.
+    /// Records the revision of a response.
     pub fn answered(&mut self, revision: u64) {
         self.reads_reach.acknowledged(revision);
     }
 
-    /// The newest revision that anybody was told of: what a linearizable read that begins now must reach.
+    /// The newest acknowledged revision, which a linearizable read that starts now must include.
     pub fn newest_acknowledged(&self) -> u64 {
         self.reads_reach.newest()
     }
 
-    /// A read has shown a state of a revision, having been asked for at least another.
+    /// Checks the revision of a read against its required minimum.
     ///
     /// # Errors
-    /// It is older than that.
+    /// It is older.
     pub fn read(&self, wanted: u64, shown: u64) -> Result<()> {
         ReadsReach::check(wanted, shown).context("reads reach what they must")
     }
 
-    /// A watcher was told of a change.
+    /// Checks an event that a watch client received.
     ///
     /// # Errors
-    /// Something is missing before it, or it is not what happened.
+    /// An earlier event is missing, or this one is wrong.
     pub fn watched(&mut self, watcher: u64, told: &Told) -> Result<()> {
         self.watch_without_gap
             .check(watcher, told, &self.one_history)

@@ -8,14 +8,14 @@ use anyhow::{Result, ensure};
 
 use super::Told;
 
-/// What is held: the first address of each block, with block and holder.
+/// The allocated blocks with their holders, by first address.
 #[derive(Debug, Default)]
 pub(super) struct NoBlockTwice {
     held: BTreeMap<String, (Prefix, String)>,
 }
 
 impl NoBlockTwice {
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn check(&mut self, told: &Told) -> Result<()> {
         let Some((name, block, _)) = &told.change.held else {
             return Ok(());

@@ -23,7 +23,7 @@ impl NoEarlyEnd {
         }
     }
 
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn check(&mut self, told: &Told) -> Result<()> {
         let Some((name, block, generation)) = &told.change.held else {
             return Ok(());

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::Told;
 
-/// The blocks that are kept for somebody.
+/// The blocks in their grace period.
 #[derive(Debug)]
 pub(super) struct NoEarlyReuse {
     grace_ms: fn(&str) -> u64,
@@ -17,7 +17,7 @@ pub(super) struct NoEarlyReuse {
 #[derive(Debug)]
 struct Kept {
     name: String,
-    /// Not before this millisecond is over.
+    /// The grace period lasts at least through this millisecond.
     free_at_ms: u64,
 }
 
@@ -29,7 +29,7 @@ impl NoEarlyReuse {
         }
     }
 
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn check(&mut self, told: &Told) -> Result<()> {
         let Some((name, block, _)) = &told.change.held else {
             return Ok(());

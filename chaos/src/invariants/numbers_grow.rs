@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 
 use super::Told;
 
-/// The numbers that were given.
+/// The revisions and generations issued so far.
 #[derive(Debug, Default)]
 pub(super) struct NumbersGrow {
     last: (u64, u32),
@@ -16,7 +16,7 @@ pub(super) struct NumbersGrow {
 }
 
 impl NumbersGrow {
-    /// Takes in a change of which nobody had told before.
+    /// Processes an event that no node has reported before.
     pub(super) fn check(&mut self, told: &Told) -> Result<()> {
         ensure!(
             self.last < told.id,

@@ -6,14 +6,14 @@ use anyhow::{Context, Result, ensure};
 
 use super::{Change, Told};
 
-/// All changes that anybody has told of.
+/// All reported events.
 #[derive(Debug, Default)]
 pub(super) struct OneHistory {
     changes: BTreeMap<(u64, u32), Change>,
 }
 
 impl OneHistory {
-    /// Compares with whoever told of it first; true for the first one.
+    /// Compares an event with its first report. Returns true if this is the first.
     pub(super) fn check(&mut self, told: &Told) -> Result<bool> {
         let last = self.changes.last_key_value().map(|(id, _)| *id);
         if last.is_none_or(|last| last < told.id) {
@@ -38,14 +38,14 @@ impl OneHistory {
         Ok(false)
     }
 
-    /// The newest revision of which anybody has told.
+    /// The newest reported revision.
     pub(super) fn reaches(&self) -> u64 {
         self.changes
             .last_key_value()
             .map_or(0, |((revision, _), _)| *revision)
     }
 
-    /// The change after a place.
+    /// The event after the given id.
     pub(super) fn after(&self, id: (u64, u32)) -> Option<((u64, u32), &Change)> {
         use std::ops::Bound::{Excluded, Unbounded};
         self.changes

@@ -16,7 +16,7 @@ pub(super) struct OneLeaderAVote {
 }
 
 impl OneLeaderAVote {
-    /// A node that takes itself for the leader has voted for itself, with this disk.
+    /// Checks that a node that considers itself leader has voted for itself with this disk.
     pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         let NodeObservation {
             node,

@@ -3,24 +3,24 @@
 
 use anyhow::{Result, ensure};
 
-/// The newest revision that anybody was told of.
+/// The newest acknowledged revision.
 #[derive(Debug, Default)]
 pub(super) struct ReadsReach {
     newest: u64,
 }
 
 impl ReadsReach {
-    /// Somebody was told.
+    /// Records the revision of a response.
     pub(super) fn acknowledged(&mut self, revision: u64) {
         self.newest = self.newest.max(revision);
     }
 
-    /// What a linearizable read must reach that begins now.
+    /// The revision that a linearizable read that starts now must include.
     pub(super) fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// A read has shown a state.
+    /// Checks the revision of a read against its required minimum.
     pub(super) fn check(wanted: u64, shown: u64) -> Result<()> {
         ensure!(
             shown >= wanted,

@@ -3,28 +3,28 @@
 use allocator::prefix::Prefix;
 use allocator::view::{EventKind, EventView};
 
-/// What a node tells of one change.
+/// An event as a node reported it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
-    /// Its place among all changes: revision, and place in it.
+    /// Its revision and ordinal.
     pub id: (u64, u32),
     /// The change.
     pub change: Change,
-    /// When it was done by the log's clock, as far as that was seen.
+    /// When it happened by the log clock, as precisely as was observed.
     pub clock: Between,
 }
 
-/// The part of a change that every node must tell alike, whenever it is asked. Its wall time is not part of it: a correction
-/// of the clock redates events, and the digests show that every node redates them alike.
+/// The part of an event that all nodes must always report identically. Wall time is excluded, because a clock
+/// correction rewrites it; the digests show that all nodes do so alike.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     /// What happened.
     pub kind: EventKind,
     /// The pool.
     pub pool: String,
-    /// Claim, block and generation, where it concerns a claim.
+    /// The claim, block and generation, if it affects a claim.
     pub held: Option<(String, Prefix, u64)>,
-    /// Where the command came from that did it.
+    /// The source of the command that caused it.
     pub source: String,
 }
 
@@ -38,7 +38,7 @@ pub struct Between {
 }
 
 impl Told {
-    /// What an event says.
+    /// Converts an event.
     pub fn of(event: EventView, clock: Between) -> Self {
         let held = event
             .claim

@@ -13,7 +13,7 @@ pub(super) struct SameStateAtSameIndex {
 }
 
 impl SameStateAtSameIndex {
-    /// Compares with whoever was seen at this index first.
+    /// Compares with the first node that was seen at this index.
     pub(super) fn check(&mut self, glimpse: &NodeObservation) -> Result<()> {
         if let Some(EntryId { index, .. }) = glimpse.applied {
             let state = (glimpse.revision, glimpse.digest);

@@ -9,25 +9,25 @@ use anyhow::{Result, ensure};
 
 use super::NodeObservation;
 
-/// A node's answer to a candidate, as it went over the network.
+/// A vote that a node sent to a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Promise {
-    /// Who promised.
+    /// The voter.
     pub node: u64,
-    /// In which of its starts.
+    /// The voter's process start.
     pub start: u64,
     /// The term, and the candidate.
     pub vote: (u64, u64),
 }
 
-/// The highest vote that each start of each node has promised.
+/// The highest vote of each node, per process start.
 #[derive(Debug, Default)]
 pub(super) struct VotesAreKept {
     promised: BTreeMap<(u64, u64), (u64, u64)>,
 }
 
 impl VotesAreKept {
-    /// A promise must not be below one of an earlier start.
+    /// Checks that a vote is not lower than one from before a restart.
     pub(super) fn promised(&mut self, promise: Promise) -> Result<()> {
         let Promise { node, start, vote } = promise;
         self.not_below(node, start, vote)?;
@@ -36,12 +36,12 @@ impl VotesAreKept {
         Ok(())
     }
 
-    /// A member has left, and what it promised with it.
+    /// Forgets the votes of a removed member.
     pub(super) fn left(&mut self, left: u64) {
         self.promised.retain(|(node, _), _| *node != left);
     }
 
-    /// Nor may a node that was started have given a lower vote than it had promised before.
+    /// Checks that a restarted node's stored vote is not lower than one that it granted earlier.
     pub(super) fn check(&self, glimpse: &NodeObservation) -> Result<()> {
         self.not_below(glimpse.node, glimpse.start, glimpse.vote)
     }

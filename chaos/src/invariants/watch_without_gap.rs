@@ -15,7 +15,7 @@ pub(super) struct WatchWithoutGap {
 }
 
 impl WatchWithoutGap {
-    /// What a watcher is told next must be what happened next.
+    /// Checks that a watcher's next event is the next one that happened.
     pub(super) fn check(&mut self, watcher: u64, told: &Told, history: &OneHistory) -> Result<()> {
         let last = self.last.entry(watcher).or_default();
         let (id, change) = history.after(*last).with_context(|| {

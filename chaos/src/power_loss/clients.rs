@@ -54,7 +54,8 @@ impl Clients {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What was in flight has its end now: the list is the truth from which the next round goes on.
+    /// Adopts the cluster's list as the starting point of the next round, which resolves the operations that were in
+    /// flight.
     pub(super) fn settle(&mut self, listed: BTreeMap<String, Held>) {
         let mut ledger = self.ledger();
         ledger.held = listed;

@@ -23,9 +23,9 @@ use crate::sandbox::{inside, outside};
 use clients::Clients;
 
 const CLIENTS: usize = 24;
-/// Acknowledged operations before the power goes, at least.
+/// Minimum number of acknowledged operations before the power loss.
 const OPERATIONS_MIN: u64 = 2_000;
-/// For them to happen.
+/// The deadline for these operations.
 const LOAD_WITHIN: Duration = Duration::from_secs(30);
 
 /// Runs `rounds` rounds on one cluster; the claims of all rounds stay. After a signal no further round begins.

@@ -15,9 +15,9 @@ use super::recorder::RunRecorder;
 use super::{firewall, preload, world};
 use crate::sandbox::data_volume::{self, DataVolume};
 
-/// For a node to come back when nothing is broken any more.
+/// The deadline for a node to recover after a fault has ended.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// For one answer while a state is waited for.
+/// The timeout of one request while polling.
 const LOOK_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Cluster {
         found.expect("a node of this cluster")
     }
 
-    /// The nodes whose disk has power to lose.
+    /// The nodes whose disk can simulate a power loss.
     pub(super) fn with_power(&self) -> Vec<u64> {
         let with = self.nodes.iter().filter(|node| node.home.has_power());
         with.map(|node| node.id).collect()
@@ -69,7 +69,7 @@ impl Cluster {
         ids.iter().try_for_each(|id| self.node_mut(*id).start())
     }
 
-    /// `kill -9` of some nodes, none of which sees another die first.
+    /// Kills some nodes with `SIGKILL`, so that none sees another die first.
     pub(super) fn kill(&mut self, ids: &[u64]) -> Result<()> {
         self.signal(ids, Signal::KILL)?;
         ids.iter().try_for_each(|id| self.node_mut(*id).kill())
@@ -80,8 +80,8 @@ impl Cluster {
         ids.iter().try_for_each(|id| self.node(*id).signal(signal))
     }
 
-    /// Takes the power from the disks of some nodes at one instant; what they have acknowledged by then is fixed by
-    /// stopping them first. The nodes are dead then, and the disks are mounted anew.
+    /// Cuts the power to some nodes' disks at once, after suspending the nodes so that they acknowledge nothing more.
+    /// Then kills them and remounts the disks.
     pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
         self.signal(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).home);
@@ -97,7 +97,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts those who have ended by themselves though nothing that must end them is broken, which is something found.
+    /// Restarts nodes that exited unexpectedly, and reports that as a violation.
     pub(super) async fn raise(&mut self, when: &str) -> Result<()> {
         for node in &mut self.nodes {
             if let Some(status) = node.ended(Duration::ZERO).await {
@@ -114,11 +114,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all nodes are ready, none of which is broken by anybody. One that is not there, or does not become
-    /// ready, is something found; the former is started again.
+    /// Waits until all nodes are ready after a fault. A node that has exited is reported and restarted; one that does
+    /// not become ready is reported.
     ///
     /// # Errors
-    /// A node that does not come back: nothing can be shown any more.
+    /// A node does not recover, so the run cannot continue.
     pub(super) async fn settle(&mut self, after: &str) -> Result<()> {
         self.raise(&format!("during or after {after}")).await?;
         for node in &mut self.nodes {
@@ -133,7 +133,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends all that may be broken, whatever it was, and starts whoever does not run.
+    /// Removes all faults, and starts any node that is not running.
     pub(super) async fn heal(&mut self) -> Result<()> {
         for node in &mut self.nodes {
             firewall::clear(node.id)?;
@@ -151,7 +151,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// What each node says of the cluster; an error where one does not answer.
+    /// Each node's cluster status; an error if one does not answer.
     pub(super) async fn statuses(&self) -> Result<Vec<Value>> {
         let asked = self.nodes.iter().map(|node| async move {
             let mut connection = connection(node.id);
@@ -160,7 +160,7 @@ impl Cluster {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// A bug that a node has met is something found, also where it went on.
+    /// Reports any panic in the nodes' logs, even if the node kept running.
     pub(super) fn find_panics(&self) {
         for node in &self.nodes {
             for line in node.panics() {
@@ -189,7 +189,7 @@ pub(super) async fn ready(id: u64, within: Duration) -> Result<()> {
     .await
 }
 
-/// A connection to a node, for one look.
+/// A connection to a node, for one status request.
 pub(super) fn connection(id: u64) -> Connection {
     Connection::new(world::http(id)).with_deadline(LOOK_WITHIN)
 }

@@ -16,19 +16,20 @@ use super::recorder::RunRecorder;
 use super::world;
 use crate::history::{Held, What};
 
-/// For all nodes to have applied the same, and for nothing to happen any more.
+/// The deadline for the nodes to converge and become idle.
 const REST_WITHIN: Duration = Duration::from_mins(1);
-/// So long nothing has happened then: longer than any grace, so that nothing is left to happen.
+/// How long they must be idle: longer than any grace period, so that nothing is pending.
 const REST: Duration = Duration::from_millis(2_500);
-/// Between two looks.
+/// The polling interval.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// For watchers that have nothing more to wait for.
+/// The deadline for watchers to catch up.
 const WATCHED_WITHIN: Duration = Duration::from_secs(15);
 
-/// Heals, ends the load, waits for rest, and writes down what each node has. Nodes that differ are something found.
+/// Removes all faults, stops the load, waits for convergence, and records each node's state. A difference between nodes
+/// is a violation.
 ///
 /// # Errors
-/// A node did not come back, or the nodes did not come to rest.
+/// A node did not recover, or the nodes did not converge.
 pub(super) async fn end(
     scene: &mut Scene,
     load: Load,
@@ -117,7 +118,7 @@ impl Compared {
     }
 }
 
-/// Waits until the leases have ended, all nodes have applied the same, and nothing happens; the revision.
+/// Waits until all leases have expired and the nodes are idle at the same revision, and returns it.
 async fn rest(scene: &Scene, tenant: &Tenant) -> Result<u64> {
     let path = tenant.path(&format!("claims?pool={LEASES}&consistency=linearizable"));
     let path = &path;

@@ -11,19 +11,19 @@ use anyhow::{Context, Result, ensure};
 
 use super::world::{self, PEER_PORT};
 
-/// What is dropped at one node.
+/// The packets to drop at one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Rules {
-    /// From whom nothing is heard.
+    /// Drop packets from these addresses.
     pub(super) deaf_to: Vec<Ipv4Addr>,
-    /// To whom nothing is said.
+    /// Drop packets to these addresses.
     pub(super) mute_to: Vec<Ipv4Addr>,
-    /// Only what belongs to the port for peers.
+    /// Drop only the traffic of the peer port.
     pub(super) only_peer_port: bool,
 }
 
 impl Rules {
-    /// Nothing from them and nothing to them.
+    /// Drops all traffic to and from these addresses.
     pub(super) fn apart_from(them: Vec<Ipv4Addr>) -> Self {
         Self {
             deaf_to: them.clone(),
@@ -53,7 +53,7 @@ impl Rules {
     }
 }
 
-/// A table in the place of all that there is.
+/// An nftables script that replaces the whole table.
 fn table(chains: &[String]) -> String {
     format!("flush ruleset\ntable ip chaos {{\n{}}}\n", chains.concat())
 }
@@ -63,13 +63,13 @@ fn chain(kind: &str, hook: &str, priority: i32, rules: &[String]) -> String {
     format!("chain {kind}-{hook} {{ type {kind} hook {hook} priority {priority};\n{rules}}}\n")
 }
 
-/// Puts rules in the place of those that a node has.
+/// Replaces a node's rules.
 pub(super) fn apply(id: u64, rules: &Rules) -> Result<()> {
     nft(id, &rules.text())
 }
 
-/// Has a node's connections to its peers go to other ports on the bridge: those that it makes from now on, and those that
-/// there are do not live on beside them. `ports` is by peer.
+/// Redirects a node's new peer connections to other ports on the bridge, and cuts off its existing ones. `ports` maps
+/// each peer to a port.
 pub(super) fn divert(id: u64, ports: &[(u64, u16)]) -> Result<()> {
     let bridge = world::BRIDGE;
     let to = |peer| format!("ip daddr {} tcp dport {PEER_PORT}", world::address(peer));
@@ -89,7 +89,7 @@ pub(super) fn divert(id: u64, ports: &[(u64, u16)]) -> Result<()> {
     nft(id, &table(&chains))
 }
 
-/// Lets everything through at a node.
+/// Removes all of a node's rules.
 pub(super) fn clear(id: u64) -> Result<()> {
     nft(id, "flush ruleset\n")
 }

@@ -16,14 +16,14 @@ use crate::history::What;
 
 /// How often each node is asked.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// For its answer.
+/// The timeout of each request.
 const ANSWER_WITHIN: Duration = Duration::from_millis(400);
-/// What a node said counts for so long.
+/// How long a node's response stays valid.
 const FRESH: Duration = Duration::from_millis(600);
-/// For somebody to lead.
+/// The deadline for a leader to be elected.
 const LEADER_WITHIN: Duration = Duration::from_secs(20);
 
-/// What was heard last; clones share it.
+/// The latest response of each node. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Leaders(Arc<Mutex<BTreeMap<u64, Said>>>);
 

@@ -57,15 +57,15 @@ use proxy::Proxy;
 use recorder::RunRecorder;
 use stats::Stats;
 
-/// Undisturbed work before the first fault.
+/// The duration of the load before the first fault.
 const CALM: Duration = Duration::from_millis(1_500);
-/// Threads of the harness: some of what it does to the nodes holds one up for a while.
+/// The harness's threads. Some fault injections block one for a while.
 const THREADS: usize = 3;
 
-/// Runs nodes, clients and faults as they are told, and judges what came of it.
+/// Runs the nodes, clients and faults, and checks the result.
 ///
 /// # Errors
-/// Something was found that must not be, or the run could not be done.
+/// A violation was found, or the run could not be completed.
 pub fn run(options: &Options) -> Result<()> {
     if inside::is_here() {
         return run_inside(options);
@@ -121,7 +121,7 @@ fn run_inside(options: &Options) -> Result<()> {
     })
 }
 
-/// The one place where a finished history is judged: whatever judges one finds fault with it here.
+/// Runs all checks on a finished history, and reports their findings.
 fn judge(lines: &[Line], asked: &[Kind], recorder: &RunRecorder, page: Option<File>) -> Result<()> {
     let figures = Stats::of(lines);
     for shortcoming in figures.shortcomings() {
@@ -149,7 +149,7 @@ fn judge(lines: &[Line], asked: &[Kind], recorder: &RunRecorder, page: Option<Fi
     Ok(())
 }
 
-/// Everything from the start of the nodes to their rest. The nodes stay in `kept` for whoever wants their logs.
+/// Runs the test from the start of the nodes until they converge. The cluster is left in `kept`, for its logs.
 async fn course(
     options: &Options,
     recorder: &RunRecorder,
@@ -189,7 +189,7 @@ async fn course(
     ended
 }
 
-/// One fault after the other until the time is over, or somebody has told the run to end.
+/// Injects one fault after another, until the time is up or the run is interrupted.
 async fn strike_all(
     scene: &mut Scene,
     mut plan: Plan,

@@ -13,13 +13,12 @@ use super::preload::Control;
 use super::world;
 use crate::sandbox::data_volume::DataVolume;
 
-/// For how long a request waits for the cluster: shorter than clients wait, so that those whose request was surely not
-/// done hear of it.
+/// The server's request timeout. It is shorter than the clients', so that they learn of definite failures.
 const REQUEST_TIMEOUT_MS: &str = "1500";
-/// Lines of its log that are shown with what was found.
+/// The number of log lines shown with a finding.
 const LOG_LINES: usize = 12;
 
-/// What a program prints that has met a bug.
+/// The text that marks a panic in the log.
 const PANIC: &str = "panicked at";
 
 #[derive(Debug)]
@@ -81,7 +80,7 @@ impl Node {
         self.process.is_some()
     }
 
-    /// How it ended by itself, if it did; then it is not started any more.
+    /// Its exit status, if it exits by itself within the time. It then no longer counts as started.
     pub(super) async fn ended(&mut self, within: Duration) -> Option<ExitStatus> {
         let process = self.process.as_mut()?;
         let status = process.exited(within).await.ok()?;
@@ -103,7 +102,7 @@ impl Node {
             .signal(signal)
     }
 
-    /// All that it keeps.
+    /// Its data directory.
     pub(super) fn data_dir(&self) -> PathBuf {
         self.home.mount_point().join("data")
     }
@@ -126,14 +125,14 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// The lines in its log that tell of a bug.
+    /// The panic lines in its log.
     pub(super) fn panics(&self) -> Vec<String> {
         let printed = self.printed();
         let found = printed.lines().filter(|line| line.contains(PANIC));
         found.map(str::to_owned).collect()
     }
 
-    /// What it has printed last, but for what it tells of each claim.
+    /// Its last log lines, without those about individual claims.
     pub(super) fn last_words(&self) -> String {
         let printed = self.printed();
         let of_claims = ["allocated", "returned", "released", "refused"];

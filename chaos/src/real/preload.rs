@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::sandbox::tools::run;
 
-/// Names the file of a node to the library.
+/// The environment variable that passes a node's control file to the library.
 const CONTROL: &str = "IPAM_CHAOS_CONTROL";
 /// Three numbers of eight bytes: see `struct control`.
 const CONTROL_BYTES: u64 = 24;
@@ -31,7 +31,7 @@ pub(super) fn compile(folder: &Path) -> Result<PathBuf> {
     Ok(library)
 }
 
-/// What one node is told that is not the truth.
+/// The control file with one node's injected faults.
 #[derive(Debug)]
 pub(super) struct Control {
     preloaded: PathBuf,
@@ -40,7 +40,7 @@ pub(super) struct Control {
 }
 
 impl Control {
-    /// Says the truth, at first.
+    /// Creates the file, with no faults.
     pub(super) fn new(library: &Path, path: PathBuf) -> Result<Self> {
         let file = File::create(&path).with_context(|| path.display().to_string())?;
         file.set_len(CONTROL_BYTES)?;
@@ -51,14 +51,14 @@ impl Control {
         })
     }
 
-    /// Has a process that is to be started listen to it.
+    /// Makes a command load the library with this control file.
     pub(super) fn preload(&self, command: &mut Command) {
         command
             .env("LD_PRELOAD", &self.preloaded)
             .env(CONTROL, &self.path);
     }
 
-    /// The wall clock is so many seconds ahead, or behind.
+    /// Shifts the wall clock by this many seconds.
     pub(super) fn set_clock_offset(&self, seconds: i64) -> Result<()> {
         self.set(CLOCK_OFFSET_S, seconds)
     }
@@ -71,7 +71,7 @@ impl Control {
         self.set(SYNC_FAILS, 1)
     }
 
-    /// Nothing but the truth from now on.
+    /// Removes all faults.
     pub(super) fn heal(&self) -> Result<()> {
         [CLOCK_OFFSET_S, SYNC_DELAY_MS, SYNC_FAILS]
             .into_iter()
@@ -113,7 +113,7 @@ clocks = [time.time(), stamp[0], c.time(None)]
 print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 1000) for clock in clocks], sep=',')
 ";
 
-    /// The machine's clock, told by a process that is not told otherwise.
+    /// The host's real clock, read by a process without the library.
     fn seconds_now() -> Result<String> {
         Ok(run(Command::new("date").arg("+%s"))?.trim().to_owned())
     }

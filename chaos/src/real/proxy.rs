@@ -24,22 +24,22 @@ use super::world;
 /// The port for node 1 is the one after.
 const FIRST_PORT: u16 = 9400;
 
-/// What becomes of connections that go through the proxy.
+/// The faults that the proxy applies to connections.
 #[derive(Debug, Clone, Default)]
 pub(super) struct LinkConditions {
-    /// How long each piece takes, at least and at most. Order is kept.
+    /// The minimum and maximum delay of each chunk. Order is preserved.
     pub(super) delay: (Duration, Duration),
-    /// From whom to whom nothing is passed on.
+    /// The (sender, receiver) pairs whose traffic is stalled.
     pub(super) stalled: BTreeSet<(u64, u64)>,
     /// How long a connection lasts, at least and at most.
     pub(super) lifetime: Option<(Duration, Duration)>,
 }
 
-/// The weather, and which of the connections are under it.
+/// The current conditions, and the connections that they apply to.
 #[derive(Debug, Default)]
 struct Sky {
     weather: LinkConditions,
-    /// Connections of an earlier number are closed.
+    /// Connections from an earlier epoch are closed.
     epoch: u64,
 }
 
@@ -72,7 +72,7 @@ impl Proxy {
         self.sky.send_modify(|sky| sky.weather = weather);
     }
 
-    /// Clear weather, and no connection goes through the proxy any more.
+    /// Removes all faults, and closes the connections through the proxy.
     pub(super) fn clear(&self) {
         self.sky.send_modify(|sky| {
             sky.weather = LinkConditions::default();
@@ -104,7 +104,7 @@ fn node_of(source: SocketAddr) -> Option<u64> {
     }
 }
 
-/// Passes one connection on until one side ends it, its lifetime is over, or the weather closes it.
+/// Forwards one connection until a side closes it, its lifetime ends, or the proxy is cleared.
 async fn connect(
     near: TcpStream,
     from: u64,
@@ -173,7 +173,7 @@ impl Way {
         tokio::join!(entrance.fill(read, delay), self.give(write, exit));
     }
 
-    /// Writes each piece when its time has come, and not while the way is stalled.
+    /// Writes each chunk after its delay, unless this direction is stalled.
     async fn give(mut self, mut write: OwnedWriteHalf, mut exit: Exit) {
         while let Some(bytes) = exit.next().await {
             let way = (self.from, self.to);

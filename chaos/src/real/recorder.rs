@@ -8,10 +8,10 @@ use tokio::time::Instant;
 
 use crate::history::{Line, Op, Recorder, Reply, What};
 
-/// Findings that are told at once; the rest are only counted.
+/// Maximum number of findings that are printed. The rest are only counted.
 const FINDINGS_TOLD: usize = 30;
 
-/// Written by all tasks of a run; clones are the same diary.
+/// The recorder that all tasks of a run share.
 #[derive(Debug, Clone)]
 pub(super) struct RunRecorder(Arc<Pages>);
 
@@ -29,7 +29,7 @@ struct Written {
     findings: Vec<String>,
 }
 
-/// A question that waits for its answer.
+/// A request that awaits its response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Asked {
     id: u64,
@@ -56,7 +56,7 @@ impl RunRecorder {
         written.recorder.note(self.now_us(), what);
     }
 
-    /// Writes that a client asks; it must not have sent anything yet.
+    /// Records a request. Call this before sending it.
     pub(super) fn invoke(&self, client: u64, node: u64, op: Op) -> Asked {
         let written = self.lock();
         let at_us = self.now_us();
@@ -69,7 +69,7 @@ impl RunRecorder {
         }
     }
 
-    /// Writes what the state machine answered.
+    /// Records the state machine's response.
     pub(super) fn ok(&self, asked: Asked, reply: Reply) {
         let mut written = self.lock();
         let now = self.now_us();
@@ -85,17 +85,17 @@ impl RunRecorder {
         );
     }
 
-    /// Writes that it was surely not done.
+    /// Records a definite failure.
     pub(super) fn fail(&self, asked: Asked, code: String) {
         self.note(What::Fail { id: asked.id, code });
     }
 
-    /// Writes that nobody knows whether it was done.
+    /// Records an unknown outcome.
     pub(super) fn unknown(&self, asked: Asked, code: String) {
         self.note(What::Unknown { id: asked.id, code });
     }
 
-    /// When the first write was acknowledged that was asked for at that time or later.
+    /// The acknowledgement time of the first write that was sent at or after `since_us`.
     pub(super) fn served_again(&self, since_us: u64) -> Option<u64> {
         let written = self.lock();
         let later = written.acknowledged.iter().rev();
@@ -106,7 +106,7 @@ impl RunRecorder {
             .min()
     }
 
-    /// Something that must not be. It is told at once, and the run fails at its end.
+    /// Reports a violation. It is printed at once, and fails the run at its end.
     pub(super) fn found(&self, what: &str) {
         let number = {
             let findings = &mut self.lock().findings;
@@ -127,7 +127,7 @@ impl RunRecorder {
         self.lock().recorder.lines()
     }
 
-    /// Tells whoever watches the run.
+    /// Prints a progress message.
     pub(super) fn say(&self, what: &str) {
         say(&format!("{:>7} s  {what}", seconds(self.now_us())));
     }
@@ -140,7 +140,7 @@ impl RunRecorder {
     }
 }
 
-/// For people.
+/// Formats microseconds as seconds.
 pub(super) fn seconds(us: u64) -> String {
     format!("{:.2}", Duration::from_micros(us).as_secs_f64())
 }

@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 use super::load::is_contended;
 use crate::history::{Line, Stage, What};
 
-/// Of a hundred operations, so many may be unknown: fewer than this.
+/// The percentage of operations with unknown outcome must be below this.
 const UNKNOWN_MAX: u64 = 5;
-/// Of a hundred operations, so many are about contended names and blocks at least.
+/// The minimum percentage of operations on contended names and blocks.
 const CONTENDED_MIN: u64 = 30;
 
-/// What counts of a history.
+/// The counts that decide whether a run was meaningful.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Stats<'a> {
     operations: u64,
-    /// Operations whose outcome somebody was told.
+    /// Operations with a known outcome.
     known: u64,
     contended: u64,
     /// Kinds of faults.
@@ -43,7 +43,7 @@ impl<'a> Stats<'a> {
         figures
     }
 
-    /// Why the run shows less than it should; empty where it does not.
+    /// The reasons why the run proves too little, if any.
     pub(super) fn shortcomings(&self) -> Vec<String> {
         let (all, contended) = (self.operations, self.contended);
         let unknown = all - self.known;

@@ -9,7 +9,7 @@ use crate::sandbox::tools::run;
 
 /// Where a node serves HTTP.
 const HTTP_PORT: u16 = 7400;
-/// Where a node hears its peers.
+/// The nodes' peer port.
 pub(super) const PEER_PORT: u16 = 7401;
 /// The end of the bridge at which clients and the proxy are.
 pub(super) const BRIDGE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
@@ -33,7 +33,7 @@ pub(super) fn http(id: u64) -> SocketAddr {
     SocketAddr::from((address(id), HTTP_PORT))
 }
 
-/// Where node `id` hears its peers.
+/// The peer address of node `id`.
 pub(super) fn peer(id: u64) -> SocketAddr {
     SocketAddr::from((address(id), PEER_PORT))
 }

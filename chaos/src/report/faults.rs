@@ -9,7 +9,7 @@ pub(super) struct Fault {
     pub(super) nodes: Vec<u64>,
     pub(super) from_us: u64,
     pub(super) to_us: u64,
-    /// It was done to whoever led when it began.
+    /// Whether it affected the node that was leader when it began.
     pub(super) hits_leader: bool,
 }
 

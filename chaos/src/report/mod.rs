@@ -15,17 +15,17 @@ mod units;
 use crate::checkers::Verdict;
 use crate::history::Line;
 
-/// The figures of a run and what the checkers say of it, as text.
+/// Renders a run's statistics and findings as text.
 pub fn text(lines: &[Line], verdict: &Verdict) -> String {
     text::text(&stats::Stats::of(lines), verdict)
 }
 
-/// The same as a page, with a timeline of operations, faults and leaders.
+/// Renders them as an HTML page, with a timeline of operations, faults and leaders.
 pub fn html(title: &str, lines: &[Line], verdict: &Verdict) -> String {
     page::page(title, &stats::Stats::of(lines), verdict)
 }
 
-/// A line of a result, for whoever called the program. What tells how far it has come goes to standard error instead.
+/// Prints a line of results to standard output. Progress goes to standard error.
 pub fn print(line: &str) {
     use std::io::Write;
     // Nobody reads it: then nobody misses it.

@@ -6,10 +6,10 @@
 use super::faults::Fault;
 use super::units::percentile;
 
-/// What happens later is not this fault's doing.
+/// Later gaps are not attributed to the fault.
 const WINDOW_US: u64 = 20_000_000;
 
-/// After one fault.
+/// The outage after one fault.
 #[derive(Debug, Clone)]
 pub(super) struct Outage {
     pub(super) kind: String,

@@ -46,7 +46,7 @@ pub(super) struct KindStats {
     pub(super) latencies_us: Vec<u64>,
 }
 
-/// What became of an operation.
+/// The outcome of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
@@ -58,7 +58,7 @@ pub(super) enum Outcome {
 /// One operation, for the timeline.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Done {
-    /// When its outcome was known; of one that nothing was ever said to, when it was asked.
+    /// When its outcome became known or, if it never did, when it was sent.
     pub(super) at_us: u64,
     pub(super) outcome: Outcome,
     /// Of what was answered.
@@ -205,7 +205,7 @@ impl KindStats {
         counts.sum()
     }
 
-    /// Half of the answers came within this time, and ninety-nine of a hundred within that.
+    /// The p50 and p99 latency.
     pub(super) fn latency(&self) -> Option<(u64, u64)> {
         let half = percentile(&self.latencies_us, 50)?;
         Some((half, percentile(&self.latencies_us, 99)?))

@@ -23,7 +23,7 @@ pub(super) struct Timeline {
 pub(super) struct Bucket {
     /// How many operations ended in it, by outcome.
     pub(super) outcomes: [u64; 4],
-    /// Ninety-nine of a hundred answers in it came within this time.
+    /// The p99 latency in it.
     pub(super) latency_us: Option<u64>,
 }
 

@@ -34,7 +34,7 @@ pub(super) fn count(number: u64) -> String {
     text
 }
 
-/// The value that a share of all of them does not exceed, in hundredths; `None` of none.
+/// A percentile of sorted values; `None` if there are none.
 pub(super) fn percentile(sorted: &[u64], hundredths: usize) -> Option<u64> {
     let rank = (sorted.len() * hundredths).div_ceil(100);
     sorted.get(rank.max(1) - 1).copied()

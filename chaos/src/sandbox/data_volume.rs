@@ -12,12 +12,12 @@ use rustix::fs::FallocateFlags;
 
 use super::tools::run;
 
-/// Of the file that is the disk; it is sparse, and stays so: what is deleted on the disk is given back.
+/// The size of the disk image. It is sparse, and deleted data is discarded.
 const DISK_SIZE: &str = "1G";
 const DISK_OPTIONS: &str = "loop,discard";
 /// Room for a few log segments of 64 MiB, and for what is needed while a snapshot replaces them.
 const MEMORY_SIZE: &str = "size=768m";
-/// For whoever has just ended to let go of its files.
+/// The deadline for an exited process to release its files.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(5);
 /// What fills a full disk.
 const BALLAST: &str = "ballast";
@@ -39,7 +39,7 @@ impl DataVolume {
         Self::mounted(folder, name, Some(image))
     }
 
-    /// A file system in memory: it survives its node, and has no power to lose.
+    /// A tmpfs, which survives its node but cannot simulate a power loss.
     pub(crate) fn in_memory(folder: &Path, name: &str) -> Result<Self> {
         Self::mounted(folder, name, None)
     }
@@ -96,7 +96,7 @@ impl DataVolume {
         self.mount()
     }
 
-    /// Leaves no room on it; how many bytes that took.
+    /// Fills the volume, and returns the number of bytes written.
     pub(crate) fn fill(&self) -> Result<u64> {
         let ballast = self.mount_point.join(BALLAST);
         let file = File::create(&ballast).with_context(|| ballast.display().to_string())?;
@@ -113,7 +113,7 @@ impl DataVolume {
         Ok(filled)
     }
 
-    /// Gives the room back that [`DataVolume::fill`] took, if it did.
+    /// Frees the space that [`DataVolume::fill`] used, if any.
     pub(crate) fn free(&self) -> Result<()> {
         match std::fs::remove_file(self.mount_point.join(BALLAST)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),

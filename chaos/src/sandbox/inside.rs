@@ -13,7 +13,7 @@ use super::tools::run;
 
 /// Set for the command that runs inside.
 pub(super) const VARIABLE: &str = "IPAM_CHAOS_INSIDE";
-/// Where everything lies that a run makes: on a file system in memory that only this process and its children see.
+/// The run's working directory, on a tmpfs that only this process and its children see.
 pub(crate) const FOLDER: &str = "/run/ipam-chaos";
 
 /// Whether this process was started inside.
@@ -32,7 +32,7 @@ pub(crate) fn prepare() -> Result<()> {
     run(Command::new("ip").args(["link", "set", "lo", "up"])).map(drop)
 }
 
-/// Cancelled when whoever started this closes the pipe to it.
+/// A token that is cancelled when the parent closes the pipe.
 pub(crate) fn told_to_end() -> Result<CancellationToken> {
     let line = std::io::stdin().as_fd().try_clone_to_owned()?;
     let mut line = pipe::Receiver::from_owned_fd(line).context("a pipe to whoever started this")?;

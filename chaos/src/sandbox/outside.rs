@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::inside;
 
-/// What a machine must have.
+/// What the host must provide.
 pub const REQUIREMENTS: &[Requirement] = &[
     Requirement::Root,
     Requirement::LoopDevices,
@@ -31,7 +31,7 @@ pub const REQUIREMENTS: &[Requirement] = &[
     Requirement::Namespaces,
 ];
 
-/// Runs this program inside with these arguments, to its end.
+/// Runs this binary in the sandbox with these arguments, and waits for it.
 pub(crate) fn run(words: &[OsString]) -> Result<()> {
     let missing = REQUIREMENTS
         .iter()

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Runs a program of the system; what it printed.
+/// Runs a system command, and returns its output.
 pub(crate) fn run(command: &mut Command) -> Result<String> {
     // The tools of file systems lie in directories that a user's path may lack.
     let path = std::env::var("PATH").unwrap_or_default();

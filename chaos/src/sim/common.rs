@@ -4,7 +4,7 @@ use std::time::Duration;
 
 const PEER_PORT: u16 = 7401;
 
-/// The name of a node's machine in the simulated network.
+/// A node's host name in the simulated network.
 pub(super) fn host_name(id: u64) -> String {
     format!("node-{id}")
 }
@@ -13,12 +13,12 @@ pub(super) fn peer_address(id: u64) -> String {
     format!("{}:{PEER_PORT}", host_name(id))
 }
 
-/// Time since the world began; for who runs in it.
+/// The elapsed simulated time. Call this only inside the simulation.
 pub(super) fn now() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()
 }
 
-/// A seed of its own for each thing that draws.
+/// Derives an independent seed for each consumer of randomness.
 pub(super) fn mix(seed: u64, one: u64, other: u64) -> u64 {
     let mut mixed = seed;
     for part in [one, other] {

@@ -40,7 +40,7 @@ pub(super) enum Recovery {
     Ended { started: u64 },
 }
 
-/// See the module.
+/// The hosts' own record of their pods and tokens.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ledger {
     /// Each pod, and how often its state has changed: an answer counts only for the state in which it was asked for.

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use super::common::host_name;
 
-/// The cuts of each direction between two nodes, counted.
+/// The number of faults that block each direction between two nodes.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     cuts: BTreeMap<(u64, u64), u32>,
 }
 
-/// Directions that one fault cuts: from, to.
+/// The (from, to) directions that one fault blocks.
 pub(super) type Cut = Vec<(u64, u64)>;
 
 impl Links {
@@ -25,7 +25,7 @@ impl Links {
         }
     }
 
-    /// Takes a cut back.
+    /// Unblocks these directions.
     pub(super) fn mend(&mut self, sim: &turmoil::Sim<'_>, directions: &Cut) {
         for (from, to) in directions {
             let cuts = self.cuts.entry((*from, *to)).or_default();

@@ -43,43 +43,43 @@ pub use stats::Stats;
 pub use trace::Trace;
 use world::World;
 
-/// For the cluster to form and the clients to have pools.
+/// The deadline for the cluster to form and the pools to be created.
 const FORM_WITHIN: Duration = Duration::from_secs(30);
-/// For the nodes to agree once nothing fails any more.
+/// The deadline for the nodes to converge after the last fault.
 const CONVERGE_WITHIN: Duration = Duration::from_mins(1);
-/// Of undisturbed work after the last fault.
+/// The duration of the load after the last fault.
 const QUIET: Duration = Duration::from_secs(2);
-/// A world in which fewer claims got a block goes on undisturbed until as many have: else it has asked too little.
+/// A run continues without faults until this many claims have succeeded, so that it tests enough.
 const CLAIMS_MIN: u64 = 100;
 /// The same for a restored cluster, in pods that start after the recovery.
 const PODS_MIN: u64 = 20;
 /// A sync of a slow disk: longer than a follower waits for its leader.
 const SLOW_SYNC: (Duration, Duration) = (Duration::from_millis(700), Duration::from_millis(900));
 
-/// What a run came to.
+/// The result of a successful run.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// All that happened, in order.
     pub trace: Trace,
-    /// How much happened.
+    /// Its statistics.
     pub figures: Stats,
-    /// What clients asked for and were told.
+    /// The clients' requests and responses.
     pub history: Vec<Line>,
 }
 
 /// Why a run failed, with what had happened until then.
 #[derive(Debug)]
 pub struct Failure {
-    /// What did not hold.
+    /// The violation.
     pub error: anyhow::Error,
     /// All that happened, in order.
     pub trace: Trace,
 }
 
-/// Runs a world.
+/// Runs a simulation.
 ///
 /// # Errors
-/// An invariant that did not hold, a node that did not come back, or a promise to a client that was not kept.
+/// An invariant was violated, a node did not recover, or the history failed a check.
 pub fn run(plan: &Plan) -> Result<Outcome, Failure> {
     seeded(plan, |run| {
         let mut faults = Faults::new(run.world.plan.seed);
@@ -92,8 +92,8 @@ pub fn run(plan: &Plan) -> Result<Outcome, Failure> {
     })
 }
 
-/// Runs a world while each sync of the followers' disks takes as long as an election: the leader is well and heard, so
-/// that it stays.
+/// Runs a simulation in which each follower's sync takes as long as an election. The healthy leader must keep its
+/// leadership.
 ///
 /// # Errors
 /// Another leadership began, or something that [`run`] would not accept.
@@ -137,7 +137,7 @@ fn seeded(plan: &Plan, live: impl FnOnce(&mut Run<'_>) -> Result<()>) -> Result<
     }
 }
 
-/// How a machine goes down.
+/// How a host goes down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ending {
     Killed,
@@ -153,13 +153,13 @@ struct Run<'a> {
     looks: Observer,
     leaderships: Leaderships,
     figures: Stats,
-    /// The machines that are down, each with the links that are cut for it.
+    /// The hosts that are down, each with the links that are blocked for it.
     down: BTreeMap<u64, Cut>,
-    /// The nodes whose disk has failed them since they were last started, and until when they may stop for it.
+    /// The nodes that had a disk failure since their last start, and until when they may stop because of it.
     blamed: BTreeMap<u64, Duration>,
     /// The nodes whose disk fails them now.
     broken: BTreeSet<u64>,
-    /// Machines that have got an empty disk.
+    /// The number of hosts that got an empty disk.
     wiped: u64,
     /// For how long the lost cluster ran, if this one was restored from it.
     clock_before: Duration,
@@ -209,7 +209,7 @@ impl Run<'_> {
         })
     }
 
-    /// One tick of time, and a look at every node.
+    /// Advances by one tick, and observes every node.
     fn step(&mut self) -> Result<()> {
         self.sim.step().map_err(|error| anyhow!("{error}"))?;
         self.look()
@@ -251,7 +251,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// All is healed; some undisturbed work, then everybody serves and agrees, and what clients wrote down is true.
+    /// Removes all faults, runs some more load, and checks that the nodes converge and the history is valid.
     fn end(&mut self, faults: &mut Faults) -> Result<()> {
         self.note("all is healed");
         faults.heal(self)?;
@@ -295,7 +295,7 @@ impl Run<'_> {
         self.note_last()
     }
 
-    /// What each node says in the end belongs to the history, too, which then is judged as a whole.
+    /// Adds each node's final state to the history, and checks the whole history.
     fn note_last(&self) -> Result<()> {
         let at = u64::try_from(self.sim.elapsed().as_micros())?;
         for (node, replica) in self.world.replicas() {
@@ -350,7 +350,7 @@ impl Run<'_> {
             .event(self.sim.elapsed(), what);
     }
 
-    /// The nodes whose machines are up.
+    /// The nodes whose hosts are up.
     fn up(&self) -> Vec<u64> {
         let nodes = self.world.plan.nodes.iter().copied();
         nodes.filter(|id| !self.down.contains_key(id)).collect()
@@ -374,13 +374,13 @@ impl Run<'_> {
         self.wiped > 0 && (self.world.oracle.lock().order.is_some() || self.looks.misses_a_member())
     }
 
-    /// Whatever becomes of the node, its disk may be the reason.
+    /// Allows the node to stop because of its disk.
     fn blame(&mut self, node: u64) {
         self.blamed.insert(node, Duration::MAX);
         self.broken.insert(node);
     }
 
-    /// Machines go down at one instant.
+    /// Takes hosts down at the same instant.
     fn take_down(&mut self, nodes: &[u64], ending: Ending) {
         let all = self.world.plan.nodes.clone();
         let up = self.up();
@@ -411,7 +411,7 @@ impl Run<'_> {
         }
     }
 
-    /// Machines that are down come up, and their nodes start.
+    /// Brings hosts up, and starts their nodes.
     fn start(&mut self, nodes: &[u64]) {
         for id in nodes {
             if let Some(cut) = self.down.remove(id) {

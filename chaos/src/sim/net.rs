@@ -20,23 +20,23 @@ use turmoil::net::{TcpListener, TcpStream};
 
 /// Longest frame: that of the nodes.
 const FRAME_BYTES_MAX: usize = 4 << 20;
-/// Room between a node and whoever reads along.
+/// The buffer between a node and the fault injector.
 const PIPE_BYTES: usize = 64 << 10;
-/// A frame that is kept back goes out after so much silence.
+/// A delayed frame is sent after this much silence.
 const LATE_AT_MOST: Duration = Duration::from_millis(40);
 /// How often a connection that stands still looks whether it may go on.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// What the network does to what a node sends.
+/// The faults applied to a node's outgoing frames.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct LinkConditions {
-    /// So many of a thousand frames are lost,
+    /// Frames lost, per thousand.
     pub(super) lost: u32,
-    /// so many of Raft's questions come twice,
+    /// Raft requests duplicated, per thousand.
     pub(super) twice: u32,
-    /// so many come after the one that follows,
+    /// Frames delivered after their successor, per thousand.
     pub(super) late: u32,
-    /// so many break their connection.
+    /// Frames that break their connection, per thousand.
     pub(super) broken: u32,
     /// Each takes this much longer.
     pub(super) delay: Duration,
@@ -44,7 +44,7 @@ pub(super) struct LinkConditions {
     pub(super) stalled: bool,
 }
 
-/// The weather at each node, what was promised through it, and how much it did; clones are the same.
+/// The shared state of the network: each node's link conditions, the observed votes, and statistics.
 #[derive(Debug, Clone)]
 pub(super) struct Air(Arc<Mutex<AirInner>>);
 
@@ -67,7 +67,7 @@ pub(super) struct Frames {
     pub(super) late: u64,
 }
 
-/// What becomes of a frame.
+/// What happens to a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Passes,
@@ -91,7 +91,7 @@ impl Air {
         self.lock().weather.insert(node, weather);
     }
 
-    /// What was promised since this was last asked.
+    /// The votes granted since the last call.
     pub(super) fn promises(&self) -> Vec<Granted> {
         std::mem::take(&mut self.lock().promises)
     }
@@ -203,7 +203,7 @@ impl Listener for SimListener {
     }
 }
 
-/// A connection as its node has it: it reads from the network and writes to a pipe, behind which the weather is.
+/// A node's end of a connection. It reads from the network, and writes to a pipe that leads through the fault injector.
 #[derive(Debug)]
 struct Connection {
     from: turmoil::net::tcp::OwnedReadHalf,
@@ -251,7 +251,7 @@ impl AsyncWrite for Connection {
     }
 }
 
-/// Carries what a node sends on one connection, through the weather there is at that node.
+/// Forwards a node's frames on one connection, applying that node's link conditions.
 async fn carry(
     node: u64,
     air: &Air,
@@ -314,7 +314,7 @@ async fn carry(
     }
 }
 
-/// A frame as it stands on the wire; nothing where there is none.
+/// A frame with its length prefix; empty for `None`.
 fn with_length(frame: Option<Bytes>) -> Bytes {
     let Some(frame) = frame else {
         return Bytes::new();

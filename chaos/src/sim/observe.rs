@@ -13,11 +13,11 @@ use super::common::mix;
 use super::{Oracle, Run};
 use crate::invariants::{Between, NodeObservation, PoolCounts, Promise, Told};
 
-/// Those who follow the changes, each at one node for a while.
+/// The number of watch clients, each of which stays with one node for a while.
 const WATCHERS: u64 = 2;
-/// One look in so many a watcher goes on at another node.
+/// A watcher moves to another node once in this many steps.
 const MOVES_ONE_IN: u32 = 500;
-/// So many revisions a node tells of again that was started.
+/// How many revisions of events are read again from a restarted node.
 const TOLD_AGAIN: u64 = 200;
 /// Most changes that are asked for at once.
 const EVENTS_MAX: usize = 1_000;
@@ -28,7 +28,7 @@ pub(super) struct Observer {
     nodes: BTreeMap<u64, Seen>,
     watchers: Vec<Watcher>,
     misses_a_member: bool,
-    /// The log's clock was here, or further, at the last change that anybody told of.
+    /// A lower bound on the log clock at the last reported event.
     told_from_ms: u64,
     /// Who voted for another in the last step.
     voter: Option<u64>,
@@ -37,7 +37,7 @@ pub(super) struct Observer {
 /// What was last seen of a node.
 struct Seen {
     glimpse: NodeObservation,
-    /// The last change that it told of.
+    /// The last event that it reported.
     after: EventId,
 }
 
@@ -76,10 +76,10 @@ impl Observer {
 }
 
 impl Run<'_> {
-    /// Looks at every node.
+    /// Observes every node.
     ///
     /// # Errors
-    /// What does not hold.
+    /// A violated invariant.
     pub(super) fn look(&mut self) -> Result<()> {
         let at = self.sim.elapsed();
         let at_ms = u64::try_from((self.clock_before + at).as_millis())?;
@@ -209,7 +209,8 @@ impl Run<'_> {
     }
 }
 
-/// When, by the log's clock, that happened which was not there at the look before: exactly, where only one entry came.
+/// The log clock interval in which the changes between two observations happened. It is exact if only one entry was
+/// applied.
 fn between(before: &NodeObservation, now: &NodeObservation) -> Between {
     let index = |glimpse: &NodeObservation| glimpse.applied.map_or(0, |applied| applied.index);
     let one_entry = before.replaced == now.replaced && index(now) == index(before) + 1;
@@ -223,7 +224,7 @@ fn between(before: &NodeObservation, now: &NodeObservation) -> Between {
     }
 }
 
-/// Has a node tell of all that came after a change; the last one.
+/// Reads a node's events after the given one, and returns the last id.
 fn tell(oracle: &Oracle, replica: &Replica, mut after: EventId, clock: Between) -> Result<EventId> {
     loop {
         let page = replica

@@ -13,10 +13,10 @@ use super::replacement::{Order, Stage};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a change may take.
 const DEADLINE: Duration = Duration::from_secs(3);
-/// An operator who has not answered by then is given up, with the machine that he sat at.
+/// An attempt that has not finished by then is abandoned, since its host may have died.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(5);
 
-/// Sits at one node and does what is ordered.
+/// Runs on one node, and carries out pending replacements.
 pub(super) async fn run(node: u64, replica: Replica, oracle: Oracle) -> Result<()> {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;

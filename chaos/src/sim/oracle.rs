@@ -11,11 +11,11 @@ use super::trace::Trace;
 use crate::history::Recorder;
 use crate::invariants::Invariants;
 
-/// The book; clones are the same one.
+/// A shared handle to the oracle.
 #[derive(Clone)]
 pub(super) struct Oracle(Arc<Mutex<Pages>>);
 
-/// What stands in it.
+/// The oracle's state.
 pub(super) struct Pages {
     pub(super) invariants: Invariants,
     pub(super) history: Recorder,
@@ -25,11 +25,11 @@ pub(super) struct Pages {
     pub(super) backup: Option<Vec<u8>>,
     /// The tenant and its pools are there.
     pub(super) have_pools: bool,
-    /// Nobody asks for anything any more.
+    /// Whether the clients have stopped sending requests.
     pub(super) closed: bool,
-    /// Blocks that names were last heard to hold, with the generation.
+    /// The last known block and generation of each name.
     pub(super) heard: BTreeMap<String, (String, u64)>,
-    /// Names that were made up so far.
+    /// The number of names generated so far.
     pub(super) names: u64,
     pub(super) order: Option<Order>,
     pub(super) acknowledged: u64,
@@ -39,7 +39,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// This cluster was restored from a backup. Only the hosts use it, and the ledger judges it.
+    /// Whether this cluster was restored from a backup. Only the hosts then use it, and the ledger checks it.
     pub(super) fn is_restored(&self) -> bool {
         self.ledger.recovery != Recovery::None
     }

@@ -9,14 +9,14 @@ use rand::{Rng, SeedableRng};
 
 use super::faults::kinds::Kind;
 
-/// A world before it begins.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// What everything is drawn from.
     pub seed: u64,
     /// For how long faults come and go. Before it the cluster forms, after it all is healed.
     pub duration: Duration,
-    /// Which faults come; none in the twin of a world that nothing happens to.
+    /// The kinds of faults to inject; empty for a run without faults.
     pub kinds: Vec<Kind>,
     pub(super) nodes: Vec<u64>,
     pub(super) tick: Duration,
@@ -32,12 +32,12 @@ pub struct Plan {
     pub(super) pause_ms: (u64, u64),
     /// Access control is on.
     pub(super) secured: bool,
-    /// When a backup is taken. In such a world the cluster is lost in the end, and restored.
+    /// When a backup is taken. In such a run the cluster is lost at the end, and restored.
     pub(super) backup_at: Option<Duration>,
 }
 
 impl Plan {
-    /// The world of a seed, with all kinds of faults, or a part of them.
+    /// The plan for a seed, with all kinds of faults or a subset.
     pub fn draw(seed: u64, duration: Duration) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let nodes = *[3, 3, 3, 4, 5, 5].choose(&mut random).unwrap_or(&3);
@@ -80,7 +80,7 @@ impl Plan {
         }
     }
 
-    /// The same world without faults.
+    /// The same plan without faults.
     #[must_use]
     pub fn without_faults(mut self) -> Self {
         self.kinds.clear();

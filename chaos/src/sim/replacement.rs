@@ -6,13 +6,13 @@ use node::replica::MemberChange;
 
 use super::common::peer_address;
 
-/// An order, as the book has it.
+/// A pending replacement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Order {
     pub(super) node: u64,
     /// What comes next.
     pub(super) stage: Stage,
-    /// When somebody began with it.
+    /// When an operator started it.
     pub(super) taken_at: Option<Duration>,
 }
 

@@ -5,16 +5,16 @@ use std::fmt;
 
 use super::faults::kinds::Kind;
 
-/// How much happened.
+/// The statistics of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Faults by kind; each counts once when it begins.
     pub faults: BTreeMap<Kind, u64>,
     /// Leaderships: pairs of term and leader.
     pub elections: u64,
-    /// Machines that lost their power.
+    /// Hosts that lost power.
     pub power_losses: u64,
-    /// Snapshots of other nodes that took the place of a state.
+    /// Snapshots installed from other nodes.
     pub snapshot_installs: u64,
     /// Nodes that stopped by themselves after their disk failed them.
     pub stops: u64,
@@ -26,7 +26,7 @@ pub struct Stats {
     pub acknowledged: u64,
     /// Claims among them that got a block.
     pub claims: u64,
-    /// Operations whose outcome nobody was told, and that were never proposed.
+    /// Operations with unknown outcome, and operations that were never proposed.
     pub unanswered: (u64, u64),
 }
 
@@ -35,7 +35,7 @@ impl Stats {
         *self.faults.entry(kind).or_default() += 1;
     }
 
-    /// Adds another world's.
+    /// Adds another run's statistics.
     pub fn add(&mut self, other: &Self) {
         for (kind, count) in &other.faults {
             *self.faults.entry(*kind).or_default() += count;

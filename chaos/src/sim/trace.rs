@@ -25,7 +25,7 @@ impl Trace {
             .push(format!("{:>9.3} {what}", at.as_secs_f64()));
     }
 
-    /// Notes what a node shows, where it is not what it showed before.
+    /// Records a node's state if it has changed.
     pub(super) fn glimpse(&self, at: Duration, glimpse: &NodeObservation) {
         let mut inner = self.lock();
         if inner.last.insert(glimpse.node, *glimpse) != Some(*glimpse) {
@@ -52,7 +52,7 @@ impl Trace {
         }
     }
 
-    /// A number that two traces share when, in all likelihood, they are the same.
+    /// A hash of the trace, for comparing runs.
     pub fn hash(&self) -> u64 {
         // The standard library's hasher with its fixed keys: the same in every process of one toolchain.
         let mut hasher = DefaultHasher::new();

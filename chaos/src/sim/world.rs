@@ -25,7 +25,7 @@ use super::restore;
 use crate::invariants::{EntryId, NodeObservation};
 
 const QUEUE_COMMANDS_MAX: usize = 256;
-/// How often a node says how it is.
+/// How often a node publishes its status.
 const SAYS_EVERY: Duration = Duration::from_millis(100);
 /// Small, so that entries are read from the disk, too.
 const CACHE_BYTES: usize = 32 << 10;
@@ -38,7 +38,7 @@ pub(super) struct World {
     pub(super) air: Air,
 }
 
-/// One machine: its disk stays, what runs on it comes and goes.
+/// One host. Its disk outlives its processes.
 #[derive(Clone)]
 pub(super) struct Machine(Arc<Mutex<Inside>>);
 
@@ -49,7 +49,7 @@ struct Inside {
     starts: u64,
     env: Option<Arc<SimEnv>>,
     replica: Option<Replica>,
-    /// What the node last said of itself.
+    /// The node's last published status.
     said: Option<(ClusterStatus, Health)>,
     /// Why the node stopped by itself.
     ended: Option<String>,
@@ -75,7 +75,7 @@ impl Machine {
         })))
     }
 
-    /// What runs there forgets what it may not keep, and no handle of it works any more.
+    /// Simulates a power loss, which loses unsynced data and invalidates all handles.
     pub(super) fn power_off(&self) {
         let mut inside = self.stopped();
         inside.disk.crash();
@@ -83,14 +83,14 @@ impl Machine {
         inside.replica = None;
     }
 
-    /// The process is gone, the machine is not.
+    /// Kills the process, but not the host.
     pub(super) fn kill(&self) {
         let mut inside = self.stopped();
         inside.disk.kill();
         inside.replica = None;
     }
 
-    /// An empty disk stands in the place of the one that there was.
+    /// Replaces the disk with an empty one.
     pub(super) fn wipe(&self, seed: u64) {
         let mut inside = self.stopped();
         inside.disk.kill();
@@ -188,7 +188,7 @@ impl World {
         }
     }
 
-    /// Puts node `id` on a machine of the simulation.
+    /// Registers node `id` as a host in the simulation.
     pub(super) fn host(&self, sim: &mut turmoil::Sim<'_>, id: u64) {
         let machine = self.machines[&id].clone();
         let (plan, oracle, air) = (self.plan.clone(), self.oracle.clone(), self.air.clone());
@@ -211,7 +211,7 @@ impl World {
         self.machines.iter().map(|(id, machine)| (*id, machine))
     }
 
-    /// What each running node shows of itself.
+    /// The observed state of each running node.
     pub(super) fn glimpses(&self) -> Vec<NodeObservation> {
         self.machines
             .values()
@@ -254,7 +254,7 @@ impl World {
             })
     }
 
-    /// Every node's state, recomputed the slow way.
+    /// Verifies every node's state by recomputing it.
     pub(super) fn verify(&self) -> Result<()> {
         for (id, replica) in self.replicas() {
             replica
@@ -284,8 +284,8 @@ impl World {
     }
 }
 
-/// One start of a node. It returns only when a client was told something that cannot be; a node that stops by itself
-/// says so, and stays as it is until the world takes it away.
+/// Runs one process of a node. It returns only if a client gets an impossible response. A node that stops by itself
+/// records why, and waits until the simulation removes it.
 async fn run_node(machine: Machine, plan: Plan, oracle: Oracle, air: Air) -> Result<()> {
     let (id, start, env) = {
         let mut inside = machine.lock();
@@ -338,8 +338,8 @@ async fn run_node(machine: Machine, plan: Plan, oracle: Oracle, air: Air) -> Res
     }
 }
 
-/// Has the node say how it is, now and then: what it hears of others has its age by the world's time, and only here does
-/// that time pass. Outside of the node's runtime it would be measured against the machine's.
+/// Publishes the node's status periodically. This must run in the node's runtime, because the status contains ages that
+/// would otherwise be measured by the real clock.
 async fn say(machine: Machine, replica: Replica) -> Result<()> {
     loop {
         machine.lock().said = Some((replica.status(), replica.health()));

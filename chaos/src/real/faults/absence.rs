@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 use super::{Kind, Scene};
 use crate::real::world;
 
-/// For the others to have purged what the absent node lacks.
+/// The deadline for the other nodes to purge the entries that the absent node needs.
 const PURGED_WITHIN: Duration = Duration::from_secs(90);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// What a node says when it has taken a snapshot.
+/// The log message of a node that has installed a snapshot.
 const INSTALLED: &str = "a received snapshot is installed";
-/// For that to be said once it is back.
+/// The deadline for that message after the node returns.
 const INSTALLED_WITHIN: Duration = Duration::from_secs(30);
 /// Claims in a batch, each as large as one may be.
 const BATCH_CLAIMS: usize = 48;
@@ -87,7 +87,7 @@ async fn wait_until(within: Duration, holds: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Makes the log grow, by way of any node that answers, until it is enough.
+/// Inflates the log through any node that answers, until `enough` is cancelled.
 pub(super) async fn flood(nodes: Vec<u64>, enough: CancellationToken) -> Result<()> {
     let batch = refused_batch();
     let mut nodes = nodes.into_iter().cycle();

@@ -9,12 +9,12 @@ use tokio::time::sleep;
 use super::{Kind, Scene};
 
 const YEAR_S: i64 = 365 * 86_400;
-/// The furthest; back from today it is before 1970.
+/// The largest offset. Subtracted from today, it gives a date before 1970.
 const YEARS_MAX: i64 = 70;
-/// How often a clock that steps does.
+/// The interval between clock jumps.
 const STEP_EVERY: Duration = Duration::from_secs(1);
 
-/// Sets the wall clock of a node, or those of all, each to another time, every second anew; then back to the truth.
+/// Shifts the wall clock of one node, or of all nodes by a new random offset every second. Then resets them.
 pub(super) async fn set(scene: &mut Scene, kind: Kind) -> Result<()> {
     let victims = if kind == Kind::ClockSteps && scene.random.random_bool(0.5) {
         scene.cluster.ids()

@@ -9,13 +9,13 @@ use tokio_util::sync::CancellationToken;
 use super::absence::flood;
 use super::{Kind, Scene};
 
-/// A checkpoint, which needs room, comes every 10 s.
+/// A checkpoint, which needs disk space, is written every 10 s.
 const FULL_WITHIN: Duration = Duration::from_secs(12);
 /// Something is synced much sooner, under load.
 const FAILS_WITHIN: Duration = Duration::from_secs(8);
 
-/// Leaves no room on the small file system. Its node goes on as long as it needs none, and stops when it does; then there
-/// is room again, and it is started as its supervisor would start it. Mostly the log itself is made to need it.
+/// Fills the small file system. Its node runs until it needs space, usually for the log, and then stops. The space is
+/// then freed and the node restarted, as a supervisor would.
 pub(super) async fn full(scene: &mut Scene) -> Result<()> {
     let victim = scene.cluster.with_small_disk();
     let filled = scene.cluster.node(victim).home.fill()?;
@@ -43,7 +43,7 @@ pub(super) async fn full(scene: &mut Scene) -> Result<()> {
     Ok(())
 }
 
-/// Has every sync of a node fail. It must stop; then syncs work again, and it is started.
+/// Makes every sync of a node fail. The node must stop, and is restarted with working syncs.
 pub(super) async fn failing_fsync(scene: &mut Scene) -> Result<()> {
     let victim = scene.one_or_the_leader().await?;
     scene.cluster.node(victim).control.set_sync_fails()?;
@@ -61,7 +61,7 @@ pub(super) async fn failing_fsync(scene: &mut Scene) -> Result<()> {
     Ok(())
 }
 
-/// Has every sync of a node take its time.
+/// Delays every sync of a node.
 pub(super) async fn slow_fsync(scene: &mut Scene) -> Result<()> {
     let victim = scene.one_or_the_leader().await?;
     let delay = Duration::from_millis(scene.random.random_range(50..=3_000));
@@ -73,7 +73,7 @@ pub(super) async fn slow_fsync(scene: &mut Scene) -> Result<()> {
     Ok(())
 }
 
-/// Takes the power from a disk, or from all at one instant; the node in memory, which has none, is killed with them.
+/// Cuts the power to one disk, or to all at once. In the latter case the node on tmpfs is killed too.
 pub(super) async fn power_loss(scene: &mut Scene, kind: Kind) -> Result<()> {
     let victims = if kind == Kind::PowerLossAll {
         scene.cluster.ids()

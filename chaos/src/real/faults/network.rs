@@ -10,7 +10,7 @@ use super::{Kind, Scene};
 use crate::real::firewall;
 use crate::real::proxy::{self, LinkConditions};
 
-/// Has all peers go through the proxy for a while.
+/// Routes all peer traffic through the proxy for a while.
 pub(super) async fn disturb(scene: &mut Scene, kind: Kind) -> Result<()> {
     let ids = scene.cluster.ids();
     let (weather, nodes, how) = draw(scene, kind).await?;

@@ -10,7 +10,7 @@ use super::{Kind, Scene};
 use crate::real::firewall::{self, Rules};
 use crate::real::world;
 
-/// Parts the nodes in the shape of the kind, and lets them find each other again.
+/// Partitions the nodes as the kind specifies, then heals the partition.
 pub(super) async fn part(scene: &mut Scene, kind: Kind) -> Result<()> {
     let shape = draw(scene, kind).await?;
     for (id, rules) in &shape.rules {
@@ -28,9 +28,9 @@ pub(super) async fn part(scene: &mut Scene, kind: Kind) -> Result<()> {
     Ok(())
 }
 
-/// Who is cut off from whom.
+/// A partition.
 struct Shape {
-    /// The nodes that are named as those to whom it is done.
+    /// The nodes that the history names as affected.
     nodes: Vec<u64>,
     rules: BTreeMap<u64, Rules>,
     how: &'static str,
@@ -79,7 +79,7 @@ async fn draw(scene: &mut Scene, kind: Kind) -> Result<Shape> {
     })
 }
 
-/// Some nodes are on their own: they have no peers but each other; or they have no clients either.
+/// Isolates some nodes from the other peers, and possibly from clients too.
 fn cut_off(scene: &mut Scene, nodes: Vec<u64>) -> Shape {
     let mut rest = scene.cluster.ids();
     rest.retain(|id| !nodes.contains(id));
@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    /// Whom each node sees, itself too.
+    /// The nodes that each node can reach, including itself.
     fn seen(order: &[u64], is_ring: bool) -> Vec<BTreeSet<u64>> {
         let shape = overlapping(order.to_vec(), is_ring);
         let of = |id: &u64| {

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 
 use super::{Kind, Scene};
 
-/// Stops a node in its tracks and lets it go on.
+/// Suspends a node, and resumes it later.
 pub(super) async fn pause(scene: &mut Scene, kind: Kind) -> Result<()> {
     let victim = match kind {
         Kind::PauseLeader => scene.leader().await?,

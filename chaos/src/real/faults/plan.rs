@@ -22,7 +22,7 @@ const FIRST: &[Kind] = &[
     Kind::RollingRestart,
 ];
 
-/// The faults of a run: all kinds in an order that is drawn, then all again in another one.
+/// The faults of a run: all kinds in random order, repeated in a new order.
 #[derive(Debug)]
 pub(in crate::real) struct Plan {
     kinds: Vec<Kind>,
@@ -57,7 +57,7 @@ impl Plan {
     }
 }
 
-/// How long it takes until all is well again, about.
+/// The approximate duration of a fault, including the recovery.
 fn takes(kind: Kind) -> Duration {
     Duration::from_secs(match kind {
         Kind::FullDisk | Kind::RollingRestart => 12,

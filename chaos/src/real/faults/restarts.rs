@@ -8,12 +8,12 @@ use rustix::process::Signal;
 use super::{Kind, Scene};
 use crate::real::cluster::ready;
 
-/// For a node to hand over, answer what it was asked, and end.
+/// The deadline for a graceful shutdown.
 const STOPPED_WITHIN: Duration = Duration::from_secs(20);
-/// For the next to be asked to.
+/// The deadline for a restarted node to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(30);
 
-/// Stops each node in good order and starts it again; the next when it is ready.
+/// Restarts each node gracefully, waiting until it is ready before the next.
 pub(super) async fn rolling(scene: &mut Scene) -> Result<()> {
     let order = scene.some(scene.cluster.ids().len());
     scene.begins(Kind::RollingRestart, &order, "in this order");

@@ -20,10 +20,10 @@ use crate::real::recorder::{Asked, RunRecorder};
 
 const DEADLINE: Duration = Duration::from_secs(2);
 const CONNECT_WITHIN: Duration = Duration::from_millis(500);
-/// Between two questions on average, so that 24 clients ask for 100 things a second. It is a pace, not a pause: who has
-/// waited long for an answer asks again at once, but does not catch up.
+/// The mean interval between requests, so that 24 clients send 100 per second. After a slow response a client continues
+/// at once, but does not catch up.
 const PACE: Duration = Duration::from_millis(240);
-/// One of so many times a client goes to another node though it has no reason to.
+/// A client switches nodes at random once in this many requests.
 const WANDERS: u64 = 40;
 
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Client {
         }
     }
 
-    /// Asks until it is told to stop; the last question is answered before that.
+    /// Sends requests until it is stopped, and completes the last one.
     pub(super) async fn run(mut self, stop: CancellationToken) {
         let mut next = Instant::now() + self.pause();
         while stop.run_until_cancelled(sleep_until(next)).await.is_some() {
@@ -83,7 +83,7 @@ impl Client {
         Duration::from_micros(pace / 2 + self.draw.below(pace))
     }
 
-    /// Writes down what came of a question; whether the node is one to go on with.
+    /// Records a request's outcome, and returns whether to stay with this node.
     fn write_down(&mut self, asked: Asked, op: &Op, heard: Heard) -> bool {
         let is_read = matches!(op, Op::Get { .. } | Op::Lookup { .. });
         let meant = match heard {
@@ -111,7 +111,7 @@ impl Client {
         false
     }
 
-    /// Goes to another node, drawn among them.
+    /// Switches to another random node.
     fn move_on(&mut self) {
         let others: Vec<u64> = self
             .nodes
@@ -171,9 +171,9 @@ impl Client {
 
 enum Heard {
     Answer(Answer),
-    /// Nothing of the request left.
+    /// No part of the request was sent.
     NotSent(String),
-    /// It was sent, as far as one can know, and nothing came back.
+    /// The request may have been sent, and no response arrived.
     Lost(String),
 }
 
@@ -207,7 +207,7 @@ fn operation(op: &Op) -> Value {
     }
 }
 
-/// A claim as it is asked for.
+/// The body of a claim request.
 fn document(op: &Op) -> Value {
     let Op::Claim {
         name,

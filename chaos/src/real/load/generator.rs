@@ -7,10 +7,10 @@ use super::known::Known;
 use super::names::{self, Group, Subject};
 use crate::history::{Consistency, Op};
 
-/// Names of its own that a client holds at most.
+/// Maximum number of private claims per client.
 const OWN_MAX: usize = 20;
 
-/// What one client draws from.
+/// One client's generator state.
 #[derive(Debug)]
 pub(super) struct Draw {
     client: u64,
@@ -48,8 +48,8 @@ impl Draw {
         self.random.random_range(0..bound)
     }
 
-    /// About a name of a group: so many of a hundred are claims, releases, renewals and reads of the name; the rest are
-    /// reads of a block.
+    /// An operation on a name of a group. `shares` are the percentages of claims, releases, renewals and reads by name;
+    /// the rest are lookups by block.
     fn of_group(&mut self, group: Group, shares: [u64; 4], known: &Known, seen: u64) -> Op {
         let number = self.below(group.len());
         let subject = group.subject(number);
@@ -124,7 +124,7 @@ impl Draw {
         group.subject(number)
     }
 
-    /// A release of the holding that is known; of an older one now and then. A claim where none is known.
+    /// A release of the latest known allocation, or occasionally an older one. A claim if none is known.
     fn release(&mut self, subject: &Subject, known: &Known) -> Op {
         let generation = if self.below(10) == 0 {
             known.oldest(&subject.name)
@@ -156,7 +156,7 @@ impl Draw {
     }
 }
 
-/// The renewal of a lease that is renewed; a claim where none is held, as far as is known.
+/// A renewal, for a lease that gets renewed. A claim if no allocation is known.
 fn renewal(subject: &Subject, number: u64, known: &Known) -> Op {
     match (known.latest(&subject.name), subject.ttl_ms) {
         (Some(generation), Some(ttl_ms)) if names::is_renewed(number) => Op::Renew {

@@ -6,15 +6,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::history::{Op, Reply};
 
-/// Holdings of a name that are remembered, the latest last: an old one is a wrong one to release, which must not be.
+/// The number of generations remembered per name. Old ones are used for stale releases, which must free nothing.
 const HOLDINGS: usize = 3;
 
-/// Generations by name, as they were told.
+/// The generations seen for each name.
 #[derive(Debug, Default)]
 pub(super) struct Known(Mutex<BTreeMap<String, VecDeque<u64>>>);
 
 impl Known {
-    /// Remembers what an answer tells of holdings.
+    /// Remembers the generations in a response.
     pub(super) fn learn(&self, op: &Op, reply: &Reply) {
         match (op, reply) {
             (Op::Batch { operations }, Reply::Batch { replies, .. }) => {
@@ -50,12 +50,12 @@ impl Known {
         }
     }
 
-    /// The latest holding of a name.
+    /// The latest generation of a name.
     pub(super) fn latest(&self, name: &str) -> Option<u64> {
         self.lock().get(name)?.back().copied()
     }
 
-    /// The oldest holding of a name that is remembered.
+    /// The oldest remembered generation of a name.
     pub(super) fn oldest(&self, name: &str) -> Option<u64> {
         self.lock().get(name)?.front().copied()
     }

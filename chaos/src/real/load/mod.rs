@@ -24,7 +24,7 @@ use known::Known;
 pub(super) use names::{LEASES, is_contended, pools};
 pub(super) use watcher::Watchers;
 
-/// Whose everything is.
+/// The tenant of the workload.
 const TENANT: &str = "chaos";
 const CLIENTS: u64 = 24;
 

@@ -2,15 +2,15 @@
 
 use crate::history::{Op, PoolFact};
 
-/// Kept full: more names want a block of it than it has.
+/// A pool that stays full, because more names claim from it than it has blocks.
 const SMALL: &str = "small";
-/// A released block is kept for its name, so that a block that is given to another too early shows.
+/// A pool with a grace period, which reveals early reuse of a block.
 const GRACE: &str = "grace";
 /// Blocks of it are claimed by their address, each by three names.
 const EXACT: &str = "exact";
 /// Claims with a lease.
 pub(in crate::real) const LEASES: &str = "leases";
-/// Room for all others.
+/// A pool with enough space for all other claims.
 const LARGE: &str = "large";
 
 /// A set of names that are used alike.

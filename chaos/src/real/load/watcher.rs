@@ -19,21 +19,21 @@ use crate::real::recorder::RunRecorder;
 use crate::real::world;
 
 const WATCHERS: u64 = 3;
-/// For a watch to begin.
+/// The deadline for opening a watch.
 const OPEN_WITHIN: Duration = Duration::from_secs(2);
-/// For all to begin while nothing is broken.
+/// The deadline for all watches to open before the first fault.
 const BEGUN_WITHIN: Duration = Duration::from_secs(10);
-/// A node that tells nothing for so long is left. Under load there is always something; and at rest bookmarks come more
-/// seldom, which costs no more than a new connection.
+/// A watcher leaves a node that is silent for this long. Under load there are always events; on an idle cluster this
+/// only costs a reconnect.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// Pause after a node that does not answer.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The watchers at work. They end with it.
+/// The running watchers, which stop when this is dropped.
 #[derive(Debug)]
 pub(in crate::real) struct Watchers {
     tasks: JoinSet<()>,
-    /// The revision that each has been told of.
+    /// The revision that each has reached.
     reached: Vec<Arc<AtomicU64>>,
 }
 
@@ -76,7 +76,7 @@ impl Watchers {
         })
     }
 
-    /// Waits until all have been told of a revision, then ends them.
+    /// Waits until all have reached a revision, then stops them.
     pub(in crate::real) async fn stop(mut self, revision: u64, within: Duration) -> Result<()> {
         ensure!(
             self.tasks.try_join_next().is_none(),

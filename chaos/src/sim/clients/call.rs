@@ -17,7 +17,7 @@ use crate::history::{self, Op, Reply, What};
 use crate::invariants::Acknowledged;
 use crate::sim::common::now;
 
-/// How a question ended.
+/// The outcome of a request.
 enum Ended {
     Ok(Reply),
     Fail(String),
@@ -25,7 +25,7 @@ enum Ended {
 }
 
 impl Client {
-    /// Asks for the next thing.
+    /// Sends the next operation.
     pub(super) async fn work(&mut self) -> Result<()> {
         let Some(op) = self.draw() else {
             return self.edit().await;
@@ -68,7 +68,7 @@ impl Client {
         Ok(())
     }
 
-    /// A pool's description is edited. That must concern no holder, and is no part of the history.
+    /// Edits a pool's description. This must not affect any claim, and is not recorded in the history.
     async fn edit(&mut self) -> Result<()> {
         let names: Vec<&str> = pools::names().collect();
         let pool = names[self.random.random_range(..names.len())];
@@ -194,7 +194,7 @@ impl Client {
     }
 }
 
-/// What a read has shown, as a history has it.
+/// Converts a read's result for the history.
 fn shown(
     seen: Result<(u64, Option<ClaimView>), ReadError>,
     found: impl FnOnce(&ClaimView, u64) -> Reply,
@@ -206,7 +206,7 @@ fn shown(
     }
 }
 
-/// What an answer says for certain about who holds what.
+/// The allocations and releases that a response acknowledges.
 fn acknowledged(op: &Op, reply: &Reply) -> Vec<Acknowledged> {
     let one = |name: &String, block: Option<&String>, generation: u64| Acknowledged {
         revision: reply.revision(),
@@ -245,7 +245,7 @@ fn acknowledged(op: &Op, reply: &Reply) -> Vec<Acknowledged> {
     }
 }
 
-/// The holdings that something may end.
+/// The generations that an operation may release.
 fn releases(op: &Op) -> Vec<u64> {
     match op {
         Op::Release { generation, .. } => vec![*generation],
@@ -322,7 +322,7 @@ fn holds(claim: &ClaimView, new: bool, revision: u64) -> Reply {
     }
 }
 
-/// Only what may be: full pools, blocks that others hold, holdings that are over.
+/// Accepts only the expected rejections: full pools, taken blocks and ended allocations.
 fn refused(op: &Op, rejection: &Rejection, revision: u64) -> Result<Reply> {
     let problem = Problem::from_rejection(rejection, revision, Viewer::Admin);
     let may_be = [

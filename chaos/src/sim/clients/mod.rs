@@ -21,7 +21,7 @@ use super::oracle::Oracle;
 /// How long an answer is waited for.
 const DEADLINE: Duration = Duration::from_secs(2);
 
-/// Where a client sits.
+/// A client's node and settings.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Seat {
     /// The node that it asks.
@@ -35,10 +35,10 @@ pub(super) struct Seat {
     pub(super) secured: bool,
 }
 
-/// One client, until its node dies. The first that sits at node 1 makes the tenant and its pools.
+/// Runs one client until its node dies. The first client of node 1 creates the tenant and its pools.
 ///
 /// # Errors
-/// It was told something that cannot be.
+/// It received an impossible response.
 pub(super) async fn run(seat: Seat, replica: Replica, oracle: Oracle) -> Result<()> {
     let mut client = Client {
         random: StdRng::seed_from_u64(seat.seed),
@@ -76,14 +76,14 @@ pub(super) async fn run(seat: Seat, replica: Replica, oracle: Oracle) -> Result<
     }
 }
 
-/// A client at its seat.
+/// A running client.
 struct Client {
     seat: Seat,
     replica: Replica,
     oracle: Oracle,
     random: StdRng,
     commands: u64,
-    /// The newest revision that it was told of.
+    /// The newest revision that it has seen.
     seen: u64,
 }
 
@@ -152,7 +152,7 @@ impl Client {
         Ok(None)
     }
 
-    /// A command under a name of its own, by which it is known again in what it changed.
+    /// Wraps a command with a unique source, which identifies it in its events.
     fn envelope(&mut self, command: Command) -> Envelope {
         self.commands += 1;
         Envelope {

@@ -61,7 +61,7 @@ const POOLS: [Pool; 5] = [
 pub(in crate::sim) const CONTENDED: [(&str, u64); 4] =
     [("full", 24), ("grace", 12), ("lease", 12), ("xact", 24)];
 
-/// What holds for these pools.
+/// The grace periods and leases of these pools, for the invariants.
 pub(in crate::sim) const RULES: Rules = Rules { grace_ms, ttl_ms };
 
 fn grace_ms(pool: &str) -> u64 {
@@ -90,7 +90,7 @@ pub(in crate::sim) fn cidr_of(name: &str) -> Option<String> {
     Some(format!("10.0.3.{}/28", number % 8 * 16))
 }
 
-/// All pools, as a history tells of them.
+/// The pools, as the history describes them.
 pub(in crate::sim) fn facts() -> Vec<PoolFact> {
     POOLS
         .iter()
@@ -108,7 +108,7 @@ pub(in crate::sim) fn names() -> impl Iterator<Item = &'static str> {
     POOLS.iter().map(|pool| pool.name)
 }
 
-/// What makes all of it, in order.
+/// The commands that create the tenant and the pools, in order.
 pub(super) fn set_up() -> Result<Vec<Command>> {
     let mut commands = vec![tenant_create(TENANT)?];
     for pool in POOLS {
@@ -149,7 +149,7 @@ pub(super) fn root(tenant: Name, pool: &str, cidr: &str, grace_s: u32) -> Result
     Ok(spec)
 }
 
-/// A pool's description is edited, which must touch nobody.
+/// A command that edits a pool's description, which must not affect any claim.
 pub(super) fn edit(pool: &str, description: &str) -> Result<Command> {
     Ok(Command::PoolEdit(Box::new(PoolEdit {
         tenant: tenant(),

@@ -8,7 +8,7 @@ use crate::history::{Consistency, Op};
 use crate::sim::oracle::Pages;
 
 impl Client {
-    /// Draws the next thing to ask for; `None` for an edit of a pool, which is no holder's affair.
+    /// Chooses the next operation; `None` for an edit of a pool.
     pub(super) fn draw(&mut self) -> Option<Op> {
         let oracle = self.oracle.clone();
         let mut oracle = oracle.lock();

@@ -28,15 +28,15 @@ macro_rules! kinds {
 kinds! {
     /// A process is killed; what it wrote is still there.
     Crash => "crash",
-    /// The same of the leader's.
+    /// The leader's process is killed.
     LeaderCrash => "crash of the leader",
-    /// Machines lose their power at one instant, and what they had not synced: in whole, in part, torn.
+    /// Some hosts lose power at once, which loses or tears unsynced writes.
     PowerLoss => "power loss",
-    /// All of them do.
+    /// All hosts lose power.
     PowerLossOfAll => "power loss of all",
-    /// The leader is killed, and who votes for the next one loses its power as soon as it has.
+    /// The leader is killed, and the next node to grant a vote loses power right afterwards.
     VoterPowerLoss => "power loss of a voter",
-    /// A node is down for so long that the others mostly forget what it lacks.
+    /// A node is down long enough that the others usually purge the entries that it needs.
     LongAbsence => "long absence",
     /// A node comes back with an empty disk, and is replaced after a while.
     NewDisk => "empty disk",
@@ -46,7 +46,7 @@ kinds! {
     ShortWrite => "short write",
     /// Syncs fail, and what they covered is lost.
     SyncError => "failing sync",
-    /// There is no room.
+    /// The disk is full.
     DiskFull => "full disk",
     /// Syncs take up to 12 s; a node stops after 10.
     SlowSync => "slow sync",
@@ -58,7 +58,7 @@ kinds! {
     LeaderIsolated => "isolation of the leader",
     /// Two groups do not reach each other.
     Split => "split",
-    /// A node is heard and hears nobody, or the other way round.
+    /// A node can send but not receive, or the reverse.
     OneWay => "one-way partition",
     /// The leader and one other do not reach each other.
     AroundLeader => "partition around the leader",
@@ -72,7 +72,7 @@ kinds! {
     Break => "broken connections",
     /// Messages take longer.
     Delay => "delay",
-    /// What a node sends stands still.
+    /// A node's outgoing traffic stalls.
     Stall => "stall",
     /// A node's wall clock is set, by up to 63 years.
     WallClock => "wall clock",
@@ -81,7 +81,7 @@ kinds! {
 }
 
 impl Kind {
-    /// It comes in every world, so that every world has elections, power losses and snapshots.
+    /// Whether it occurs in every run, so that each has elections, power losses and snapshots.
     pub(in crate::sim) fn always(self) -> bool {
         matches!(
             self,

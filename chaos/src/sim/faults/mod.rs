@@ -19,11 +19,11 @@ use kinds::Kind;
 
 /// Most faults at a time.
 const AT_ONCE: usize = 3;
-/// Faults come for so long, in milliseconds,
+/// The duration of a period with faults, in milliseconds.
 const WILD_MS: (u64, u64) = (5_000, 15_000);
-/// and then none comes for so long.
+/// The duration of the quiet period after it.
 const CALM_MS: (u64, u64) = (500, 3_000);
-/// A node notices that its disk has failed it, be it by a sync that hung, so long afterwards at the latest.
+/// The time within which a node must notice a disk failure, including a hung sync.
 const NOTICED_WITHIN: Duration = Duration::from_secs(13);
 /// A node that has stopped by itself is started again after so long, in milliseconds.
 const SUPERVISED_MS: (u64, u64) = (200, 1_500);
@@ -32,7 +32,7 @@ pub(super) struct Faults {
     random: StdRng,
     active: Vec<Active>,
     next_at: Duration,
-    /// From then on nothing begins until all is over, so that every world has times in which it works.
+    /// From then on no fault starts until all have ended, so that every run has healthy periods.
     calm_at: Duration,
     /// The next node that votes for another loses its power.
     voters_doomed: bool,
@@ -45,7 +45,7 @@ struct Active {
     undo: Undo,
 }
 
-/// What ends it.
+/// How to end a fault.
 enum Undo {
     /// The nodes start.
     Start(Vec<u64>),
@@ -53,9 +53,9 @@ enum Undo {
     Mend(Cut),
     /// The disk works again.
     Disk(u64),
-    /// The weather clears up.
+    /// The network conditions return to normal.
     Clear(Vec<u64>),
-    /// The disk is as fast, and the weather as fair, as before.
+    /// The disk's speed and the network conditions return to normal.
     Speed(u64),
     /// The member whose directory is gone is replaced.
     Replace(u64),
@@ -101,7 +101,7 @@ impl Faults {
         Ok(())
     }
 
-    /// Where that is wanted, whoever has just voted for another loses its power.
+    /// If that fault is active, cuts the power to the node that has just granted a vote.
     fn doom_voter(&mut self, run: &mut Run<'_>) {
         if !self.voters_doomed {
             return;
@@ -140,8 +140,7 @@ impl Faults {
         self.restart_stopped(run)
     }
 
-    /// A node whose disk failed it stops by itself, and a supervisor starts it again. One that stops for no such
-    /// reason breaks a promise.
+    /// Restarts nodes that stopped after a disk failure, as a supervisor would. Any other stop is a violation.
     fn restart_stopped(&mut self, run: &mut Run<'_>) -> Result<()> {
         let ended: Vec<(u64, String)> = run
             .world
@@ -181,7 +180,7 @@ impl Faults {
         });
     }
 
-    /// Does it; for how long, to whom, and what ends it. `None` where there is nobody to do it to.
+    /// Injects a fault. Returns its duration, its targets and how to end it; `None` if there is no target.
     fn inflict(&mut self, run: &mut Run<'_>, kind: Kind) -> Option<(Duration, Vec<u64>, Undo)> {
         let all = run.world.plan.nodes.clone();
         let up = run.up();
@@ -233,7 +232,7 @@ impl Faults {
         })
     }
 
-    /// Faults that take nobody down.
+    /// Injects the faults that stop no node.
     fn inflict_softly(
         &mut self,
         run: &mut Run<'_>,
@@ -437,7 +436,7 @@ fn end(run: &mut Run<'_>, over: &Active) {
     run.note(&format!("{kind} is over"));
 }
 
-/// Its disk does what it is told, as fast as before. What it has forgotten stays forgotten.
+/// Restores a disk's normal behaviour and speed. Lost data stays lost.
 fn heal_disk(run: &mut Run<'_>, node: u64) {
     run.broken.remove(&node);
     let now = run.sim.elapsed();

@@ -258,7 +258,7 @@ impl OrderedIndex {
             }
             link = branch.side(high);
         }
-        // What is left shares the key up to where they part, and lies on one side of it.
+        // The remaining subtree shares the key's prefix up to where they differ, and lies wholly on one side of it.
         if parts_at.is_some_and(|position| !key.bit(position)) {
             open.push(link);
         }

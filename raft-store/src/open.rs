@@ -159,13 +159,13 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
         Arc::new(sled.with_memory(background_options.checkpoint_memory_bytes))
     });
     let instance = directory.get().instance;
-    // Before anything else is judged: a store that is left open without a word counts as one that cannot be.
+    // Do this before any other check can fail: a store that was opened but not confirmed counts as corrupt.
     let opened = open_checkpoint(backend.as_ref(), instance);
     let examined = wal::examine(&place, &wal_options).map_err(log_error)?;
     let snapshots = Arc::new(Snapshots::open(env, dir.join("snapshots"))?);
     let (store, checkpoint) = opened?;
     let chosen = choose(node, &examined, checkpoint, &snapshots)?;
-    // A snapshot was received, and the crash came before the log was told.
+    // A snapshot was received, and the node crashed before the log was reset.
     let begins_after = chosen.loaded.last.filter(|last| {
         examined.purged().map(|id| id.index) < Some(last.index)
             && examined.id_at(last.index) != Some(*last)
@@ -481,7 +481,7 @@ fn choose(
                 Err(error) => {
                     tracing::error!(error = %crate::background::chain(&error), "the snapshot cannot be used and is moved aside");
                     snapshots.reject_current()?;
-                    // Nothing explains the checkpoint any more, if that snapshot did.
+                    // If that snapshot justified the checkpoint, nothing does any more.
                     judge("applied store", checkpoint_at)?;
                 }
             }

@@ -204,7 +204,7 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
         if self.root.is_empty() {
             self.base = branch;
         }
-        // Pages come in any order; a root that would be longer than any state's is a damaged key.
+        // Pages arrive in any order. A key that needs an impossibly long root is corrupt.
         if let Some(before) = self.base.checked_sub(branch) {
             let before = usize::try_from(before).ok()?;
             if self.root.len().checked_add(before)? > ROOT_MAX {

@@ -16,7 +16,7 @@ impl Vacancy {
     pub(crate) fn lowest(&self) -> u32 {
         let mut place = 0_usize;
         for level in self.levels.iter().rev() {
-            // Beyond the end of a level nothing is taken.
+            // Slots beyond the end of a level are vacant.
             let word = level.get(place).copied().unwrap_or(0);
             let bit = usize::try_from(word.trailing_ones()).unwrap_or(0);
             place = place.wrapping_shl(6) | bit;

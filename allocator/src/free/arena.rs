@@ -43,7 +43,7 @@ impl<T: Copy> Arena<T> {
         assert!(number < MOST, "fewer than 2^30 nodes fit into memory");
         self.end = number.wrapping_add(1);
         if number & CHUNK_MASK == 0 {
-            // All places have a node at once, so that none has to be asked whether it has one.
+            // Fill the whole chunk at once, so that no slot needs a check for being initialized.
             let chunk = vec![node; CHUNK].into_boxed_slice();
             let chunk = chunk.try_into().ok();
             self.chunks

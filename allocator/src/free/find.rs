@@ -99,7 +99,7 @@ impl<A: Width> Search<A> {
             return None;
         }
         let holes = node.holes(self.lengths);
-        // What ends before the range starts is passed over, but the hole in which it starts is not.
+        // Skip what ends before the range, but not the hole in which the range starts.
         let start = node.place(self.first.max(slot.address));
         let start = if node.used.has(start) {
             start
@@ -213,7 +213,7 @@ impl<A: Width> Trie<A> {
         if length < self.cidr.length || length > A::BITS {
             return None;
         }
-        // A larger block than the one asked for can be cut, a smaller one cannot.
+        // A larger free block can be split; a smaller one is of no use.
         let lengths = wanted.lengths::<A>() & A::netmask(length);
         let search = Search {
             length,

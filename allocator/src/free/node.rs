@@ -132,7 +132,7 @@ impl<A: Width> Node<A> {
 /// down to a child's slot.
 #[inline]
 pub(super) fn edge<A: Width>(above: u8, below: u8) -> A {
-    // Where much is held, most slots fill their places.
+    // Fast path: in a densely allocated trie, most slots fill their places.
     if above == below {
         return A::ZERO;
     }

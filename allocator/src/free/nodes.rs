@@ -215,7 +215,7 @@ impl<A: Width> Nodes<A> {
         let lengths = edge::<A>(node.length(), slot.length) | inside;
         let place = node.place(slot.address);
         let (was_roomy, roomy) = (node.roomy.has(place), lengths != A::ZERO);
-        // Where much is held nothing is free in most places, and what a run has for them need not be read.
+        // In a densely allocated trie most places are full, so their values in the run need not be read.
         if roomy {
             let known = self.rooms.get_mut(node.rooms, node.open, place);
             if was_roomy && A::unpack(*known) == lengths {

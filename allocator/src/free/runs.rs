@@ -117,7 +117,7 @@ impl<T: Copy + Default> Runs<T> {
             all.copy_within(at.saturating_add(1).., at);
         }
         let after = places.without(place);
-        // Not at half the length already, or a place that comes and goes would move all values each time.
+        // Shrinking at half the length would move all values whenever one place is added and removed.
         let few = run.length() >> 2;
         if after.count() <= few {
             return self.resize(run, after, run.length() >> 1);

@@ -109,7 +109,7 @@ impl<A: Width> Trie<A> {
             return Ok(());
         }
         nodes.allocate(number, block, allocation);
-        // Mostly there are holes of the same sizes as before, and nobody has to be told.
+        // Usually the set of hole sizes is unchanged, so the ancestors need no update.
         if nodes.node(number).used.hole_sizes() != sizes {
             Self::refresh(nodes, number);
         }
@@ -278,7 +278,7 @@ impl<A: Width> Trie<A> {
         let mut recounted = Self::new(self.cidr);
         if let Some(top) = self.top {
             recounted.counts = no_counts(self.cidr);
-            // Each entry: a node, and the block in which it hangs.
+            // Each entry is a node and its enclosing block.
             let mut open = vec![(top, self.cidr)];
             while let Some((number, place)) = open.pop() {
                 let node = nodes.node(number);

@@ -186,7 +186,7 @@ impl State {
             let count = u64::try_from(self.index.credentials.serials.len()).unwrap_or(u64::MAX);
             number_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
         }
-        // Each that comes takes up to two along that ended long ago.
+        // Each new credential removes up to two that expired long ago.
         for _ in 0..2 {
             let first = self.index.credentials.ends.first().copied();
             if let Some((end, id)) = first
@@ -331,7 +331,7 @@ impl State {
                 continue;
             };
             let credential = self.credential_record(id);
-            // A use may be noted after the clock that dated it was corrected.
+            // A use may be recorded after the clock that dated it was corrected.
             let is_corrected = !self.meta.corrections.is_empty();
             let latest_ms = is_corrected.then(|| self.meta.clock.wall_ms());
             let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
@@ -448,7 +448,7 @@ impl State {
         if self.follows(Rule::NodeRoleListsFields) && !may_set_claim(spec) {
             return false;
         }
-        // A repeat under a name that somebody else has would show what he holds.
+        // A retry under another holder's claim name would reveal that claim.
         is_own && is_from_there && self.node_holds(&grant.tenant, node, &spec.name)
     }
 

@@ -210,7 +210,7 @@ impl State {
                     Holder::Claim(_) | Holder::Reservation { .. } => None,
                 }
             });
-            // What another tenant does inside its own pool is its own affair.
+            // The contents of another tenant's child pool are private.
             next = next.filter(|id| {
                 let pool = self.tables.pool(*id);
                 pool.tenant == tenant || pool.spec.shared_with.allows(self.tenant_name(tenant))

@@ -187,7 +187,7 @@ pub(super) fn withheld(
                         .into_iter()
                         .map(|block| (block, Arc::clone(reason))),
                 );
-                // The caller refuses as many: those after them need not be found.
+                // The caller rejects this many, so there is no need to find more.
                 if withheld.len() > RESERVATIONS_MAX {
                     return withheld;
                 }

@@ -147,7 +147,7 @@ impl State {
         let before = self.tables.events.end();
         let bytes_before = self.memory_use().total_bytes();
         let answer = self.command_do(envelope, self.memory_alarm());
-        // A command pays for the events that it adds, and for as many of those that are behind.
+        // A command drops as many old events as it adds, plus as many again from any backlog.
         let added = self.tables.events.end().saturating_sub(before);
         self.events_drop(added.saturating_mul(2));
         self.history_yield(bytes_before);
@@ -331,7 +331,7 @@ impl State {
                 self.revision_of_claim(&release.tenant, &release.name)
             }
         };
-        // What is not there is told by the change itself.
+        // The change itself reports a missing object.
         if let Some(current) = current {
             revision_check(Some(revision), current)?;
         }

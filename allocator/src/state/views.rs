@@ -181,7 +181,7 @@ impl State {
             expires_at_ms: None,
             expiring_since_ms: None,
             released_at_ms: Some(ended.until_ms),
-            // What was kept has been reclaimed, or went back to its holder.
+            // Its grace period has ended, or the block was returned to its holder.
             reclaim_at_ms: lifecycle
                 .is_none_or(|lifecycle| lifecycle.kept.is_none())
                 .then_some(ended.until_ms),

@@ -131,7 +131,7 @@ impl Prefix {
 
     /// Whether the block contains the address. Always false across families.
     pub fn contains_address(self, address: Address) -> bool {
-        // Said with masks: what a claim asks for most often is not worth the four that ipnet makes of it.
+        // This is on the hot path of a claim, so it uses masks directly, which is cheaper than ipnet's check.
         match (self.0, address) {
             (IpNet::V4(net), Address::V4(v4)) => {
                 (net.addr().to_bits() ^ v4.to_bits()) & net.netmask().to_bits() == 0

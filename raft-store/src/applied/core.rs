@@ -177,7 +177,7 @@ impl ApplyCore {
             index: error.index,
             reason,
         });
-        // Who asked may be gone; the failure is published either way.
+        // The caller may be gone; the failure is published either way.
         drop(work.done.send(Err(error)));
         Next::Stop
     }

@@ -233,7 +233,7 @@ impl Background {
             return Next::Again;
         }
         if self.cut_asked {
-            // Nothing else, for which the cut would have to wait.
+            // Start nothing else, which would keep the in-memory snapshot waiting.
             return self.begin_checkpoint(now);
         }
         let wanted_in = match self.begin_snapshot(now) {
@@ -294,7 +294,7 @@ impl Background {
             return self.parts.options.checkpoint_interval;
         };
         if before.last == last {
-            // Looks again after an interval: what is applied meanwhile does not ring.
+            // Poll after an interval, since applying entries does not ring the bell.
             return self.parts.options.checkpoint_interval;
         }
         let since = now.saturating_sub(before.at);
@@ -326,7 +326,7 @@ impl Background {
         now: Duration,
     ) -> Next {
         if self.parts.checkpointer.lacks_room(&job) {
-            // Who waits for it hears that it did not come.
+            // Waiting callers learn that the checkpoint failed.
             drop(forced);
             return self.give_up(*job, now);
         }
@@ -360,7 +360,7 @@ impl Background {
                     "a checkpoint is durable"
                 );
                 for done in forced.drain(..) {
-                    // Who asked may be gone.
+                    // The caller may be gone.
                     done.send(()).ok();
                 }
             }
@@ -394,7 +394,7 @@ impl Background {
         self.worked = Duration::ZERO;
         self.rest_until = now + ROOM_RETRY;
         if let Some(cut) = &mut self.last_cut {
-            // What was applied before it is still to be written, even if nothing comes after it.
+            // The entries applied so far still need a checkpoint, even if no more follow.
             cut.last = self.parts.durable.checkpoint();
         }
         Next::Again
@@ -403,7 +403,7 @@ impl Background {
     /// Recomputes the digest to detect memory corruption.
     fn recount(&self, done: oneshot::Sender<bool>) -> Next {
         let cut = self.parts.applied.cut();
-        // Who asked may be gone; it asks again.
+        // The caller may be gone, and will ask again.
         done.send(cut.digest_recount() == cut.digest()).ok();
         Next::Again
     }

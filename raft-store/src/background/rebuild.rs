@@ -59,7 +59,7 @@ impl Background {
         match std::mem::replace(&mut job.stage, RebuildStage::Read) {
             RebuildStage::Read => {
                 let loaded = self.checked(&mut job.file, &job.meta)?;
-                // What was built here may have come of the same damage.
+                // The local snapshot may contain the same corruption.
                 self.parts.snapshots.distrust_current();
                 self.parts.durable.note_snapshot(None);
                 job.stage = RebuildStage::Name(Replay::new(loaded), Naming::default());

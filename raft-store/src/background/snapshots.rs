@@ -86,7 +86,7 @@ impl Background {
         };
         match begin() {
             Ok((file, writer)) => {
-                // The pages hold on to what they need; the cut itself need not live on.
+                // The pages keep their own references, so the in-memory snapshot can be dropped.
                 let pages: Vec<_> = cut.cut.pages().collect();
                 self.job = Some(Job::Snapshot(Box::new(SnapshotJob {
                     meta,
@@ -150,7 +150,7 @@ impl Background {
                 let in_all = writer.reckoned(pages.len());
                 let rest = in_all.saturating_sub(writer.written());
                 let room = self.parts.snapshots.room().map_err(failed)?;
-                // The log needs the room that a part of a snapshot would take in vain.
+                // A partial snapshot would waste disk space that the log needs.
                 if room < rest {
                     let (path, bytes) = (path.clone(), rest);
                     return Err(SnapshotError::NoRoom { path, bytes, room });
@@ -177,7 +177,8 @@ impl Background {
                     took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
                     "a snapshot is durable"
                 );
-                // Openraft takes what it is told to be committed. A received one that covers more stays, and may never be installed.
+                // openraft treats the reported snapshot as committed. A received one that covers more stays, and may
+                // never be installed.
                 let (meta, file) = if current.meta.last_log_id > job.meta.last_log_id {
                     (job.meta.clone(), job.file.clone())
                 } else {
@@ -244,7 +245,7 @@ impl Background {
             });
             return Ok(Next::Again);
         }
-        // No checkpoint meanwhile, for which the cut would have to wait.
+        // Start no checkpoint meanwhile, which would keep the in-memory snapshot waiting.
         Ok(Next::Wait(None))
     }
 
@@ -386,7 +387,7 @@ impl Background {
         if !sound {
             self.parts.durable.note_snapshot(None);
         }
-        // Who asked may be gone; a damaged one is known as such from now on.
+        // The caller may be gone; a corrupt snapshot stays marked either way.
         done.send(sound).ok();
         Next::Again
     }

@@ -59,7 +59,7 @@ impl Backup {
 
     /// The state, for modification before a restore.
     pub fn state_mut(&mut self) -> &mut State {
-        // What was said of the state before no longer holds.
+        // The recorded digest mark no longer applies to the modified state.
         self.loaded.mark = None;
         &mut self.loaded.state
     }

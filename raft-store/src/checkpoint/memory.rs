@@ -118,7 +118,7 @@ impl MemoryBackend {
 impl AppliedBackend for MemoryBackend {
     fn open(&self) -> io::Result<Box<dyn AppliedStore>> {
         let mut memory = self.0.lock();
-        // As sled's file is: what an earlier process has left is synced before anybody counts on it.
+        // As with sled's file, data left by an earlier process is synced before it is relied on.
         memory.sync();
         let generation = memory.generation;
         Ok(Box::new(MemoryStore {

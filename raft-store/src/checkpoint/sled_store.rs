@@ -125,7 +125,7 @@ impl AppliedBackend for SledBackend {
         if let Err(error) = &opened
             && is_of_the_system(error)
         {
-            // It says nothing about what is in the directory: the next attempt is a first one again.
+            // This error says nothing about the directory's contents, so the next attempt starts afresh.
             std::fs::remove_file(self.marker()).ok();
         }
         opened

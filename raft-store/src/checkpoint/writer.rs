@@ -228,7 +228,7 @@ impl Checkpointer {
                 Ok(Progress::Switched)
             }
             Stage::Garbage => {
-                // Without room it waits for the next checkpoint: to remove a row something is written, too.
+                // Without disk space, deletion waits for the next checkpoint, since deleting a row also writes.
                 let rows = if self.has_room() { BATCH_ROWS } else { 0 };
                 let from = self.garbage.len().saturating_sub(rows);
                 let batch: Vec<_> = self.garbage.drain(from..).map(|key| (key, None)).collect();
@@ -236,7 +236,7 @@ impl Checkpointer {
                     job.stage = Stage::Done;
                     return Ok(Progress::Done);
                 }
-                // What the rows stood beside is written again: they cost as much as new ones.
+                // Deleting a row rewrites its neighbours, so it costs as much as a new row.
                 let bytes = batch.len() * (BATCH_SIZE / BATCH_ROWS);
                 self.store.write(batch)?;
                 self.store.sync()?;

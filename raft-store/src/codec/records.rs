@@ -37,7 +37,7 @@ impl Record for allocator::command::Entry {
 
 /// The oldest entry version that has this command.
 pub(super) fn since(envelope: &Envelope) -> u8 {
-    // No version that this program can be asked to write is above its newest.
+    // This binary is never asked to write a version above its newest.
     u8::try_from(envelope.command.since())
         .unwrap_or(u8::MAX)
         .clamp(1, STATE_VERSION)

@@ -80,7 +80,7 @@ impl Bell {
             }
         };
         match limit {
-            // Woken late or not at all, the core looks for what there is.
+            // After a timeout or a late wake-up, the core checks for work anyway.
             Some(limit) => drop(tokio::time::timeout(limit, rung).await),
             None => rung.await,
         }

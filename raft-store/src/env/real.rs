@@ -243,7 +243,7 @@ impl File for RealFile {
 
     #[cfg(target_os = "linux")]
     fn forget(&self) {
-        // An advice: where it is not taken, the cache is as it was.
+        // This is only advice; if it fails, the cache stays as it was.
         rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed).ok();
     }
 

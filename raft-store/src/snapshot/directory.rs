@@ -192,7 +192,7 @@ impl Snapshots {
                     None => Ok(()),
                 };
                 if let Err(error) = cleared {
-                    // The new one counts all the same, and the next start clears what is left.
+                    // The new snapshot is current regardless, and the next start removes the leftovers.
                     tracing::warn!(error = %crate::background::chain(&error), "an old snapshot stays");
                 }
                 Ok(Some(named.clone()))

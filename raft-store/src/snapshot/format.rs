@@ -368,7 +368,7 @@ pub(crate) fn load(snapshot: &SnapshotFile) -> Result<(SnapshotMeta, Loaded), Sn
         }
     });
     let state = State::from_pages(pages);
-    // What stopped the reading explains what is missing from the state.
+    // A read error explains why the state is incomplete, so it takes precedence.
     if let Some(error) = failed {
         return Err(error);
     }

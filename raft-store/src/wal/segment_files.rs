@@ -109,7 +109,7 @@ impl Prepared {
         let file = fs.create(&path)?;
         let made = file.allocate(size).and_then(|()| file.sync_all());
         if let Err(error) = made.and_then(|()| fs.sync_dir(dir)) {
-            // On a full disk it has taken what was left.
+            // On a full disk, the failed allocation has taken the remaining space.
             drop(file);
             if let Err(error) = fs.remove(&path) {
                 tracing::warn!(number, %error, "half a log segment could not be removed");

@@ -282,7 +282,7 @@ impl LogStore {
         let mut entries: Vec<LogEntry> = entries.into_iter().collect();
         {
             let mut known = self.shared.entries.lock();
-            // What a snapshot has made superfluous need not be kept again.
+            // Entries that a snapshot already covers need not be stored again.
             let purged = known.purged.map(|id| id.index);
             entries.retain(|entry| Some(entry.log_id.index) > purged);
             for entry in &entries {
@@ -404,7 +404,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.shared.check()?;
         self.shared.entries.lock().committed = committed;
-        // Worth no write of its own: it goes with what is written next. A start learns the rest from the leader.
+        // This is not worth its own write, so it goes with the next one. After a restart the leader supplies the rest.
         self.writer.leave(Request::Committed(committed));
         Ok(())
     }

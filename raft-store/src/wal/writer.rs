@@ -187,7 +187,7 @@ impl Writer {
         waiting.entries = placed.len();
         waiting.bytes = group.size();
         self.resting = false;
-        // What nobody waits for does not put the rest off.
+        // A write that nobody waits for does not restart the idle timer.
         if waiting.sync {
             self.last_write = self.parts.env.monotonic();
         }
@@ -295,7 +295,7 @@ impl Writer {
             let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or(0));
             group.seal(at, self.tail.synced, &mut bytes);
             self.tail.go_ahead(at.offset, &mut bytes);
-            // A write can hang as a sync can. In a group that is synced the clock runs on into it.
+            // A write can hang like a sync. If the group is synced, the same timer covers the sync too.
             self.parts.sync_clock.begin(self.parts.env.monotonic());
             let written = self.tail.file.write_log_at(at.offset, &bytes);
             written.map_err(|error| WriteError::Io("writing a group", error))?;
@@ -326,7 +326,7 @@ impl Writer {
 
     /// Starts the next segment with its head record and `group`, and returns the group's position.
     fn rotate(&mut self, group: GroupBuilder, before: &HeadRecord) -> Result<Position, WriteError> {
-        // Making a segment syncs, too, where the keeper has not done it ahead of time.
+        // Creating a segment also syncs, if it was not preallocated.
         self.parts.sync_clock.begin(self.parts.env.monotonic());
         // Invariant 2: the segment that is left is on disk before the next one says so.
         if self.tail.synced < self.tail.end {
@@ -422,7 +422,7 @@ impl Writer {
             callback.log_io_completed(Ok(()));
         }
         for done in waiting.votes {
-            // Who asked may be gone; the vote is on disk all the same.
+            // The caller may be gone; the vote is on disk either way.
             done.send(()).ok();
         }
         self.delete_purged();
@@ -433,8 +433,7 @@ impl Writer {
         let Some(purged) = self.head.purged else {
             return;
         };
-        // What is still needed of earlier segments stands at the beginning of this one, which must be
-        // on disk before they go.
+        // This segment's head record replaces the earlier segments, so it must be synced before they are deleted.
         if self.tail.synced.segment != self.tail.end.segment {
             return;
         }

@@ -85,7 +85,7 @@ impl State {
                     _ => refusal,
                 }
             }
-            // These say nothing of holdings.
+            // These do not mention allocations.
             other => other,
         }
     }

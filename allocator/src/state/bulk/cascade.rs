@@ -123,12 +123,12 @@ impl State {
             shown: Vec::new(),
         };
         if pool.created_revision > asked.as_of_revision {
-            // A later pool of the same name: a late repeat leaves it as it is.
+            // A newer pool with the same name, which a late retry must not touch.
             plan.newer = 1;
             return Ok((id, plan));
         }
         plan.deleted = self.cascade_pool(&mut plan, id) == Left::Nothing;
-        // Where the search ended at the first pool too many, the rest of the plan says nothing.
+        // If the search stopped at the limit on pools, the rest of the plan is incomplete.
         number_check("pools", plan.pools.into(), CASCADE_POOLS_MAX.into())?;
         if plan.foreign != (0, 0) {
             return Err(Rejection::PoolInUse {
@@ -179,7 +179,7 @@ impl State {
         let allocation = self.tables.allocation(id);
         let given = allocation.given_revision() <= plan.as_of_revision;
         match &allocation.holder {
-            // It goes with the pool.
+            // It is removed with the pool.
             Holder::Reservation { .. } => Left::Nothing,
             Holder::Claim(claim) if claim.tenant != plan.tenant => {
                 plan.foreign.0 = plan.foreign.0.saturating_add(1);

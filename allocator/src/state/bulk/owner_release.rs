@@ -119,7 +119,7 @@ impl State {
         }
         let owner = match &holding.tenant {
             None => tenant,
-            // A tenant that is gone holds no pools: what was held there has ended.
+            // A deleted tenant has no pools, so allocations in them have ended.
             Some(name) => match self.tenant_find(name) {
                 Ok(id) => id,
                 Err(_) => return Ok(None),
@@ -138,7 +138,7 @@ impl State {
         let allocation = self.tables.allocation(id);
         match allocation.claim() {
             Some(claim) if claim.tenant == tenant => Ok(allocation.kept().is_none().then_some(id)),
-            // What another tenant's pool has is not told.
+            // Do not reveal the contents of another tenant's pool.
             Some(_) | None if self.tables.pool(allocation.pool).tenant != tenant => Ok(None),
             Some(_) | None => Err(invalid(
                 &format!("holdings[{place}].cidr"),

@@ -69,7 +69,7 @@ impl State {
             .index
             .suspects
             .scope_of(&self.tables, tenant, &asked.scope);
-        // One that was not named for so long counts as new: its epochs begin again.
+        // A scope that was idle for this long counts as new, so its epochs start again.
         let (scope, stale) = match scope {
             Some(id) if self.is_idle(self.tables.scope(id).seen_ms) => (None, Some(id)),
             scope => (scope, None),
@@ -161,7 +161,7 @@ impl State {
             let Some(claim) = allocation.claim() else {
                 continue;
             };
-            // What is withheld is not held by anybody who could be absent.
+            // A reservation has no holder that could be absent.
             if claim.asked.reservation {
                 continue;
             }
@@ -236,7 +236,7 @@ impl State {
             let id = index.suspect_of(&self.tables, scope, &holder)?;
             Some((id, self.tables.suspect(id)))
         });
-        // What it did since it was seen first shows that it was there then.
+        // Activity since it became a suspect shows that it was live then.
         let goes_on = there.filter(|(_, suspect)| group.changed <= suspect.first_revision);
         let suspect = match goes_on {
             Some((_, suspect)) => Suspect {
@@ -244,7 +244,7 @@ impl State {
                 ..suspect.clone()
             },
             None => Suspect {
-                // Of a scope that is new the id is known when it is made.
+                // A new scope gets its id when it is created.
                 scope: plan.scope.unwrap_or_default(),
                 holder,
                 first_ms: now_ms,
@@ -292,7 +292,7 @@ impl State {
     fn remembered_check(&self, tenant: TenantId, plan: &ReconcilePlan) -> Result<(), Rejection> {
         let index = &self.index.suspects;
         let forgotten = |id: &ScopeId| index.suspects_of(&self.tables, *id).count();
-        // What is forgotten may be another tenant's: that leaves the tenant's own share as it is.
+        // The removed scopes may be another tenant's, which does not lower this tenant's count.
         let is_own = |id: &&ScopeId| self.tables.scope(**id).tenant == tenant;
         let (scopes, suspects) = index.of_tenant(tenant);
         let suspects = suspects

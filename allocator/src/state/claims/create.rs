@@ -167,7 +167,7 @@ impl State {
         wanted: &Wanted,
     ) -> Result<ClaimPlan, Rejection> {
         let pool = self.tables.pool(id);
-        // Withholding more is what an operator may want of a pool that drains.
+        // An operator may still add reservations to a draining pool.
         if !spec.reservation && !pool.is_closed() {
             drain_check(pool)?;
         }

@@ -112,7 +112,7 @@ impl State {
     fn room_ms(&self, pool: PoolId, length: u8) -> Option<u64> {
         let ends = self.index.lifecycle.ends_of(&self.tables, pool);
         let ends = ends.take(SWEEP_EXAMINED_MAX);
-        // Blocks of that length, with how many ends they wait for and the last of these.
+        // Blocks of that length, each with the number of allocations that must end first and the latest deadline.
         let mut rooms: BTreeMap<Prefix, (usize, u64)> = BTreeMap::new();
         for id in ends.filter(|id| self.is_freed_by_its_end(*id)) {
             let allocation = self.tables.allocation(id);
@@ -127,7 +127,7 @@ impl State {
                 *ends = ends.saturating_add(1);
                 *last_ms = end_ms.max(*last_ms);
             }
-            // Those behind it end later.
+            // The following ones end later.
             if is_enough {
                 break;
             }
@@ -291,7 +291,7 @@ impl State {
         let mut exact = self
             .chains(tenant, &reclaim.space, reclaim.cidr)
             .flat_map(|(_, allocations)| allocations.into_iter().rev())
-            // It is the pool's operator who reclaims.
+            // Only the pool's tenant may reclaim.
             .filter(|id| {
                 let allocation = self.tables.allocation(*id);
                 allocation.block == reclaim.cidr

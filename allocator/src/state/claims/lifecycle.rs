@@ -185,7 +185,7 @@ impl State {
         spec: &ClaimSpec,
         wanted: &Wanted,
     ) -> Option<AllocationId> {
-        // Nothing is kept for who withholds.
+        // Reservations have no grace period.
         if spec.reservation {
             return None;
         }

@@ -51,7 +51,7 @@ impl State {
             Err(refused) => {
                 self.savepoint_restore(&savepoint);
                 Err(match refused {
-                    // It is gone again, and was never anybody's.
+                    // The new block was rolled back, so nobody ever had it.
                     Rejection::PoolExhausted { pool, .. } if pool == block.name => invalid(
                         "nodeBlock.prefixLength",
                         "a block of it has no room for the claim",
@@ -95,7 +95,7 @@ impl State {
         let record = self
             .tables
             .pool(self.pool_resolve((tenant, &spec.tenant), parent)?);
-        // The number of its holding, which no other has or gets.
+        // The generation of its allocation, which is unique.
         let number = self.meta.generation.saturating_add(1);
         let name = [
             format!("{}.{}.{number}", parent.name, node.node),

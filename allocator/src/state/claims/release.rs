@@ -100,7 +100,7 @@ impl State {
                 released_at_ms: self.meta.clock.wall_ms(),
                 expired: kind == EventKind::Expired,
                 reclaim_ms,
-                // Each release has an event, and no two events have one number.
+                // Each release has an event, and event numbers are unique.
                 serial: self.tables.events.end(),
             };
             let lifecycle = Lifecycle {
@@ -193,7 +193,7 @@ impl State {
 /// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
 fn kept_for(claim: &Claim, pool: &Pool) -> Option<u32> {
     let asked = claim.lifecycle_asked();
-    // A reservation is kept for nobody.
+    // Reservations have no grace period.
     let pool_lifecycle = if claim.asked.reservation {
         PoolLifecycle::default()
     } else {

@@ -58,13 +58,13 @@ impl State {
         for (id, wanted) in open {
             match self.claim_plan_new(spec, tenant, id, &wanted) {
                 Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-                // What a block counts differs from pool to pool: another may fit.
+                // The block's size, and so its quota usage, differs between pools: another may fit.
                 Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
                 Err(refusal) => refused = refused.or(Some(refusal)),
                 plan => return Some(plan),
             }
         }
-        // A full one first: room may be made in it.
+        // Prefer the error of a full pool, since expiry may free space in it.
         full.or(quota).or(refused).map(Err)
     }
 

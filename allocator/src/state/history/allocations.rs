@@ -76,7 +76,7 @@ impl State {
 
     fn ended_passes(&self, ended: &Ended, filter: &HistoryFilter) -> bool {
         let is = |id, name: &Name| self.tables.text(id) == name.as_str();
-        // Another tenant's names and owners lead to nothing.
+        // Filters do not match another tenant's names and owners.
         let seen = passes(filter.tenant.as_ref(), |name| is(ended.tenant, name));
         let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
         let owner = ended.extras().and_then(|extras| extras.owner.as_ref());
@@ -105,7 +105,7 @@ impl State {
             },
             None => None,
         };
-        // Behind its own pools comes what a tenant holds of others': its keys are of another tenant.
+        // Allocations in other tenants' pools follow those in its own; their keys name the other tenant.
         let elsewhere = own.and_then(|own| {
             let (tenant, _, cidr) = after?;
             (tenant != self.tenant_name(own)).then_some((own, cidr))
@@ -236,14 +236,14 @@ impl State {
         if pager.is_full() {
             return ControlFlow::Break(());
         }
-        // The pool is a row, too: its key stands behind all that it holds.
+        // The pool counts as a row too, with a key after all of its allocations.
         let last = Prefix::single(Address::from([u8::MAX; 16]));
         pager.row(key(last), None);
         ControlFlow::Continue(())
     }
 
     fn held_passes(&self, allocation: &Allocation, filter: &HistoryFilter) -> bool {
-        // Another tenant's names and owners lead to nothing.
+        // Filters do not match another tenant's names and owners.
         let seen = |tenant: &Name| passes(filter.tenant.as_ref(), |name| name == tenant);
         let claim = allocation
             .claim()

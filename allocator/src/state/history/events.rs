@@ -54,7 +54,7 @@ impl State {
         while items.len() < limit
             && let Some(event) = ring.get(number)
         {
-            // Of access an audit tells.
+            // Credential events appear only in the audit log.
             let is_told = event.kind.concerns().is_some();
             items.extend(is_told.then(|| self.event_view(event)));
             number = number.saturating_add(1);
@@ -263,7 +263,7 @@ mod tests {
         apply(&mut state, 1_101, vec![Command::Tick]);
         assert!(state.events(None, 10).unwrap().items.is_empty());
         assert_eq!(state.events(Some(seen), 10), Err(Compacted { oldest: 5 }));
-        // The end of the holding is not known any more.
+        // The end of the allocation is no longer known.
         let gone = state.claim(&name("t"), &name("c"));
         assert!(
             matches!(gone, Err(Rejection::ClaimNotFound { ended: None, .. })),

@@ -107,7 +107,7 @@ impl State {
                 .filter(|ended| self.began_by(ended.generation, at));
             chain.extend(then.map(Then::Ended));
         }
-        // Of two with one block the child pool is around the claim in it.
+        // If both have the same block, the child pool encloses the claim.
         chain.sort_by_key(|then| {
             let depth = u8::from(!self.is_child(then));
             (
@@ -188,7 +188,7 @@ impl State {
                     (pool, child)
                 }
             };
-            // Another tenant's child pool is told by what is held of it, if that is to be seen.
+            // Another tenant's child pool is known only through the visible allocations in it.
             let child = child.filter(|(owner, _)| owner == tenant);
             for name in [Some(pool), child].into_iter().flatten() {
                 if pools.last() != Some(&name) {

@@ -89,7 +89,7 @@ impl State {
     /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
     /// pool.
     pub fn tenant_is_known(&self, tenant: &Name) -> bool {
-        // Pools, routing domains and actors have texts, too: theirs are not told apart from free ones.
+        // Pool, space and actor names are interned too, and must not look different from unused names.
         let text = self.texts.find(&self.tables, tenant.as_str());
         self.tenant_find(tenant).is_ok() || self.texts.past_tenants(text) > 0
     }

@@ -141,8 +141,8 @@ impl State {
         if !parent.is_closed() {
             drain_check(parent)?;
         }
-        // A block that is next in line has to be found before its gateway and exclusions can be judged;
-        // that there is none comes after the quota all the same.
+        // The next free block must be found before its gateway and exclusions can be validated. Exhaustion is still
+        // reported only after the quota check.
         let block = match asked {
             ChildBlock::Length(_) => {
                 self.next_free(parent_id, length, &[Span::ALL])
@@ -352,7 +352,7 @@ impl State {
                 self.pool_remove(id);
             }
         }
-        // The pool's name stays interned: what held it (the record of its end, or this event) does.
+        // The pool's name stays interned, because its history record or this event refers to it.
         happened.pool = self.text_intern(view.spec.name.as_str());
         self.event_push(who, happened);
         view

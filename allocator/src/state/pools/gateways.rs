@@ -41,7 +41,7 @@ pub(crate) fn former(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<E
         before.default_prefix_length,
         before.family,
     );
-    // Whoever stops withholding all of a kind wants them.
+    // An edit that turns off a whole kind of reservation is meant to free those addresses.
     let both = match (was, now) {
         (Singles::None, _) | (_, Singles::None) => return Vec::new(),
         (Singles::UsableOnly, Singles::UsableOnly) => Singles::UsableOnly,

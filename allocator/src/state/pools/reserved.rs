@@ -32,7 +32,7 @@ impl State {
         for (block, reason) in withheld {
             let _end = leave_out(*block, &held, &mut |part| {
                 reservations.insert(part, Arc::clone(reason));
-                // As many are refused: those after them need not be found.
+                // This many are rejected, so there is no need to find more.
                 if reservations.len() > RESERVATIONS_MAX {
                     return ControlFlow::Break(());
                 }

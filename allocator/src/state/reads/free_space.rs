@@ -81,8 +81,8 @@ impl State {
 
     fn blocks_of_length(&self, index: &PoolIndex, length: u8, limit: usize) -> Vec<Prefix> {
         let mut blocks = Vec::new();
-        // Each free block that is visited has a block of the length, so that the limit bounds the walk;
-        // a longer one than the family's would visit them all and find none.
+        // Every visited free block contains a block of this length, so the limit bounds the walk. A length beyond the
+        // family's would visit them all and find none.
         let tries = index
             .tries
             .iter()

@@ -75,7 +75,7 @@ impl State {
                 self.allocations_of_pool(id, sight, from, filter, pager)?;
                 continue;
             }
-            // A pool that is passed over is a row too; its key stands after all that it holds.
+            // A skipped pool counts as a row too, with a key after all of its allocations.
             if pager.is_full() {
                 return ControlFlow::Break(());
             }

@@ -22,8 +22,8 @@ impl State {
     ) -> Result<LookupView, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         let (pools, allocations) = self.chain(tenant, space, query);
-        // Where a child pool contains the block, what the child holds there is asked for, and not that
-        // the parent holds the child; unless it is the child that is asked for.
+        // If a child pool contains the block, return the allocation inside the child rather than the child's own
+        // allocation, unless the query is exactly the child's block.
         let innermost = allocations.last().copied().filter(|id| {
             allocations.len() == pools.len() || self.tables.allocation(*id).block == query
         });

@@ -367,7 +367,7 @@ impl State {
             check(ordered, 9, || format!("event {number} is out of order"))?;
             before = Some(event.id());
             if event.ends {
-                // With a return the holding before it is gone.
+                // A return removes the previous allocation.
                 let told = ended.next().is_some_and(|(_, ended)| {
                     (event.kind == EventKind::Returned && ended.generation < event.generation)
                         || ended.generation == event.generation

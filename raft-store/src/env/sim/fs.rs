@@ -404,7 +404,7 @@ impl SimFile {
                 Change::Size(size) => *size,
             };
             if end > size && disk.used() + (end - size) as u64 > capacity {
-                // As ext4 and XFS do it, what there was is taken all the same.
+                // As on ext4 and XFS, a failed allocation still takes the remaining space.
                 if let Change::Size(_) = change {
                     let left = capacity.saturating_sub(disk.used());
                     let part = Change::Size(size + usize::try_from(left).unwrap_or(0));

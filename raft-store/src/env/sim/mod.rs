@@ -85,8 +85,7 @@ impl Env for SimEnv {
         let fs = self.fs.clone();
         let driver = async move {
             loop {
-                // A step runs without interruption in a world of one thread, so what the disk
-                // is owed after it is this core's.
+                // A step runs uninterrupted on the single thread, so the accumulated disk latency is this core's.
                 fs.step_begin();
                 let next = core.step();
                 let (owed, unfinished) = fs.step_end();

@@ -93,8 +93,8 @@ pub(crate) fn create(place: &WalLocation, options: &WalOptions) -> Result<(), Wa
 /// Reads a log and decides where it ends (invariant 4 of the module).
 pub(crate) fn examine(place: &WalLocation, options: &WalOptions) -> Result<Examined, WalError> {
     let numbers = segment_numbers(place)?;
-    // A gap is left where segments were deleted in another order than asked for; what stands before
-    // it was to be deleted, too, if what stands after it is complete in itself.
+    // Deletions that reach the disk out of order leave a gap. The segments before it were to be deleted too, provided
+    // that those after it are complete.
     let gap = numbers
         .windows(2)
         .rposition(|pair| pair[0] + 1 != pair[1])
@@ -102,7 +102,7 @@ pub(crate) fn examine(place: &WalLocation, options: &WalOptions) -> Result<Exami
     let (before_gap, numbers) = numbers.split_at(gap);
     // One buffer for all segments: the system fills a new one with zeros, which takes longer than to read a segment.
     let mut bytes = Vec::new();
-    // Each segment is read once: its records are put together at once, and count when all that was read is judged.
+    // Each segment is read once. Its records are replayed immediately, but used only after the whole log is validated.
     let mut replay = Replay::new(place, options, numbers.first().copied());
     let mut replayed = Ok(());
     let mut scans = Vec::with_capacity(numbers.len());

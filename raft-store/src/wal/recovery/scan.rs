@@ -129,7 +129,7 @@ pub(super) fn judge(
     let mut end = Position::ZERO;
     for (position, scan) in scans.iter().enumerate() {
         let Some(header) = scan.header else {
-            // Others than the first are judged by the one before them.
+            // Each later segment is validated against the previous one.
             return damaged(beginning(scan), "the segment's header does not check");
         };
         end = Position {

@@ -159,7 +159,7 @@ impl Owned {
         tenant: TenantId,
         prefix: &Owner,
     ) -> impl Iterator<Item = u32> + use<'t> {
-        // Between an owner and those under it stand others: '!' to '.' sort before '/'.
+        // Other owners can sort between an owner and those under it, since '!' to '.' sort before '/'.
         let below = format!("{prefix}/");
         let first = Key::text(u64::from(tenant), &below);
         let ids = self.after(tables, first);

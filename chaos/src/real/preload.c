@@ -1,8 +1,7 @@
-/* What a node is told by its machine, where that is not the truth: the wall clock, and whether a sync worked.
+/* An LD_PRELOAD library that injects faults into a node: it shifts the wall clock, and delays or fails syncs.
  *
- * Loaded before a node's own libraries. The file that IPAM_CHAOS_CONTROL names holds three numbers, as in `struct control`,
- * and whoever writes them changes what the node sees from then on. Monotonic clocks stay as they are: no fault of a
- * machine sets them. */
+ * The file that IPAM_CHAOS_CONTROL names contains a `struct control`, and writing to it changes the faults while the
+ * node runs. Monotonic clocks are not affected, since no fault of a real host sets them. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -14,7 +14,7 @@ use std::path::Path;
 use cargo_metadata::semver::{Op, Version, VersionReq};
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package, PackageId};
 
-/// The arrows of the layout, each with all that lies behind it. Tests (dev-dependencies) may go further: [`TESTS_MAY_USE`].
+/// The crates that each crate may depend on, directly or indirectly. Tests may also use [`TESTS_MAY_USE`].
 const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("ipam-allocator", &[]),
     ("ipam-heap", &[]),
@@ -69,7 +69,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
 /// Further crates of ours that a crate's tests may use.
 const TESTS_MAY_USE: &[(&str, &[&str])] = &[("ipamd", &["ipam-client"])];
 
-/// A crate that is not ours and those of ours that may name it, in tests too.
+/// An external crate, and the workspace crates that may depend on it, even in tests.
 const ONLY_NAMED_BY: &[(&str, &[&str])] = &[
     ("sled", &["ipam-raft-store"]),
     ("bincode", &["ipam-raft-store"]),
@@ -88,10 +88,10 @@ const ONLY_NAMED_BY: &[(&str, &[&str])] = &[
 /// As [`ONLY_NAMED_BY`], but a test may start a small server of its own.
 const ONLY_NAMED_OUTSIDE_TESTS_BY: &[(&str, &[&str])] = &[("axum", &["ipamd"])];
 
-/// What must not be reachable from a program that talks to a server.
+/// The crates that a client must not depend on.
 const SERVER: &[&str] = &["ipamd", "ipam-raft-store", "openraft", "sled", "axum"];
 
-/// All that the core is made of besides itself.
+/// All dependencies of the allocator.
 const CORE: &[&str] = &["ipnet", "serde", "twox-hash"];
 
 /// Pinned exactly, in the manifest and in the lock file.

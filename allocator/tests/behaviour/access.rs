@@ -28,7 +28,7 @@ fn shown(id: u64) -> PresentedCredential {
     PresentedCredential { id, node: None }
 }
 
-/// A state with access control, and the number of the first token.
+/// A state with access control, and the id of the first token.
 fn closed() -> (Harness, u64) {
     let mut harness = Harness::newest();
     harness.pool(root("p", "10.0.0.0/24"));
@@ -335,7 +335,7 @@ fn a_role_ends_with_its_tenant_and_not_with_another_of_that_name() {
     assert!(held.spec.grants.is_empty(), "{held:?}");
 }
 
-/// A state of that version with access control, and the number of the first token.
+/// A state of that version with access control, and the id of the first token.
 fn closed_at(version: u32) -> (Harness, u64) {
     let mut harness = Harness::new();
     for version in 2..=version {

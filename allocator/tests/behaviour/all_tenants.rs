@@ -247,17 +247,17 @@ fn a_list_goes_on_where_its_tenant_is_gone() {
     assert_eq!(next(&harness, &after), "six");
 }
 
-/// What there is, kept beside the state from the answers alone.
+/// A model of the existing objects, built from the commands' results alone.
 #[derive(Default)]
 struct Naive {
-    /// By tenant and name, what tells one from another of the same name.
+    /// By tenant and name: a value that distinguishes objects that reuse the name.
     claims: BTreeMap<(Name, Name), u64>,
     pools: BTreeMap<(Name, Name), u64>,
-    /// By the pool that it is held from and block: the holder's tenant, and what tells it from another.
+    /// By pool and block: the holder's tenant, and a value that distinguishes allocations.
     held: BTreeMap<(Name, Name, String), (Name, u64)>,
 }
 
-/// What must be listed if it is there throughout: whose it is, and what it is.
+/// The objects that must be listed if they exist throughout the listing.
 type Things = BTreeSet<String>;
 
 impl Naive {
@@ -335,7 +335,7 @@ enum Which {
     Allocations,
 }
 
-/// The lists, each at the page that it has come to.
+/// The lists in progress, each at its current page.
 struct Walk {
     which: Which,
     claims: Option<TenantKey<Name>>,
@@ -344,8 +344,7 @@ struct Walk {
 }
 
 impl Walk {
-    /// The next page: whose each item is and what it is, and its generation or revision where equal
-    /// names could be two things; `None` at the end.
+    /// The next page, or `None` at the end. Each item includes its generation or revision if its name could be reused.
     fn next(&mut self, harness: &Harness, limit: usize) -> Option<Vec<(String, u64)>> {
         let state = &harness.state;
         let ended = self.claims.is_none() && self.allocations.is_none();
@@ -391,7 +390,7 @@ impl Walk {
 
 const TENANTS: [&str; 4] = ["acme", "b", "c", "d"];
 
-/// A change by one of the tenants: a claim or child pool of an own or a shared pool comes or goes.
+/// A change by one of the tenants: creates or deletes a claim or child pool, in its own or a shared pool.
 fn change([a, b, c, d]: [u8; 4]) -> Command {
     let tenant = TENANTS[usize::from(a % 4)];
     let text = format!("x{}", b % 12);

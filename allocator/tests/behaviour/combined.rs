@@ -17,7 +17,7 @@ use crate::prelude::*;
 /// The second tenant.
 const OTHER: &str = "b";
 
-/// Numbers from which a command is made; what it comes to depends on the state.
+/// The random numbers from which a command is built, depending on the state.
 type Numbers = [u8; 8];
 
 fn tenant_of(number: u8) -> Name {
@@ -51,7 +51,7 @@ fn pool_name(number: u8) -> Name {
     name(["p0", "p1", "p2"][usize::from(number % 3)])
 }
 
-/// Something that is held, as either tenant sees it: block and generation.
+/// The block and generation of an allocation that either tenant can see.
 fn held(state: &State, number: u8) -> (Prefix, u64) {
     let mut all: Vec<(Prefix, u64)> = Vec::new();
     for tenant in [TENANT, OTHER] {
@@ -289,7 +289,7 @@ fn command(state: &State, which: u8, numbers: Numbers) -> Command {
     }
 }
 
-/// What the holders of a pool get, by the views of the pools above it.
+/// A pool's effective network configuration, computed from the views of its ancestors.
 fn network_config_of(state: &State, tenant: &Name, pool: &Name) -> NetworkConfig {
     let view = state.pool(tenant, pool).unwrap();
     let own = view.spec.network_config;

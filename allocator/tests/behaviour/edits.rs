@@ -2,7 +2,7 @@
 
 use crate::prelude::*;
 
-/// What the pool withholds, by address.
+/// The pool's reservations, by address.
 fn withheld(harness: &Harness, pool: &str) -> String {
     let filter = AllocationFilter {
         purpose: Some(Purpose::Reservation),

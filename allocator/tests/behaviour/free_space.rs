@@ -8,13 +8,13 @@ use proptest::strategy::Strategy;
 
 use crate::prelude::*;
 
-/// Held blocks, and nothing else.
+/// The model: a plain list of allocated blocks.
 struct Model<A> {
     held: Vec<(Block<A>, u32)>,
 }
 
 impl<A: Width> Model<A> {
-    /// The held blocks by address that overlap a block.
+    /// The allocated blocks that overlap a block, by address.
     fn overlapping(&self, block: Block<A>) -> Option<(Block<A>, u32)> {
         self.held
             .iter()
@@ -23,7 +23,7 @@ impl<A: Width> Model<A> {
             .min()
     }
 
-    /// The maximal free blocks of a CIDR: halve what is held in part, as long as need be.
+    /// The maximal free blocks of a CIDR, found by halving partly allocated blocks.
     fn free(&self, cidr: Block<A>, out: &mut Vec<Block<A>>) {
         if self.held.iter().any(|(there, _)| there.contains(cidr)) {
             return;
@@ -40,7 +40,7 @@ impl<A: Width> Model<A> {
         self.free(low.sibling(), out);
     }
 
-    /// The layout in cells of a length: what is neither free nor held as a whole is halved down to a cell.
+    /// The layout in cells of a length, found by halving partly allocated blocks down to a cell.
     fn cells(&self, block: Block<A>, length: u8, out: &mut Vec<Piece<A>>) {
         let mut free = Vec::new();
         self.free(block, &mut free);

@@ -6,7 +6,7 @@ use crate::prelude::*;
 const DAY_S: u32 = 86_400;
 const DAY_MS: u64 = 86_400_000;
 
-/// A pool of /24s with a grace of a day: as many as `cidr` has.
+/// A pool of /24 blocks in `cidr`, with a grace period of one day.
 fn slice(cidr: &str) -> Harness {
     let mut harness = Harness::new();
     let spec = bounds(root("p", cidr), None, None, Some(24));

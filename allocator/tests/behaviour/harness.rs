@@ -20,7 +20,7 @@ impl Harness {
         harness
     }
 
-    /// The same, with the newest version switched on.
+    /// A state with the tenant, at the newest version.
     pub(crate) fn newest() -> Self {
         let mut harness = Self::new();
         for version in rules::FIRST + 1..=rules::NEWEST {
@@ -29,9 +29,9 @@ impl Harness {
         harness
     }
 
-    /// Applies a command as an entry of its own. What holds for every command is checked here: the dry
-    /// run before it has the same answer and changes nothing, a refusal changes nothing, at most one
-    /// revision is added (a batch that is not atomic aside), and the audit passes.
+    /// Applies a command in its own entry, and checks the properties of all commands: its dry run has the same result
+    /// and changes nothing, a rejection changes nothing, at most one revision is added (except by a non-atomic batch),
+    /// and the state is consistent.
     pub(crate) fn answer(&mut self, given: impl Into<Given>) -> Answer {
         let envelope = envelope(given);
         let parts = matches!(envelope.command, Command::Batch { atomic: false, .. });
@@ -76,7 +76,7 @@ impl Harness {
         answer
     }
 
-    /// Applies several commands as one entry: at one time of every clock.
+    /// Applies several commands in one entry, and so at the same time.
     pub(crate) fn together(&mut self, commands: Vec<Command>) -> Vec<Outcome> {
         self.index += 1;
         let at = Position {
@@ -105,7 +105,7 @@ impl Harness {
         }
     }
 
-    /// Refuses a command, and says so in this line, or in one that begins with this word.
+    /// Asserts that a command is rejected with this line, or with one that begins with this word.
     #[track_caller]
     pub(crate) fn refuses(&mut self, given: impl Into<Given>, told: &str) {
         let line = line(&self.refused(given));
@@ -115,7 +115,7 @@ impl Harness {
         );
     }
 
-    /// Answers that the same is there already.
+    /// Asserts that a command is treated as a retry.
     #[track_caller]
     pub(crate) fn repeats(&mut self, given: impl Into<Given>) {
         let outcome = self.ok(given);
@@ -131,7 +131,7 @@ impl Harness {
         self.skipped_ms += ms;
     }
 
-    /// Does what is due.
+    /// Processes due leases and grace periods.
     pub(crate) fn expire(&mut self) -> Swept {
         match self.ok(Command::Expire { holds_max: 1_000 }) {
             Outcome::Expired(swept) => swept,
@@ -139,7 +139,7 @@ impl Harness {
         }
     }
 
-    /// Makes a pool.
+    /// Creates a pool.
     pub(crate) fn pool(&mut self, spec: PoolSpec) -> PoolView {
         match self.ok(spec) {
             Outcome::PoolCreated(view) => *view,
@@ -155,7 +155,7 @@ impl Harness {
         }
     }
 
-    /// Takes a block.
+    /// Creates a claim.
     pub(crate) fn claim(&mut self, spec: ClaimSpec) -> ClaimView {
         match self.ok(spec) {
             Outcome::ClaimCreated(view) => *view,
@@ -163,7 +163,7 @@ impl Harness {
         }
     }
 
-    /// Takes a block and tells which.
+    /// Creates a claim, and returns its block.
     pub(crate) fn take(&mut self, text: &str, pool: &str, wanted: &str) -> String {
         self.claim(claim(text, pool, wanted)).block.to_string()
     }
@@ -175,12 +175,12 @@ impl Harness {
         }
     }
 
-    /// The claim as it is.
+    /// The claim's current view.
     pub(crate) fn held(&self, text: &str) -> ClaimView {
         self.state.claim(&name(TENANT), &name(text)).unwrap()
     }
 
-    /// What a tenant's pools hold, and what it holds of others'.
+    /// The allocations in a tenant's pools, and its allocations in other tenants' pools.
     pub(crate) fn allocations(
         &self,
         tenant: &str,
@@ -189,7 +189,7 @@ impl Harness {
         self.allocations_by(1_000, tenant, filter)
     }
 
-    /// The same in pages of at most so many.
+    /// The same list, read in pages of a limited size.
     pub(crate) fn allocations_by(
         &self,
         limit: usize,
@@ -204,7 +204,7 @@ impl Harness {
         })
     }
 
-    /// What the pool `p` withholds, with the reasons.
+    /// The reservations of the pool `p`, with their reasons.
     pub(crate) fn withheld(&self) -> String {
         let filter = AllocationFilter {
             purpose: Some(Purpose::Reservation),
@@ -241,14 +241,14 @@ impl Harness {
         names.collect::<Vec<_>>().join(" ")
     }
 
-    /// What has happened, but for the first so many events.
+    /// The kinds of all events but the first `skipped`.
     pub(crate) fn kinds(&self, skipped: usize) -> Vec<EventKind> {
         let events = self.state.events(None, 100).unwrap().items;
         let kinds = events.iter().skip(skipped).map(|event| event.kind);
         kinds.collect()
     }
 
-    /// The pool as it is.
+    /// The pool's current view.
     pub(crate) fn view(&self, pool: &str) -> PoolView {
         self.state.pool(&name(TENANT), &name(pool)).unwrap()
     }

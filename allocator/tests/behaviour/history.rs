@@ -21,7 +21,7 @@ fn all(state: &State, filter: &HistoryFilter, limit: usize) -> Vec<HoldingView> 
     }
 }
 
-/// The same filter, as the slow way judges it.
+/// A naive implementation of the filter.
 type Credentials = Box<dyn Fn(&HoldingView) -> bool>;
 
 fn acme() -> HistoryFilter {
@@ -31,7 +31,7 @@ fn acme() -> HistoryFilter {
     }
 }
 
-/// What is asked again later: who it was, by which holding, in which phase.
+/// Summarizes a lookup for later comparison: holder, generation and phase.
 fn told(view: &LookupView) -> String {
     let allocation = view.allocation.as_ref().map(|held| {
         format!(
@@ -59,7 +59,7 @@ fn is_reserved(view: &LookupView) -> bool {
     held.is_some_and(|held| held.purpose == Purpose::Reservation)
 }
 
-/// A claim or child pool holds something inside a block.
+/// Whether a claim or child pool has an allocation inside a block.
 fn allocations_inside(state: &State, query: Prefix) -> bool {
     let filter = AllocationFilter {
         within: Some(query),
@@ -182,7 +182,7 @@ proptest! {
     }
 }
 
-/// One line for each holding.
+/// One line for each allocation.
 fn lines(holdings: &[HoldingView]) -> Vec<String> {
     holdings
         .iter()

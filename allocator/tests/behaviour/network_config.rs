@@ -14,10 +14,10 @@ pub(crate) fn route(dst: &str, gw: &str) -> Route {
     }
 }
 
-/// A change of what is handed out.
+/// A change of a network configuration.
 type Change = fn(&mut NetworkConfig);
 
-/// All four.
+/// A configuration with all four parts.
 fn everything() -> NetworkConfig {
     NetworkConfig {
         routes: Some([route("0.0.0.0/0", "10.0.0.1"), route("10.9.0.0/16", "")].into()),

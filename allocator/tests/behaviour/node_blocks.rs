@@ -4,7 +4,7 @@ use allocator::command::NodeBlock;
 
 use crate::prelude::*;
 
-/// A claim from what a machine has of `net`: blocks of a length, at most two, each kept for a minute.
+/// A claim from a host's blocks of `net`: at most two of this length, each deleted after a minute of being empty.
 fn on(node: &str, text: &str, length: u8) -> ClaimSpec {
     let mut spec = claim(text, "net", "");
     spec.owner = Some(owner(&format!("{node}/{text}")));

@@ -2,7 +2,7 @@
 
 use crate::prelude::*;
 
-/// What claims hold, in words.
+/// The claims' allocations, as text.
 pub(crate) fn held(harness: &Harness) -> String {
     harness.claims(&ClaimFilter::default())
 }
@@ -305,7 +305,7 @@ fn more_than_a_command_may_touch_goes_in_steps() {
     assert_eq!(step(&mut harness, exact("node-1"), None), (5, 0));
 }
 
-/// What owners have, of every kind: held, kept, carved, in several pools.
+/// Owners with objects of every kind in several pools: claims, grace periods and child pools.
 fn possessions() -> Harness {
     let mut harness = Harness::new();
     for (text, cidr) in [("z", "10.0.0.0/16"), ("a", "10.1.0.0/16")] {

@@ -8,12 +8,12 @@ use proptest::prelude::*;
 use crate::model::{World, commands, strategies};
 use crate::prelude::*;
 
-/// A store of pages, as a disk would hold them: bytes by key.
+/// Encoded pages by key, as on a disk.
 #[derive(Default, Clone)]
 struct Store(BTreeMap<PageKey, Vec<u8>>);
 
 impl Store {
-    /// Brings the store up to a cut, from an earlier one.
+    /// Updates the store from an earlier snapshot to this one.
     fn write(&mut self, snapshot: &Snapshot, since: u64) -> usize {
         let mut written = 0;
         for change in snapshot.pages_since(since) {

@@ -11,7 +11,7 @@ use allocator::access::PresentedCredential;
 pub(crate) use crate::harness::Harness;
 pub(crate) use crate::refusals::line;
 
-/// Rows of a table, one a line: what is given, and behind the arrow what comes of it.
+/// A table with one row per line: the input, an arrow, and the expected result.
 macro_rules! rows {
     ($($($given:expr),+ => $told:expr),+ $(,)?) => { [$(($($given,)+ $told)),+] };
 }
@@ -103,7 +103,7 @@ pub(crate) fn bounds(
     spec
 }
 
-/// Released blocks are kept for so many seconds.
+/// A grace period of this many seconds.
 pub(crate) fn grace(seconds: u32) -> PoolLifecycle {
     PoolLifecycle {
         grace_seconds: Some(seconds),
@@ -137,7 +137,7 @@ pub(crate) fn gateway(mut spec: PoolSpec, rule: Gateway) -> PoolSpec {
     spec
 }
 
-/// Withholds runs: `10.0.0.0-10.0.0.9` or a single address.
+/// Excludes ranges: `10.0.0.0-10.0.0.9` or a single address.
 pub(crate) fn exclude(mut spec: PoolSpec, runs: &[(&str, &str)]) -> PoolSpec {
     spec.exclude = runs
         .iter()
@@ -336,7 +336,7 @@ impl From<(PresentedCredential, Command)> for Given {
     }
 }
 
-/// A command, however it was built, and the pass that let it in.
+/// A command with its credential.
 pub(crate) struct Given(pub(crate) Command, pub(crate) Option<PresentedCredential>);
 
 /// The envelope of a command.

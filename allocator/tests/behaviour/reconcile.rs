@@ -8,7 +8,7 @@ use proptest::strategy::Strategy;
 use crate::owners::{held, listed, own};
 use crate::prelude::*;
 
-/// Who is there of those under `node-1`, by the rules that most callers have.
+/// A live set for the owners under `node-1`, with the usual options.
 pub(crate) fn live(owners: &str, epoch: u64, sightings: u8, grace_seconds: u32) -> Reconcile {
     Reconcile {
         tenant: name(TENANT),
@@ -33,7 +33,7 @@ fn call(harness: &mut Harness, reconcile: Reconcile) -> Reconciled {
     }
 }
 
-/// Suspects with their sightings, what was released, and who is missing.
+/// Summarizes a result: the suspects with their sightings, the released claims, and the missing holders.
 fn told(found: &Reconciled) -> (String, String, String) {
     let suspects: Vec<String> = found
         .suspects

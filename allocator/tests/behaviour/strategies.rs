@@ -61,8 +61,8 @@ fn each_strategy_chooses_its_own_block() {
     }
 }
 
-/// host-local's ranges with gateway .1, network and broadcast withheld: `last` is what was handed out
-/// last, `taken` what is held beside it.
+/// host-local's ranges with the gateway .1, network and broadcast reserved. `last` is the latest allocation, and
+/// `taken` are the others.
 #[test]
 fn next_fit_goes_round_as_host_local_does() {
     let table = rows![

@@ -19,7 +19,7 @@ enum Turn {
     Late,
     /// A node's wall clock is set, so that the median may jump.
     Wall { by_ms: i64 },
-    /// The state goes through its pages, as in a snapshot or a restart.
+    /// The state is saved to pages and reloaded, as in a snapshot or a restart.
     Restart,
 }
 
@@ -34,7 +34,7 @@ fn turns() -> impl Strategy<Value = Vec<Turn>> {
     prop::collection::vec(one, 1..60)
 }
 
-/// A cluster as the clock sees it, with the real time that nobody in it knows.
+/// A cluster's clock, with the real time that its nodes do not know.
 struct Cluster {
     state: State,
     real_ms: u64,

@@ -123,7 +123,7 @@ fn a_page_looks_at_a_bounded_number_of_events() {
     assert!(all(&state, EventId::end_of(1), &filter, 10).is_empty());
 }
 
-/// Two tenants with a pool `p` each, claims with owners and labels in them, all events of a life.
+/// Two tenants with a pool `p` each, and claims with owners and labels that produce every lifecycle event.
 fn lived() -> Harness {
     let mut harness = Harness::new();
     let mut pool = living(root("p", "10.0.0.0/30"), grace(60));

@@ -25,7 +25,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Barrier;
 use tokio::time::{sleep, timeout};
 
-/// What the role `node` may ask about a pool, a recovery, and a claim that no other machine has.
+/// The requests that the `node` role may make about a pool, a recovery, and a claim that no other host has.
 const OF_A_MACHINE: [&str; 6] = [
     "tenant_recovery_show",
     "pool_show",

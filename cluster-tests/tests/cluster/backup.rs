@@ -42,7 +42,7 @@ fn text(path: &Path) -> Result<&str> {
     path.to_str().context("a path in UTF-8")
 }
 
-/// What a node shows of the present and of the past, but for when what is kept becomes free.
+/// A node's current state and history, without the end times of grace periods.
 async fn shown(connection: &mut Connection) -> Result<Vec<Value>> {
     let mut shown = Vec::new();
     for list in ["claims", "allocations", "history"] {

@@ -16,7 +16,7 @@ const WITHIN: Duration = Duration::from_secs(20);
 /// The node whose directory is damaged.
 const NODE: u64 = 2;
 
-/// What must become of the start.
+/// The expected outcome of the start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Found {
     /// The process ends with 1.
@@ -77,7 +77,7 @@ fn claim_name(number: usize) -> String {
     format!("needle-in-the-log-{number:04}")
 }
 
-/// Starts the node and waits for what becomes of it; one that is ready is stopped in good order.
+/// Starts the node and waits for the outcome. If it becomes ready, stops it gracefully.
 async fn started(cluster: &mut TestCluster) -> Result<Found> {
     let before = cluster.printed(NODE).len();
     cluster.start(NODE)?;

@@ -20,7 +20,7 @@ use raft_store::types::{LogEntry, Payload};
 use raft_store::{Store, StoreOptions};
 use serde_json::json;
 
-/// A node looks at its state once a minute.
+/// A node checks its state once a minute.
 const FOUND_WITHIN: Duration = Duration::from_secs(65);
 const WITHIN: Duration = Duration::from_secs(30);
 const CLAIM: &str = "changed-by-hand";
@@ -71,7 +71,7 @@ async fn is_found(cluster: &TestCluster, tenant: &Tenant, id: u64, within: Durat
     Ok(())
 }
 
-/// Has the node's state made anew; it then tells of the claim what the others do.
+/// Rebuilds the node's state, after which it must report the claim as the others do.
 async fn is_rebuilt(cluster: &TestCluster, tenant: &Tenant, id: u64, block: &str) -> Result<()> {
     let other = 1 + id % 3;
     let path = format!("/v1/cluster/members/{id}/rebuild");

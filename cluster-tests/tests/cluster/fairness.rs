@@ -32,7 +32,7 @@ fn asking(cluster: &TestCluster, token: &str) -> Connection {
     cluster.connection(1).with_token(token)
 }
 
-/// Claims in `acme` whose bodies do not come. Each holds its place until it is dropped.
+/// Claims in `acme` whose bodies never arrive. Each occupies a request slot until it is dropped.
 async fn held(cluster: &TestCluster, token: &str, count: usize) -> Result<Vec<TcpStream>> {
     let head = format!(
         "POST /v1/tenants/acme/claims HTTP/1.1\r\nhost: ipamd\r\nauthorization: Bearer {token}\r\n\

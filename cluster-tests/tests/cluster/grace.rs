@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The log's clock goes on by that much.
+/// Advances the log clock.
 async fn advance(connection: &mut Connection, ms: u64) -> Result<()> {
     let body = json!({ "ms": ms });
     let reply = connection.post("/v1/cluster/clock/advance", &body).await?;
@@ -37,8 +37,8 @@ async fn leave(tenant: &Tenant, connection: &mut Connection, who: &str) -> Resul
         .expect(200)
 }
 
-/// A time as shown, without its seconds: what remains of a grace is shown as wall time, and the wall clock
-/// and the log's do not move in the same steps.
+/// A time without its seconds. The end of a grace period is shown as wall time, which does not advance in step with the
+/// log clock.
 fn to_the_minute(time: &Value) -> Option<&str> {
     time.as_str()?.get(..16)
 }

@@ -109,7 +109,7 @@ impl Writer {
     }
 }
 
-/// Has all written, and tells it as a watcher saw it that was never cut off.
+/// Performs all writes, and returns their events as an uninterrupted watcher saw them.
 async fn run(cluster: &TestCluster, tenant: &Tenant) -> Result<Vec<(String, String)>> {
     let mut live = Events::open(cluster.address(1), WATCH, None).await?;
     let mut writers = JoinSet::new();
@@ -162,7 +162,7 @@ fn check_run(seen: &[(String, String)]) -> Result<()> {
     Ok(())
 }
 
-/// Goes through a stretch with a watcher that is cut off behind each event: the next node tells the next one.
+/// Reads a range of events, reconnecting to the next node after each one.
 async fn cut_off_at_each(
     nodes: Vec<SocketAddr>,
     seen: Arc<Vec<(String, String)>>,

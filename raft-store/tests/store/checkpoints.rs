@@ -179,7 +179,7 @@ fn a_checkpoint_that_has_lost_the_row_that_names_it_is_moved_aside() {
     });
 }
 
-/// A store that cannot be opened for want of something that it is not to blame for.
+/// A store that cannot be opened because the host lacks a resource, not because it is corrupt.
 #[derive(Debug)]
 struct Lacking(std::io::ErrorKind);
 

@@ -14,7 +14,7 @@ use raft_store::types::{
 
 use crate::world::{log_id, tenants};
 
-/// Checks the golden bytes, the way back, and that no part of them passes for the whole.
+/// Checks the golden bytes and the round trip, and that no truncation of them decodes.
 fn check<T: Record + PartialEq + Debug>(record: &T, golden: &Expect) {
     let bytes = codec::encode(record).expect("the record is small");
     let hex: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();

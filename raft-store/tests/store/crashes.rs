@@ -69,7 +69,7 @@ impl Model {
     }
 }
 
-/// Applies entries one by one and compares the digests with those of earlier lives.
+/// Applies entries one by one, and compares the digests with those from before earlier crashes.
 async fn apply(store: &mut Store, model: &mut Model, entries: Vec<LogEntry>) {
     for entry in entries {
         let index = entry.log_id.index;
@@ -89,7 +89,7 @@ async fn apply(store: &mut Store, model: &mut Model, entries: Vec<LogEntry>) {
     }
 }
 
-/// What must hold after every start; brings the state to where it was.
+/// Checks the store after a start, and replays the state.
 async fn check(store: &mut Store, model: &mut Model) {
     let state = store.log.get_log_state().await.expect("the log is sound");
     let purged = state.last_purged_log_id.map_or(0, |id| id.index);
@@ -224,7 +224,7 @@ async fn act(store: &mut Store, model: &mut Model, rng: &mut SimRng) {
     }
 }
 
-/// One life of the store, ended by a crash in the middle of something.
+/// Runs the store until a crash in the middle of an operation.
 async fn live(world: &World, model: &mut Model, rng: &mut SimRng) {
     let mut store = world
         .open()

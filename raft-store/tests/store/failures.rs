@@ -85,7 +85,7 @@ fn a_failed_write_and_a_full_disk_end_the_log() {
     }
 }
 
-/// Checkpoints need the room, after which segments are deleted.
+/// Checkpoints need the disk space, and segments can be deleted only after one.
 #[test]
 fn a_segment_that_does_not_fit_leaves_the_room_that_there_is() {
     let world = World::new(8);

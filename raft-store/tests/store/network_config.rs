@@ -22,7 +22,7 @@ fn name(text: &str) -> Name {
     Name::new(text).expect("the test's names are names")
 }
 
-/// All that a pool can hand out.
+/// The largest allowed network configuration.
 fn most() -> NetworkConfig {
     let words = |bytes: usize| vec![Box::from("x".repeat(bytes)); DNS_ENTRIES_MAX];
     let route = |table: usize| Route {
@@ -53,7 +53,7 @@ fn most() -> NetworkConfig {
     }
 }
 
-/// A tenant, its pools with all that they can hand out, and a claim from the last one.
+/// A tenant, pools with the largest network configuration, and a claim from the last one.
 fn entry() -> LogEntry {
     let mut commands = vec![Command::TenantCreate(Box::new(TenantSpec {
         name: name("t"),

@@ -9,11 +9,11 @@ use raft_store::{Store, StoreObserver};
 
 use crate::world::{World, build, commit, entry, pass, simulate, tenants};
 
-/// What the background may write in a second while there is time. sled writes three bytes for each that it is given.
+/// The background write rate when there is no urgency. sled writes three bytes for each that it is given.
 const GENTLE: u32 = 8 << 20;
 const SLED_WRITES: u64 = 3;
 
-/// How many times as long it took as gentle writing takes.
+/// The duration as a multiple of the time needed at that rate.
 fn against_gentle(took: Duration, bytes: u64) -> f64 {
     took.div_duration_f64(Duration::from_secs(bytes) / GENTLE)
 }
@@ -65,7 +65,7 @@ async fn commit_mebibytes(store: &mut Store, before: u64, mebibytes: u64) {
     commit(store, entries).await;
 }
 
-/// How many times as long as gentle writing takes a checkpoint took, during which there came so much log.
+/// A checkpoint's duration as a multiple of the time needed at that rate, while this much log is written.
 fn checkpoint_with(log_meanwhile: u64) -> f64 {
     let world = World::new(1);
     simulate(async {

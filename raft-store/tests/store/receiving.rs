@@ -171,8 +171,7 @@ fn a_start_with_a_received_snapshot_ahead_of_log_and_checkpoint_goes_on_from_it(
     });
 }
 
-/// Installs a snapshot of ten entries and takes a checkpoint of it, then receives one of twenty; the
-/// log is never told of either.
+/// Installs a snapshot of ten entries and checkpoints it, then receives one of twenty. The log is not reset for either.
 fn received_after_a_checkpoint(world: &World) -> u128 {
     let (first, first_bytes, _) = snapshot_of(&World::new(1), 10);
     let (second, second_bytes, expected) = snapshot_of(&World::new(1), 20);

@@ -19,7 +19,7 @@ use raft_store::{OpenError, SnapshotFile, Store, StoreOptions, open};
 /// Where the store is.
 pub(crate) const DIR: &str = "/node/data";
 
-/// A machine: what outlives its processes.
+/// A simulated host, which outlives its processes.
 #[derive(Debug, Clone)]
 pub(crate) struct World {
     pub(crate) disk: SimFs,
@@ -36,7 +36,7 @@ impl World {
         }
     }
 
-    /// The same machine, which goes its own way from here on. Its applied store is empty.
+    /// An independent copy of the host, with an empty checkpoint store.
     pub(crate) fn fork(&self) -> Self {
         Self {
             disk: self.disk.fork(self.seed),
@@ -45,7 +45,7 @@ impl World {
         }
     }
 
-    /// The same machine with its applied store, as both are; what it loses follows from `seed`.
+    /// An independent copy of the host and its checkpoint store, whose data losses follow from `seed`.
     pub(crate) fn twin(&self, seed: u64) -> Self {
         Self {
             disk: self.disk.fork(seed),
@@ -78,7 +78,7 @@ impl World {
         open(&env, options)
     }
 
-    /// The power goes.
+    /// Simulates a power loss.
     pub(crate) fn crash(&self) {
         self.disk.crash();
         self.applied.crash();

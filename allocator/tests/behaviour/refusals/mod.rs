@@ -13,16 +13,16 @@ mod pools;
 
 use crate::prelude::*;
 
-/// Refused commands, one a line, each with the line of its refusal.
+/// Rejected commands, one per line, each with its expected rejection.
 macro_rules! refusals {
     ($($refused:expr => $told:expr),+ $(,)?) => { vec![$((given($refused), $told)),+] };
 }
 pub(super) use refusals;
 
-/// A change of a claim that is asked for again.
+/// A change to a claim request that is sent again.
 pub(super) type Change = fn(&mut ClaimSpec);
 
-/// One line for a refusal: its name, and what it names.
+/// Formats a rejection as one line: its name and its fields.
 pub(crate) fn line(rejection: &Rejection) -> String {
     match rejection {
         Rejection::VersionRefused { active, asked } => format!("version_refused {active} {asked}"),

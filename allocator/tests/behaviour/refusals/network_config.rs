@@ -62,7 +62,7 @@ fn numbered(number: usize) -> Labels {
         .collect()
 }
 
-/// CIDR, what is just accepted, what is just refused, and the field that is named.
+/// Each row has a CIDR, the last accepted value, the first rejected value, and the field in the error.
 fn table() -> Vec<(&'static str, NetworkConfig, NetworkConfig, &'static str)> {
     let twice = |change: fn(&mut Route)| {
         let mut second = route("10.9.0.0/16", "10.0.0.2");

@@ -57,10 +57,10 @@ fn sync_cost() -> Result<String> {
     Ok(format!("{} / {}", millis(half), millis(most)))
 }
 
-/// Ticks of all processors together since the machine started.
+/// The ticks of all CPUs since boot.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Processors {
-    /// In which something could have run here and the host ran something else.
+    /// Steal time, in which the hypervisor ran something else.
     taken: f64,
     all: f64,
 }
@@ -80,7 +80,7 @@ impl Processors {
         })
     }
 
-    /// The share of the time that the host took: a machine that is somebody's guest does less while its host is busy.
+    /// The share of steal time since `earlier`. A virtual machine is slower while its hypervisor is busy.
     pub(crate) fn taken_since(self, earlier: Self) -> String {
         let share = (self.taken - earlier.taken) / (self.all - earlier.all).max(1.0);
         format!("{} %", decimal(100.0 * share, 0))
@@ -89,7 +89,7 @@ impl Processors {
 
 pub(crate) const MEBIBYTE: f64 = 1_048_576.0;
 
-/// Bytes in memory of the largest of a cluster's nodes.
+/// The resident memory of the cluster's largest node, in bytes.
 pub(crate) fn resident(cluster: &TestCluster) -> Result<f64> {
     let mut most = 0.0;
     for id in cluster.ids() {

@@ -73,7 +73,7 @@ impl fmt::Display for Label {
     }
 }
 
-/// What a path is to the store.
+/// The kind of file that a path is in the store.
 pub(super) fn class(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let known = match name.as_ref() {

@@ -12,7 +12,7 @@ use super::model::Model;
 use super::points::Points;
 use crate::world::{World, log_id, pass, tenants};
 
-/// What becomes of a script.
+/// The outcome of a script.
 pub(super) type Outcome = Result<(), Ended>;
 
 /// Why a script did not come to its end.
@@ -139,7 +139,7 @@ impl<'a> Live<'a> {
         self.model.check(self.world, store).await;
     }
 
-    /// Ends the process in good order.
+    /// Shuts the process down gracefully.
     pub(super) async fn close(&mut self) {
         if let Some(store) = self.store.take() {
             store.close().await;

@@ -37,18 +37,18 @@ use self::model::{Model, check_rows};
 use self::points::{Fault, Points};
 use crate::world::{World, entry, pass, simulate};
 
-/// How often what a power loss leaves is drawn for each point, before and after it.
+/// The number of samples of the surviving data for a power loss before or after each point.
 const DRAWS: u64 = 5;
-/// The same where the disk failed before the power did.
+/// The number of samples if a disk error preceded the power loss.
 const DRAWS_AFTER_ERROR: u64 = 3;
 /// At how many points after an error the power goes, too.
 const LATER_POINTS: u64 = 2;
 const DRAWS_LATER: u64 = 2;
-/// Second lives have about so many points, and so many steps.
+/// The approximate number of points in the process that runs after a recovery.
 const SECOND_POINTS: u64 = 70;
 const SECOND_STEPS: u64 = 8;
 
-/// A machine with what is known of it.
+/// A simulated host with its model.
 #[derive(Debug, Clone)]
 struct Start {
     world: World,
@@ -134,8 +134,7 @@ fn matrix(
     expected.assert_eq(&table.to_string());
 }
 
-/// A machine on which nothing was ever done. Operations take their time, always the same, so that
-/// other cores come between them.
+/// A fresh host. Operations have a fixed latency, so that other cores run between them.
 fn empty() -> Start {
     let world = World::new(1);
     world.disk.set_latency(Latency {
@@ -214,7 +213,7 @@ async fn stays_stopped(live: &mut Live<'_>) {
     voted.expect_err("the store has failed");
 }
 
-/// What the script was told when the disk failed.
+/// The error that the script got when the disk failed.
 fn told(ran: &Ran, context: &str) -> &'static str {
     match (&ran.failure, &ran.ended) {
         (Some(StoreFailure::Log { .. }), _) => "the log stops",
@@ -232,7 +231,7 @@ struct Count {
     starts: u64,
 }
 
-/// When the next life ends with another power loss.
+/// When the next process ends with another power loss.
 #[derive(Debug, Clone, Copy)]
 enum End {
     AtPoint(usize),
@@ -240,8 +239,8 @@ enum End {
     AfterAll,
 }
 
-/// What a fault has left is drawn and judged, again and again: first as the death of the process
-/// alone, which keeps everything that was written, then as power losses.
+/// Repeatedly samples and checks the data after a fault: first for a process crash, which keeps all writes, then for
+/// power losses.
 fn survive(start: &Start, count: &mut Count, context: impl Fn(u64) -> String, draws: u64) {
     for number in 0..=asked_or(draws) {
         let seed = count.starts;
@@ -270,7 +269,7 @@ fn asked_or(usual: u64) -> u64 {
     asked.and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-/// Two more lives, the first ended by a power loss.
+/// Runs two more processes, the first of which ends with a power loss.
 fn live_on(world: &World, mut model: Model, end: End) {
     let (points, steps) = match end {
         End::AtPoint(point) => (Points::at([(point, Fault::PowerBefore)]), u64::MAX),

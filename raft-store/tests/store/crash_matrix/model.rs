@@ -15,7 +15,7 @@ use raft_store::{Identity, Store};
 
 use crate::world::{DIR, World, digest};
 
-/// What was asked of a store, and what of that was acknowledged.
+/// The requests made to a store, and which of them were acknowledged.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Model {
     history: History,
@@ -41,8 +41,7 @@ pub(super) struct Model {
     cluster_asked: Option<u128>,
 }
 
-/// The entries that are or will be committed, and what they make of the state: the allocator's own
-/// word, without a store.
+/// The entries that are or will be committed, and the resulting states, computed by the allocator without a store.
 #[derive(Debug, Clone)]
 pub(super) struct History {
     entries: Vec<LogEntry>,
@@ -190,7 +189,7 @@ impl Model {
         self.snapshot = self.snapshot.max(last);
     }
 
-    /// The newest snapshot was damaged at rest: it no longer counts for anything.
+    /// The newest snapshot was corrupted on disk, so it can no longer be relied on.
     pub(super) fn snapshot_lost(&mut self) {
         self.snapshot = 0;
     }
@@ -199,8 +198,7 @@ impl Model {
         self.checkpoint = self.checkpoint.max(last);
     }
 
-    /// What must hold after every start; brings the state to where it was. What is found counts as
-    /// acknowledged from then on.
+    /// Checks the store after a start, and replays the state. Whatever it contains then counts as acknowledged.
     pub(super) async fn check(&mut self, world: &World, store: &mut Store) {
         let purged = self.check_log(store).await;
         let vote = store.log.read_vote().await.expect("it is in memory");
@@ -415,7 +413,7 @@ pub(super) fn check_rows(world: &World) {
     assert_eq!(double, 0, "pages of older checkpoints");
 }
 
-/// Nothing unfinished lies about after a start.
+/// Checks that no incomplete files remain after a start.
 fn check_files(world: &World) {
     assert_eq!(
         world.applied.moved_aside(),

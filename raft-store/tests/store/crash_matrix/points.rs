@@ -21,17 +21,17 @@ use super::labels::{Act, Label, class};
 /// What happens at a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
-    /// The power goes; the operation has not begun.
+    /// Power is lost before the operation.
     PowerBefore,
-    /// The power goes when the operation has ended, before the process hears of it.
+    /// Power is lost after the operation, before it returns.
     PowerAfter,
-    /// The operation fails with EIO; half of what was to be written is. The next one is well again.
+    /// The operation fails with EIO after writing half of its data. The next one succeeds.
     Error,
-    /// From here on there is no room, until [`Points::mend`].
+    /// The disk is full from here on, until [`Points::mend`].
     Full,
 }
 
-/// The points of one machine. Clones are the same.
+/// The points of one host. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Points {
     inner: Arc<Mutex<Inner>>,
@@ -52,7 +52,7 @@ struct Inner {
 /// What becomes of an operation.
 enum Verdict {
     Pass,
-    /// It happens, and nobody hears of it.
+    /// It happens, but never returns.
     Last,
     Refused(io::Error),
 }
@@ -75,7 +75,7 @@ impl Points {
         self.inner.lock().crossed.clone()
     }
 
-    /// The process is over: whatever of it still moves changes nothing.
+    /// Ends the process: its remaining operations have no effect.
     pub(super) fn power_off(&self) {
         self.inner.lock().off = true;
         self.went_off.notify_one();
@@ -88,12 +88,12 @@ impl Points {
         }
     }
 
-    /// There is room again.
+    /// Frees the disk space.
     pub(super) fn mend(&self) {
         self.inner.lock().full = false;
     }
 
-    /// The world of a process on a machine: `fs` and `applied`, with the points around them.
+    /// The environment of a process: `fs` and `applied`, wrapped with the points.
     pub(super) fn env(&self, seed: u64, fs: &SimFs) -> Arc<dyn Env> {
         Arc::new(PointsEnv {
             sim: SimEnv::new(seed, fs.clone()),
@@ -229,7 +229,7 @@ impl Env for PointsEnv {
     }
 }
 
-/// Tells whose operations they are.
+/// Labels operations with their core's name.
 struct NamedCore {
     name: &'static str,
     points: Points,

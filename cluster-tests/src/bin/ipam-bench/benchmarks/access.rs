@@ -22,7 +22,7 @@ const TOKENS: u32 = 100_000;
 const TENANTS: u32 = 10_000;
 const WRITERS: u32 = 32;
 const WRITTEN: Duration = Duration::from_secs(25);
-/// Of the claims without access control, those with tokens may lack this.
+/// The largest share of throughput that tokens may cost.
 const LOST_MAX: f64 = 0.1;
 /// Connections that one tenant keeps busy, and the budget of another one's p99 meanwhile.
 const FLOOD: usize = 768;
@@ -177,7 +177,7 @@ async fn many(cluster: &TestCluster) -> Result<()> {
     Ok(())
 }
 
-/// Claims of one connection while another token keeps many busy, in the same tenant or in another.
+/// Measures one connection's claims while another token floods the cluster, in the same tenant or another.
 async fn beside(rounds: Rounds, is_same_tenant: bool, verdicts: &mut Verdicts) -> Result<()> {
     let neighbour = if is_same_tenant { "token" } else { "tenant" };
     let mut times = Vec::new();

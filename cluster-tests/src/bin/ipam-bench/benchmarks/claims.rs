@@ -33,13 +33,13 @@ const MANY_OF_MANY_POOLS: Load = Load {
     pools: postgres::POOLS,
     ..MANY
 };
-/// Of etcd's claims a second ipamd does so many times as many at least.
+/// The minimum ratio of ipamd's throughput to etcd's.
 const ETCD_TIMES: f64 = 4.0;
 
 /// A load that every system is put under which can take it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Load {
-    /// So many turns begin in a second; `None` where each connection asks again as soon as it was answered.
+    /// The request rate of an open loop; `None` for a closed loop.
     offered: Option<u32>,
     connections: usize,
     /// Over which the connections are spread.
@@ -54,7 +54,7 @@ const fn one_pool(connections: usize) -> Load {
     }
 }
 
-/// Who is under load, in the order in which they are shown.
+/// The systems under test, in display order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum System {
     Ipamd,
@@ -148,7 +148,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Puts the system under a load; an error where it gives an address twice.
+    /// Runs a load on the system. Fails if it allocates an address twice.
     async fn put_under<T: Target>(&mut self, load: Load, target: T) -> Result<()>
     where
         <T::Client as Client>::Told: Into<Ipv4Addr> + Copy,

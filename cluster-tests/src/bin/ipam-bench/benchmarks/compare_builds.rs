@@ -17,14 +17,14 @@ use crate::rounds::{Medians, Rounds, Series, median};
 
 const CONNECTIONS: [usize; 3] = [1, 16, 64];
 
-/// Of the other's claims a second this one does so much at least.
+/// The minimum ratio of this binary's throughput to the other's.
 const RATE_SHARE: f64 = 0.85;
-/// So many times the other's p99 this one's may be.
+/// The maximum ratio of this binary's p99 latency to the other's.
 const SLOWEST_TIMES: f64 = 1.5;
 /// For a claim beside the watchers: p50.
 const WATCHED_BUDGET: Duration = Duration::from_millis(5);
 
-/// What one program has shown.
+/// The results of one binary.
 #[derive(Debug, Default)]
 struct Shown {
     /// For each of [`CONNECTIONS`].

@@ -23,13 +23,13 @@ const HELD: u32 = 1_000_000;
 const CONNECTIONS: usize = 64;
 const MINUTE: Duration = Duration::from_mins(1);
 
-/// The last minute may do so much less than the second.
+/// The largest drop in throughput from the second minute to the last.
 const SLOWER_MAX: f64 = 0.05;
-/// The second half may take at most so many times what the first did of memory, or of disk. Halves, since the log grows for some minutes
-/// before a snapshot lets most of it go.
+/// The maximum ratio of memory or disk use between the second half and the first. Halves are compared because the log
+/// grows for some minutes before a snapshot allows a purge.
 const GROWTH_MAX: f64 = 1.25;
 
-/// What the largest of the nodes takes at the end of a minute, in bytes, and the host's part of the time.
+/// The largest node's memory and disk use at the end of a minute, and the CPU steal time.
 #[derive(Debug)]
 struct Sizes {
     resident: f64,

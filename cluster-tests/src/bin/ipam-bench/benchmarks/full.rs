@@ -21,10 +21,10 @@ use crate::rounds::{Rounds, median};
 
 const HELD: [u32; 2] = [1_000, 1_000_000];
 const CONNECTIONS: [usize; 2] = [1, 64];
-/// So many times what it takes with the fewest held it may take with the most.
+/// The maximum ratio of latency with the most allocations to latency with the fewest.
 const SLOWER_MAX: f64 = 1.2;
 pub(crate) const RESIDENT_MAX: f64 = 700.0 * MEBIBYTE;
-/// Until a node that was stopped in good order is ready again.
+/// The budget for a restart after a graceful shutdown.
 const RESTART_BUDGET: Duration = Duration::from_secs(3);
 
 const HELD_BY_HOST_LOCAL: [u32; 2] = [300, 8_900];

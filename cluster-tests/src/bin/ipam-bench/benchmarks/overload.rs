@@ -22,7 +22,7 @@ const OVERLOAD: usize = 9 * IN_FLIGHT_MAX;
 /// How often each load is put on the nodes of a round. The machine's speed changes, and a checkpoint is written meanwhile or is not.
 const TURNS: u32 = 6;
 
-/// Of the most that is done at any load, what is done at the overload may lack this.
+/// The largest share of the peak throughput that overload may cost.
 const LOST_MAX: f64 = 0.1;
 
 /// What one turn of a load has shown.

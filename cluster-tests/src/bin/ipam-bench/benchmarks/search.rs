@@ -27,7 +27,7 @@ const SOUGHT: [(&str, &str); 4] = [
 const CLAIMS_A_SECOND: u32 = 1_000;
 
 const FIRST_PAGE_BUDGET: Duration = Duration::from_secs(1);
-/// So many times p99 without searches p99 may be beside them.
+/// The maximum ratio of p99 latency with searches to that without.
 const SLOWER_MAX: f64 = 1.2;
 
 pub(crate) async fn measure(rounds: Rounds) -> Result<Table> {

@@ -30,17 +30,17 @@ const WARM_UP: Duration = Duration::from_secs(2);
 /// Nice value of the readers' thread.
 const READERS_NICE: i32 = 5;
 
-/// How often p50 without watchers p50 with them may be.
+/// The maximum ratio of p50 latency with watchers to that without.
 const FACTOR_BUDGET: u32 = 2;
-/// From the time at which a claim was to begin till its event is at a watcher.
+/// The budget from a claim's scheduled start to the arrival of its event.
 const EVENT_BUDGET: Duration = Duration::from_millis(50);
 
 pub(crate) async fn measure() -> Result<Table> {
     Ok(with_readers(rounds).await?.judge())
 }
 
-/// Measures with a thread that reads what comes to watchers. Their own machines would do that: it gives way to the nodes and
-/// does not delay the clocks of those who claim.
+/// Runs a measurement with a low-priority thread that reads the watch streams. Real clients would have their own hosts,
+/// so it must not slow the nodes or the claiming clients.
 pub(crate) async fn with_readers<T>(measure: impl AsyncFnOnce(&Handle) -> Result<T>) -> Result<T> {
     let readers = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -160,8 +160,7 @@ impl Watched {
     }
 }
 
-/// For each watcher and claim, how long after the claim's time its event came; that each came once and in order
-/// is checked on the way.
+/// The delay of each claim's event at each watcher. Also checks that each event arrived once and in order.
 fn delays(claims: &Seen<Claimed>, watchers: &[Vec<Came>]) -> Result<Latencies> {
     let begun: BTreeMap<u64, Instant> = claims
         .turns

@@ -31,7 +31,7 @@ pub(crate) use flood::{Ended, Flood};
 pub(crate) use http::{Shown, trusting};
 pub(crate) use open::{Open, open};
 
-/// What a load is of: a server, and what is asked of it.
+/// The target of a load: a server and the request to send.
 pub(crate) trait Target: Send + Sync + 'static {
     type Client: Client;
 
@@ -39,26 +39,26 @@ pub(crate) trait Target: Send + Sync + 'static {
     async fn connect(&self, number: usize) -> Result<Self::Client>;
 }
 
-/// One connection and what is asked over it.
+/// One connection to the target.
 pub(crate) trait Client: 'static {
-    /// What an answer told.
+    /// The data extracted from a response.
     type Told: Send + 'static;
 
-    /// Asks once. An answer that is not as it must be is an error, and ends the load.
+    /// Sends one request. An unexpected response is an error, and ends the load.
     async fn turn(&mut self) -> Result<Self::Told>;
 }
 
-/// A turn that was answered.
+/// A completed request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Turn<T> {
-    /// When it was to begin.
+    /// Its scheduled start.
     pub(crate) intended: Instant,
-    /// From then on till its answer.
+    /// The time from its scheduled start to its response.
     pub(crate) took: Duration,
     pub(crate) told: T,
 }
 
-/// What a load has seen.
+/// The results of a load.
 #[derive(Debug)]
 pub(crate) struct Seen<T> {
     /// The turns that began after the warm-up.
@@ -91,7 +91,7 @@ impl<T> Seen<T> {
         self.turns.iter().map(|turn| turn.took).collect()
     }
 
-    /// What all answers told.
+    /// The data of all responses.
     pub(crate) fn told(&self) -> impl Iterator<Item = &T> {
         let counted = self.turns.iter().map(|turn| &turn.told);
         self.warm.iter().chain(counted)

@@ -20,7 +20,7 @@ const ID: &[u8] = b"\nid: ";
 /// What ends an event.
 const END: &[u8] = b"\n\n";
 
-/// Events that came to a watcher together.
+/// Events that reached a watcher in one read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Came {
     pub(crate) at: Instant,
@@ -38,7 +38,7 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
-    /// Opens a watch, and waits for the bookmark with which it begins: from then on it is told all.
+    /// Opens a watch and waits for its initial bookmark, after which it receives all events.
     pub(crate) async fn open(address: SocketAddr, path: &str) -> Result<Self> {
         let mut socket = TcpStream::connect(address).await?;
         let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\n\r\n");
@@ -66,7 +66,7 @@ impl Stream {
         })
     }
 
-    /// Reads until the revision has come that `end` tells at last; till then it tells 0.
+    /// Reads until the revision in `end` arrives. `end` is 0 until that revision is known.
     pub(crate) async fn read_until(mut self, mut end: watch::Receiver<u64>) -> Result<Vec<Came>> {
         let mut all: Vec<Came> = Vec::new();
         loop {

@@ -218,7 +218,7 @@ fn installing_a_snapshot_that_was_not_received_before() {
     );
 }
 
-/// The newest snapshot loses a bit, and with it what it stood for.
+/// Flips a bit in the newest snapshot, which makes it useless.
 fn damage_snapshot(live: &mut Live<'_>) -> Outcome {
     let files = live.world.disk.files();
     let newest = files

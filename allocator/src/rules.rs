@@ -1,37 +1,37 @@
-//! What each version of the state changed: the one place that says so.
+//! The versions of the state machine's rules and formats, and what each one changed.
 //!
-//! | version | what it changed |
+//! | version | changes |
 //! |---|---|
-//! | 1 | The first released one. |
-//! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim may state that it is no reservation. Any command may depend on a revision. The state knows since when a version counts. |
-//! | 3 | Access control: `Command::CredentialCreate` and those behind it. A command carries the pass that let it in. Claims from the blocks of a machine; child pools that go back when they are empty. |
+//! | 1 | The first release. |
+//! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim can say explicitly that it is not a reservation. Any command can be conditional on a revision. The state records when a version was activated. |
+//! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
 //! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
 //!
-//! A version is switched on by an entry of the log, so that every node changes over at the same command, and a log that is
-//! applied again is decided as it was then. Until that entry nothing that is stored or sent differs from the version before.
+//! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
+//! results. Until that entry, everything that is stored or sent is the same as in the previous version.
 //!
-//! To change a rule, add a `Rule` and ask [`State::follows`](crate::State) for it. To add a field, see [`crate::versioned`].
-//! To add a command, have [`Command::versioned`] tell its version. A version is open to
-//! further changes until a program that knows it was released.
+//! To change a rule, add a `Rule` and check it with [`State::follows`](crate::State). To add a field, see
+//! [`crate::versioned`]. To add a command, return its version from [`Command::since`]. A version can be extended until
+//! a binary that knows it is released.
 
 use crate::types::{Command, Operation, PoolChange};
 
 /// The version of a state before the first entry.
 pub const FIRST: u32 = 1;
-/// The newest version that this program knows.
+/// The newest version that this binary knows.
 pub const NEWEST: u32 = 4;
 
-/// A rule that did not count from the beginning.
+/// A rule that was introduced after the first version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rule {
-    /// A repeated claim is compared by what the request states, with what the claim has. Before, all fields were compared
-    /// with those of the first request, so that leaving one open was a difference, too.
+    /// A retried claim is compared with the existing one only in the fields that the request sets. Before, all fields
+    /// were compared with the original request, so omitting one was a difference too.
     OpenFieldsMatch,
-    /// An edit of a pool moves no gateway by itself, and what was withheld as a gateway, network or broadcast address
-    /// becomes an exclusion. Before, gateways were counted anew, and the former ones were free.
+    /// Editing a pool does not move its gateways, and former gateway, network and broadcast addresses become
+    /// exclusions. Before, gateways were recomputed and the former ones were freed.
     GatewaysStay,
-    /// The refusal of an atomic batch tells of the state before it. Before, it told of what its first operations had done,
-    /// which was taken back.
+    /// The rejection of an atomic batch describes the state before it. Before, it described the effects of its earlier
+    /// operations, which were rolled back.
     RefusalsTellWhatWas,
     /// The role `node` may set only the fields in `state::access::node_role`, and may name a pool that is shared with its tenant.
     /// Before, it could set any field, `sharedWith` included, and reached shared pools only by selector.
@@ -41,12 +41,12 @@ pub(crate) enum Rule {
     /// Wall time that ran ahead is set back, and the history is redated. Before, it stood still until the clocks caught up,
     /// and a wrong date purged tokens that had not expired.
     WallTimeIsCorrected,
-    /// The bound on the bytes of history counts their memory. Before, it counted a little more than half of it.
+    /// The byte limit of the history counts its actual memory. Before, it counted a little more than half of that.
     HistoryCountsMemory,
 }
 
 impl Rule {
-    /// The version that brought it.
+    /// The version that introduced it.
     pub(crate) const fn since(self) -> u32 {
         match self {
             Self::OpenFieldsMatch | Self::GatewaysStay | Self::RefusalsTellWhatWas => 2,
@@ -63,7 +63,7 @@ impl Command {
     /// The first version of the state that has this command; a field of it may need a later one.
     pub fn since(&self) -> u32 {
         match self {
-            // What does not know a version must not get past its beginning.
+            // An older binary must fail to decode the entry that activates a newer version.
             Self::ActivateVersion { version } => *version,
             Self::IfRevision { .. } => 2,
             Self::CredentialCreate(_)
@@ -106,8 +106,7 @@ impl Command {
         }
     }
 
-    /// Takes out what only refines a command, as far as a version of the state has no place for it. What cannot be left
-    /// out stays.
+    /// Removes the optional refinements of a command that a state version cannot represent. Essential fields stay.
     pub fn fit(&mut self, version: u32) {
         if version >= 2 {
             return;

@@ -1,7 +1,7 @@
-//! Edits: merge patches (RFC 7396) as typed changes, which the state machine applies to what is there.
+//! Typed forms of JSON merge patches (RFC 7396) for tenants, pools and claims, which the state machine applies.
 //!
-//! A change carries the value that a field gets; one that was `null` in the patch carries what an absent
-//! field means. Fields that are immutable can be stated too, as long as they say what is there.
+//! Each change carries a field's new value; `null` in the patch becomes the field's default. A patch may include
+//! immutable fields, as long as it repeats their current values.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -35,15 +35,15 @@ pub enum TenantChange {
     Labels(LabelsChange),
     /// Its annotations.
     Annotations(LabelsChange),
-    /// What it is for.
+    /// Its description.
     Description(Box<str>),
-    /// Most pools.
+    /// The quota of pools.
     QuotaPools(Option<u64>),
-    /// Most claims.
+    /// The quota of claims.
     QuotaClaims(Option<u64>),
-    /// Most IPv4 addresses in claims.
+    /// The quota of IPv4 addresses in claims.
     QuotaIpv4Addresses(Option<u64>),
-    /// Most IPv6 claims in units of a /64.
+    /// The quota of IPv6 claims, in units of a /64.
     QuotaIpv6Prefixes64(Option<u128>),
 }
 
@@ -54,7 +54,7 @@ pub struct PoolEdit {
     pub tenant: Name,
     /// The pool.
     pub pool: Name,
-    /// Refused unless the pool's own revision is this one.
+    /// If set, the edit is rejected unless the pool has this revision.
     pub if_revision: Option<u64>,
     /// What changes, in order.
     pub changes: Vec<PoolChange>,
@@ -89,47 +89,47 @@ pub struct ClaimEdit {
 pub enum ClaimChange {
     /// Immutable.
     Name(Option<Name>),
-    /// Immutable: as asked for, or the pool that it is from.
+    /// Immutable: the requested or the actual pool.
     Pool(Option<PoolRef>),
     /// Immutable.
     PoolSelector(Option<Box<PoolSelector>>),
-    /// Immutable: whether it withholds its block.
+    /// Immutable: whether it is a reservation.
     Reservation(bool),
-    /// Immutable: as asked for, or that of its block.
+    /// Immutable: the requested or the actual prefix length.
     PrefixLength(Option<u8>),
-    /// Immutable: as asked for, or its block.
+    /// Immutable: the requested or the actual block.
     Cidr(Option<Prefix>),
     /// Immutable.
     Within(Vec<Range>),
-    /// Immutable: as asked for, or that of its block.
+    /// Immutable: the requested or the actual family.
     Family(Option<Family>),
     /// Immutable.
     Owner(Option<Owner>),
-    /// The length of the lease: another one begins a lease now, none ends it.
+    /// The length of the lease. A different value starts a new lease now, and `None` removes the lease.
     TtlSeconds(Option<u32>),
-    /// For how long the block is kept once it is released.
+    /// The length of its grace period.
     GraceSeconds(Option<u32>),
-    /// What becomes of the block then.
+    /// Its reclaim policy.
     ReclaimPolicy(Option<ReclaimPolicy>),
     /// Its labels.
     Labels(LabelsChange),
     /// Its annotations.
     Annotations(LabelsChange),
-    /// What it is for.
+    /// Its description.
     Description(Box<str>),
 }
 
 /// A change of labels, annotations or parameters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelsChange {
-    /// None of those that are there stays.
+    /// Whether all existing keys are removed first.
     pub clear: bool,
-    /// Keys that get a value, or go.
+    /// Keys to set, or to remove if the value is `None`.
     pub entries: Vec<(Box<str>, Option<Box<str>>)>,
 }
 
 impl LabelsChange {
-    /// What becomes of labels.
+    /// Applies the change.
     pub(crate) fn apply(&self, labels: &mut Labels) {
         if self.clear {
             labels.clear();

@@ -12,30 +12,30 @@ use super::prefix::{Address, Prefix};
 
 pub use super::pool_spec::PoolSpec;
 
-/// Priority of a pool that states none.
+/// The default priority of a pool.
 pub const PRIORITY_DEFAULT: u16 = 100;
 /// Highest priority of a pool.
 pub const PRIORITY_MAX: u16 = 1_000;
-/// The routing domain of a root pool that names none.
+/// The default routing domain of a root pool.
 pub const SPACE_DEFAULT: &str = "default";
 
-/// Which other tenants may take claims and child pools from a pool.
+/// Which other tenants may allocate claims and child pools from a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sharing {
     /// None: it is private.
     #[default]
     Private,
-    /// These; they need not be there yet.
+    /// These tenants, which need not exist yet.
     With(BTreeSet<Name>),
     /// All.
     Everyone,
 }
 
 impl Sharing {
-    /// Most tenants that can be named.
+    /// Maximum number of named tenants.
     pub const TENANTS_MAX: usize = 1_000;
 
-    /// These tenants; private where there are none.
+    /// Shared with these tenants; private if there are none.
     pub fn with(tenants: BTreeSet<Name>) -> Self {
         if tenants.is_empty() {
             Self::Private
@@ -44,7 +44,7 @@ impl Sharing {
         }
     }
 
-    /// Another tenant may use the pool.
+    /// Whether another tenant may use the pool.
     pub fn allows(&self, tenant: &Name) -> bool {
         match self {
             Self::Private => false,
@@ -54,17 +54,17 @@ impl Sharing {
     }
 }
 
-/// Which of the free blocks that would do is handed out.
+/// How a pool chooses among the suitable free blocks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Strategy {
     /// The one with the lowest address.
     #[default]
     FirstFit,
-    /// The one in the smallest hole, so that large holes last; of equal ones the lowest.
+    /// The one in the smallest hole, which preserves large holes; the lowest on a tie.
     BestFit,
-    /// The next one after the last that was handed out, so that a freed one rests longest.
+    /// The next one after the last allocation, which delays the reuse of freed blocks.
     NextFit,
-    /// The lowest one in the CIDR of which the smallest share is held.
+    /// The lowest one in the least utilized CIDR.
     LeastUtilized,
 }
 
@@ -92,7 +92,7 @@ impl fmt::Display for Strategy {
 /// Where a pool's address space comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PoolSource {
-    /// Stated by the user.
+    /// Specified by the user.
     Root {
         /// The routing domain; [`SPACE_DEFAULT`] when absent.
         space: Option<Name>,
@@ -131,13 +131,13 @@ pub enum ChildBlock {
 /// A pool by name, in the caller's tenant unless another is named.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PoolRef {
-    /// Its tenant, where it is another's shared pool.
+    /// Its tenant, if it is another tenant's shared pool.
     pub tenant: Option<Name>,
     /// Its name.
     pub name: Name,
 }
 
-/// Something that is withheld: a run of addresses, first and last inclusive, of one family.
+/// An inclusive range of addresses of one family that is excluded from allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exclusion {
     /// The first address.
@@ -150,7 +150,7 @@ pub struct Exclusion {
     pub text: Box<str>,
 }
 
-/// A gateway as asked for.
+/// The specification of a gateway.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Gateway {
     /// The first usable address of the subnet.

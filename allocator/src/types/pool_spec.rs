@@ -19,7 +19,7 @@ use super::pool::{
 use super::prefix::{Address, Family, Prefix};
 use crate::rules::FIRST;
 
-/// A pool as asked for.
+/// The specification of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolSpec {
     /// The tenant that will own it.
@@ -28,52 +28,53 @@ pub struct PoolSpec {
     pub name: Name,
     /// Root or child.
     pub source: PoolSource,
-    /// The family as a check; otherwise told by the blocks.
+    /// If set, the pool's CIDRs must have this family.
     pub family: Option<Family>,
-    /// The holder of a child pool.
+    /// The owner key of a child pool.
     pub owner: Option<Owner>,
-    /// Smallest number (largest block) that may be asked for.
+    /// The minimum prefix length (largest block) that a claim may request.
     pub min_prefix_length: Option<u8>,
-    /// Largest number (smallest block) that may be asked for.
+    /// The maximum prefix length (smallest block) that a claim may request.
     pub max_prefix_length: Option<u8>,
-    /// What a claim that names no length gets.
+    /// The prefix length of a claim that requests none.
     pub default_prefix_length: Option<u8>,
-    /// Which free block is handed out.
+    /// How the next free block is chosen.
     pub strategy: Strategy,
-    /// A pool of single addresses withholds those that no holder can use: in IPv4 the network and
-    /// broadcast addresses, in IPv6 the subnet-router anycast address.
+    /// In a pool of single addresses, reserves those that hosts cannot use: the network and broadcast addresses in
+    /// IPv4, and the subnet-router anycast address in IPv6.
     pub usable_only: bool,
     /// Every CIDR is RFC 1918 or RFC 4193.
     pub private_only: bool,
-    /// Nothing new is handed out.
+    /// Whether the pool is draining, and accepts no new allocations.
     pub drain: bool,
-    /// Which other tenants may take from it.
+    /// Which other tenants may allocate from it.
     pub shared_with: Sharing,
-    /// Its place among the candidates of a selector, the lowest first: 0 to [`PRIORITY_MAX`](super::pool::PRIORITY_MAX).
+    /// Its rank among the pools that match a selector, the lowest first: 0 to
+    /// [`PRIORITY_MAX`](super::pool::PRIORITY_MAX).
     pub priority: u16,
-    /// What is withheld from allocation.
+    /// The addresses that are excluded from allocation.
     pub exclude: Vec<Exclusion>,
-    /// The on-link prefix that a holder configures, where it is not the CIDR itself.
+    /// The on-link prefix that a holder configures, if it differs from the CIDR.
     pub subnet: Option<Prefix>,
     /// The gateway that a holder configures.
     pub gateway: Option<Gateway>,
-    /// What else a holder gets with its block.
+    /// The network configuration that is returned with its claims.
     pub network_config: NetworkConfig,
-    /// How long its blocks are held, and kept afterwards.
+    /// Its settings for leases and grace periods.
     pub lifecycle: PoolLifecycle,
     /// Its labels.
     pub labels: Labels,
     /// Its annotations.
     pub annotations: Labels,
-    /// What it is for.
+    /// Its description.
     pub description: Box<str>,
-    /// A child pool that has held nothing for so long goes back to its parent by itself.
+    /// If set, a child pool that stays empty for this long is deleted, and its block returns to the parent.
     #[serde(with = "crate::versioned::v3")]
     pub keep_empty_seconds: Option<u32>,
 }
 
 impl PoolSpec {
-    /// A pool of which nothing is stated but where its space comes from.
+    /// A pool with defaults for everything but its address space.
     pub fn new(tenant: Name, name: Name, source: PoolSource) -> Self {
         Self {
             tenant,
@@ -199,47 +200,47 @@ pub enum PoolChange {
     Cidr(Option<Prefix>),
     /// Immutable.
     Owner(Option<Owner>),
-    /// The blocks of a root: it grows by those that are new and shrinks by those that are left out.
+    /// The CIDRs of a root pool. New ones are added, and omitted ones are removed.
     Cidrs(Vec<PoolCidr>),
-    /// Smallest number that may be asked for.
+    /// The minimum prefix length.
     MinPrefixLength(Option<u8>),
-    /// Largest number that may be asked for.
+    /// The maximum prefix length.
     MaxPrefixLength(Option<u8>),
-    /// What a claim that names no length gets.
+    /// The default prefix length.
     DefaultPrefixLength(Option<u8>),
-    /// Which free block is handed out.
+    /// The allocation strategy.
     Strategy(Strategy),
-    /// Addresses that no holder can use are withheld.
+    /// Whether unusable addresses are reserved.
     UsableOnly(bool),
     /// Every CIDR is private.
     PrivateOnly(bool),
-    /// Nothing new is handed out.
+    /// Whether the pool is draining.
     Drain(bool),
-    /// Which other tenants may take from it from now on.
+    /// Which other tenants may allocate from it.
     SharedWith(Sharing),
-    /// Its place among the candidates of a selector.
+    /// Its rank among the pools that match a selector.
     Priority(u16),
-    /// What is withheld.
+    /// The excluded addresses.
     Exclude(Vec<Exclusion>),
     /// The on-link prefix.
     Subnet(Option<Prefix>),
     /// The gateway.
     Gateway(Option<Gateway>),
-    /// All routes that holders get; none is as the parent says, like the next three.
+    /// The complete list of routes. Here and in the next three variants, `None` inherits the parent's value.
     Routes(Option<Vec<Route>>),
-    /// Parts of the resolver that holders get.
+    /// Changes to the DNS configuration.
     Dns(Option<Vec<DnsChange>>),
     /// The MTU of a holder's interface.
     Mtu(Option<u32>),
-    /// Parameters that mean something to holders only.
+    /// Changes to the opaque parameters.
     Parameters(Option<LabelsChange>),
-    /// For how long a released block is kept for its holder: of blocks that are released from now on.
+    /// The grace period of blocks that are released from now on.
     GraceSeconds(Option<u32>),
-    /// What becomes of it then.
+    /// The reclaim policy.
     ReclaimPolicy(Option<ReclaimPolicy>),
-    /// The longest grace that a claim may state from now on.
+    /// The longest grace period that a claim may request from now on.
     MaxGraceSeconds(Option<u32>),
-    /// A claim may state `Retain` from now on.
+    /// Whether a claim may request `Retain` from now on.
     AllowRetain(Option<bool>),
     /// The longest lease from now on.
     MaxTtlSeconds(Option<u32>),
@@ -247,9 +248,9 @@ pub enum PoolChange {
     Labels(LabelsChange),
     /// Its annotations.
     Annotations(LabelsChange),
-    /// What it is for.
+    /// Its description.
     Description(Box<str>),
-    /// How long a child pool stays that holds nothing.
+    /// How long an empty child pool stays before it is deleted.
     KeepEmptySeconds(Option<u32>),
 }
 
@@ -337,7 +338,7 @@ impl PoolChange {
     }
 }
 
-/// The same runs for the same reasons; in which order and how they were written does not matter.
+/// Whether both exclude the same ranges for the same reasons, regardless of order and notation.
 fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
     fn content(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
         exclusions

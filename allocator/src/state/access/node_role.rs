@@ -1,5 +1,6 @@
-//! The fields that the role `node` may set. Any other field must have its default, so a new one is
-//! refused until it is listed here.
+//! The pool and claim fields that a client with the `node` role may set.
+//!
+//! Any other field must have its default value, so a new field is rejected until it is listed here.
 
 use crate::types::{ClaimSpec, PoolSource, PoolSpec};
 

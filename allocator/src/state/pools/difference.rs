@@ -7,8 +7,7 @@ use crate::types::{ChildBlock, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, SP
 
 use super::fields::Bounds;
 
-/// The first field in which a pool differs from what is asked; defaults that are stated are the same
-/// as defaults that are not.
+/// The first field in which the existing pool differs from the request. An explicit default equals an absent field.
 pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
     let there = &*pool.spec;
     if let Some(field) = source_difference(there, spec) {

@@ -1,4 +1,4 @@
-//! Editing a pool. Nobody is renumbered: what the new policy would not have allowed stays, and is counted.
+//! Applies an edit to a pool. Existing allocations keep their addresses; those that violate the new policy are counted.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -23,12 +23,12 @@ use super::fields::{Bounds, Parent, Resolved};
 use super::network_config::{check_network_config, dns_changed, parameters_changed};
 use super::{fields, gateways};
 
-/// What an edit comes to.
+/// The plan of an edit.
 struct Edited {
     id: PoolId,
     spec: PoolSpec,
     fields: Resolved,
-    /// Reservations that go, and those that come.
+    /// The reservations to remove.
     freed: Vec<AllocationId>,
     reserved: BTreeMap<Prefix, Arc<str>>,
 }
@@ -136,8 +136,8 @@ impl State {
         })
     }
 
-    /// The fields of a child. What it has from its parent it took when it was carved; it takes it anew
-    /// only when its own subnet or gateway is edited.
+    /// Resolves the fields of a child pool. It keeps what it inherited at its creation, unless its own subnet or
+    /// gateway is edited.
     fn child_fields(&self, pool: &Pool, spec: &PoolSpec) -> Result<Resolved, Rejection> {
         let block = pool.blocks.first().expect("a child has its block");
         if spec.subnet != pool.spec.subnet || spec.gateway != pool.spec.gateway {
@@ -162,7 +162,7 @@ impl State {
         })
     }
 
-    /// No other root pool of the (tenant, space) overlaps the block.
+    /// Checks that no other root pool of the (tenant, space) overlaps the block.
     fn root_conflict(
         &self,
         tenant: TenantId,
@@ -187,7 +187,7 @@ impl State {
         }
     }
 
-    /// Nothing but what the pool itself withholds is held of one of its blocks.
+    /// Checks that a CIDR contains nothing but the pool's own reservations.
     fn unheld_check(&self, id: PoolId, cidr: Prefix) -> Result<(), Rejection> {
         let trie = self.pool_index(id).trie(cidr);
         let holders = self.first_holders_of(trie.into_iter());
@@ -243,7 +243,7 @@ impl State {
     }
 }
 
-/// What the pool is asked to be after the changes.
+/// The pool's specification after the changes.
 fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
     let mut spec = PoolSpec::clone(&pool.spec);
     let mut problems = Problems::default();

@@ -1,4 +1,5 @@
-//! Random commands against a model of lists and linear scans.
+//! A model-based property test: applies random commands to the allocator and to a naive reference model, and compares
+//! them.
 
 mod naive;
 mod node_blocks;

@@ -1,4 +1,4 @@
-//! Pools and claims as lists, searched one by one.
+//! The reference model of the allocator: pools and claims in plain lists, searched linearly.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Releases of all that an owner holds, and of all that is under a pool.
+//! The reference model's bulk operations: release by owner, and cascading deletion of a pool.
 
 use crate::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What random commands are about.
+//! The tenants, pools and names of the model-based test, and the generators of its random commands.
 
 use std::collections::BTreeMap;
 

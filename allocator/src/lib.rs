@@ -30,7 +30,7 @@ pub mod versioned;
 
 pub use state::{State, search};
 pub use types::{
-    access, answer, cascade, command, count, edit, filter, history, lifecycle, memory, name,
+    access, answer, cascade, cells, command, count, edit, filter, history, lifecycle, memory, name,
     network_config, owners, prefix, reconcile, recovery, settings, view, watch,
 };
 

@@ -1,4 +1,4 @@
-//! The layout of a CIDR as cells of one length: what is free, what is held, and what is both.
+//! The layout of a CIDR as cells of one prefix length: free, allocated or mixed.
 
 use core::ops::ControlFlow;
 
@@ -12,13 +12,13 @@ use super::width::{Block, Width};
 pub enum Piece<A> {
     /// A maximal free block that is at least a cell.
     Free(Block<A>),
-    /// A held block that is at least a cell.
+    /// An allocated block that is at least a cell.
     Held(Block<A>, u32),
-    /// A cell in which something smaller is held, and the length of its largest free block.
+    /// A cell with smaller allocations, and the length of its largest free block.
     Mixed(Block<A>, Option<u8>),
 }
 
-/// What is wanted: cells of a length, from an address on.
+/// The query: the prefix length of a cell, and the first address.
 #[derive(Debug, Clone, Copy)]
 struct Cells<A> {
     length: u8,
@@ -26,8 +26,8 @@ struct Cells<A> {
 }
 
 impl<A: Width> Trie<A> {
-    /// Visits the layout from the piece on that contains `from`. Each visit costs O(address bits); what
-    /// lies below a cell is not looked at.
+    /// Visits the layout starting at the piece that contains `from`. Each visit costs O(address bits);
+    /// the trie below a cell is not read.
     pub fn cells(
         &self,
         nodes: &Nodes<A>,
@@ -68,7 +68,7 @@ impl<A: Width> Cells<A> {
         visit(Piece::Mixed(cell, largest))
     }
 
-    /// A block in which a node hangs. The recursion goes down a node each time, and not below a cell.
+    /// Visits a block that contains a node. Each recursion descends one node and stops at a cell.
     fn below(
         self,
         nodes: &Nodes<A>,
@@ -81,7 +81,7 @@ impl<A: Width> Cells<A> {
         }
         let node = nodes.node(number);
         let slot = node.slot();
-        // Where the block itself is no larger than a cell it is one piece.
+        // A block that is no larger than a cell is one piece.
         let end = slot.length.min(self.length.max(block.length));
         let siblings = edge::<A>(block.length, end);
         for free in lower(slot.address, siblings) {
@@ -99,7 +99,7 @@ impl<A: Width> Cells<A> {
         ControlFlow::Continue(())
     }
 
-    /// A part of the slot of a node. The recursion goes down a bit each time, and there are six.
+    /// Visits a part of a node's slot. Each recursion descends one bit, at most six times.
     fn inside(
         self,
         nodes: &Nodes<A>,

@@ -9,6 +9,7 @@ use super::cells::Piece;
 use super::find::Wanted;
 use super::nodes::Nodes;
 use super::trie::{Refused, Trie};
+use super::used::Budget;
 use super::width::{Block, Width};
 
 /// The nodes of all tries of both families.
@@ -250,6 +251,13 @@ impl CidrTrie {
                 })
             }),
         })
+    }
+
+    /// See [`Trie::used`].
+    pub(crate) fn used(&self, nodes: &FreeNodes, prefix: Prefix, budget: &mut Budget) -> Count {
+        either!(&self.trie, trie => InFamily::block(prefix).map_or(Count::ZERO, |block| {
+            trie.used(InFamily::nodes(nodes), block, budget)
+        }))
     }
 
     /// The number of maximal free blocks of a length.

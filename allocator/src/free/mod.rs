@@ -34,6 +34,7 @@ mod nodes;
 mod runs;
 mod slots;
 mod trie;
+mod used;
 mod width;
 
 pub(crate) use arena::Arena;
@@ -42,4 +43,5 @@ pub(crate) use family::{CidrTrie, FreeNodes, Layout, Span};
 pub use find::Wanted;
 pub use nodes::Nodes;
 pub use trie::{Refused, Trie};
+pub(crate) use used::Budget;
 pub use width::{Block, Width};

@@ -5,6 +5,7 @@
 pub mod access;
 pub mod answer;
 pub mod cascade;
+pub mod cells;
 pub(crate) mod claim;
 pub mod command;
 pub mod count;

@@ -6,6 +6,7 @@ mod access;
 mod all_tenants;
 #[cfg(test)]
 mod cascade;
+mod cells;
 #[cfg(test)]
 mod combined;
 #[cfg(test)]

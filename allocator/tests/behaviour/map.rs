@@ -1,4 +1,4 @@
-//! The layout of a pool: runs without gaps, equal to what a naive look at each cell says.
+//! The layout of a pool: runs without gaps, which agree with a naive check of each cell.
 
 use proptest::prelude::*;
 
@@ -101,7 +101,7 @@ fn a_cell_that_is_held_by_several_has_nothing_free() {
 }
 
 #[test]
-fn what_does_not_fit_the_family_is_refused() {
+fn parameters_of_another_family_are_refused() {
     let mut harness = Harness::new();
     harness.pool(root("p", "10.0.0.0/24"));
     let ask = |length, from| {
@@ -121,7 +121,7 @@ fn what_does_not_fit_the_family_is_refused() {
 }
 
 #[test]
-fn a_full_pool_of_single_addresses_is_told_in_bounded_pages() {
+fn a_full_pool_of_single_addresses_is_returned_in_bounded_pages() {
     let mut harness = Harness::new();
     harness.pool(root("p", "10.0.0.0/19"));
     // Every other one, so that no two are neighbours.
@@ -143,7 +143,7 @@ fn a_full_pool_of_single_addresses_is_told_in_bounded_pages() {
     assert_eq!(runs.len(), 5_000);
 }
 
-/// What a naive look at one cell says.
+/// The state of one cell, by a linear scan.
 fn naive(held: &[(Prefix, &'static str)], cell: Prefix) -> String {
     if let Some((_, word)) = held.iter().find(|(there, _)| there.contains(cell)) {
         return (*word).into();
@@ -156,7 +156,7 @@ fn naive(held: &[(Prefix, &'static str)], cell: Prefix) -> String {
 
 proptest! {
     #[test]
-    fn a_map_says_of_each_cell_what_a_naive_look_says(
+    fn a_map_agrees_with_a_naive_check_of_each_cell(
         wanted in prop::collection::vec((24_u8..=32, 0_u8..=255, 0_u8..3), 0..24),
         length in 22_u8..=32,
         limit in 1_usize..6,

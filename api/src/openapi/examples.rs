@@ -149,6 +149,7 @@ mod tests {
         check::<views::OwnerReleased>("OwnerReleased");
         check::<views::Pool>("Pool");
         check::<views::PoolCascaded>("PoolDeletion");
+        check::<views::PoolCells>("PoolCells");
         check::<views::PoolMap>("PoolMap");
         check::<views::PoolTree>("PoolTree");
         check::<views::Rebuild>("Rebuild");

@@ -50,6 +50,7 @@ groups! {
     REVISION = DIGEST_REVISION;
     FREE = FREE_LENGTH FREE_LIMIT COUNT;
     LAYOUT = CELL_LENGTH FROM_ADDRESS RUNS;
+    GRID = GRID_CIDR GRID_LENGTH;
     WORDS = QUERY;
     EVENTS = AFTER_EVENT PAGE_LIMIT;
     FROM = FROM_REVISION LAST_EVENT IF_MIN_REVISION;
@@ -109,6 +110,10 @@ parameters! {
         "Start at this address: `next` of the previous response.";
     RUNS Query "limit" LIMITS,
         "Maximum number of runs; 1,000 by default.";
+    GRID_CIDR Query "within" Text,
+        "The CIDR to divide, inside one of the pool's CIDRs; the pool's lowest CIDR by default.";
+    GRID_LENGTH Query "prefixLength" LENGTHS,
+        "Prefix length of a cell, at most 8 more than that of `within`; the next multiple of 8 by default.";
     QUERY Query "q" Needed,
         "Words that must all occur in the name, owner, description, labels, annotations or addresses. Case and accents do not matter.";
     FROM_REVISION Query "fromRevision" REVISIONS,

@@ -6,7 +6,7 @@
 
 use super::parameters::{
     ALLOCATION_FILTERS, AT, CASCADE, CHANGE_FILTERS, CLAIM_FILTERS, DRY_RUN, EVENTS, FREE, FROM,
-    GENERATION, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
+    GENERATION, GRID, HISTORY_FILTERS, IDEMPOTENCY_KEY, IF_REVISION, IN_SPACE, LAYOUT, PAGING,
     POOL_FILTERS, READING, RECOVERY, REVISION, TENANT_FILTERS, WATCH_FILTERS, WORDS,
 };
 use allocator::access::Permission;
@@ -132,6 +132,10 @@ operations! {
     pool_map Get "/v1/tenants/{tenant}/pools/{pool}/map" needs Read takes [LAYOUT READING]
         "Shows a pool's layout by address, for visualization. The response size is bounded, however large the pool."
         200 PoolMap "The layout, or its first part if `next` is set."
+        fails TenantNotFound PoolNotFound;
+    pool_cells Get "/v1/tenants/{tenant}/pools/{pool}/cells" needs Read takes [GRID READING]
+        "Divides a CIDR of a pool into at most 256 cells and shows the usage of each, including inside child pools."
+        200 PoolCells "The cells."
         fails TenantNotFound PoolNotFound;
     pool_tree Get "/v1/tenants/{tenant}/pools/{pool}/tree" needs Read takes [READING]
         "Shows a pool and its child pools as a tree, with their utilization."

@@ -8,15 +8,15 @@ use utoipa::ToSchema;
 
 use crate::problem::Viewer;
 
-/// The layout of a pool as runs by address, as far as one answer goes.
+/// One page of a pool's layout, as runs by address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolMap {
-    /// The length of a cell: what is smaller is not told apart.
+    /// The prefix length of a cell. Smaller blocks are not shown separately.
     pub prefix_length: u8,
     /// The runs, by address and without gaps inside a CIDR.
     pub items: Vec<Run>,
-    /// `from` of the next answer; absent at the end.
+    /// `from` of the next page; absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub next: Option<Address>,
@@ -24,7 +24,7 @@ pub struct PoolMap {
     pub revision: u64,
 }
 
-/// Neighbouring blocks of one kind.
+/// Adjacent blocks of one kind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
@@ -34,45 +34,45 @@ pub struct Run {
     /// Its last address.
     #[schema(value_type = String)]
     pub last: Address,
-    /// What it is.
+    /// Its state.
     pub state: RunState,
-    /// How many holds it is made of; absent where it is free or mixed.
+    /// The number of allocations in it; absent if it is free or mixed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<u64>,
-    /// The child pool, where it is the viewer's.
+    /// The child pool, if it belongs to the caller's tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The tenant of a child pool, where it is another one's.
+    /// The tenant of a child pool, if that is another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// Length of the largest free block in a mixed run; absent where nothing in it is free.
+    /// Length of the largest free block in a mixed run; absent if nothing in it is free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub largest_free_prefix_length: Option<u8>,
 }
 
-/// What a run is.
+/// The state of a run or cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum RunState {
     /// Free.
     Free,
-    /// Held by claims.
+    /// Allocated to claims.
     Allocated,
-    /// Held by claims whose holders have confirmed it.
+    /// Allocated to claims and confirmed by their holders.
     InUse,
-    /// Kept for holders that left.
+    /// Released, and in its grace period.
     Released,
-    /// Withheld.
+    /// Reserved.
     Reserved,
-    /// A child pool's.
+    /// Allocated to a child pool.
     Child,
-    /// Cells of which only a part is held.
+    /// Cells that contain smaller allocations.
     Mixed,
 }
 
 impl PoolMap {
-    /// As `viewer` may see it.
+    /// The document, without the names that `viewer` may not see.
     pub fn of(view: &MapView, viewer: Viewer<'_>, revision: u64) -> Self {
         Self {
             prefix_length: view.prefix_length,

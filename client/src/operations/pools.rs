@@ -1,12 +1,12 @@
 //! Client methods that create, read, edit and delete pools.
 
 use allocator::name::Name;
-use allocator::prefix::Address;
+use allocator::prefix::{Address, Prefix};
 use api::Problem;
 use api::headers;
 use api::problem::Code;
 use api::requests::PoolCreate;
-use api::views::{Free, List, Pool, PoolCascaded, PoolMap, PoolTree};
+use api::views::{Free, List, Pool, PoolCascaded, PoolCells, PoolMap, PoolTree};
 use serde::Serialize;
 
 use super::owners::step_safety;
@@ -138,6 +138,20 @@ impl Client {
         let request = Request::get(format!("/v1/tenants/{tenant}/pools/{pool}/map"))
             .query("prefixLength", length)
             .query("from", from);
+        self.read(request).await
+    }
+
+    /// Divides a CIDR of a pool into at most 256 cells and shows the usage of each.
+    pub async fn pool_cells(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        within: Option<Prefix>,
+        length: Option<u8>,
+    ) -> Result<Answer<PoolCells>, Error> {
+        let request = Request::get(format!("/v1/tenants/{tenant}/pools/{pool}/cells"))
+            .query("within", within)
+            .query("prefixLength", length);
         self.read(request).await
     }
 

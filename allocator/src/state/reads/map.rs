@@ -1,4 +1,4 @@
-//! The layout of a pool, for drawing.
+//! The layout of one pool as runs of addresses, for `ipamctl pool map`.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -15,13 +15,13 @@ use crate::types::{
     address_of_number,
 };
 
-/// Cells of the widest CIDR where no length is asked for, as bits: 256.
+/// By default, the largest CIDR has 2^8 cells.
 const CELLS_DEFAULT_BITS: u8 = 8;
 
 impl State {
-    /// The layout of a pool in cells of a length, from an address on: neighbours of one kind are one
-    /// run. At most `limit` runs, and at most 2,000 pieces are looked at, however much the pool holds.
-    /// Without a length the widest CIDR has 256 cells.
+    /// The layout of a pool in cells of prefix length `length`, starting at `from`. Adjacent cells of
+    /// one kind form a run. Returns at most `limit` runs and visits at most 2,000 pieces, however many
+    /// allocations the pool has. By default, the largest CIDR has 256 cells.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] for a
@@ -101,7 +101,7 @@ struct Runs {
     all: Vec<MapRun>,
     limit: usize,
     pieces: usize,
-    /// The last run does not go on: another CIDR begins.
+    /// The last run cannot be extended, because another CIDR begins.
     closed: bool,
     next: Option<Address>,
 }
@@ -139,8 +139,7 @@ impl Runs {
     }
 }
 
-/// Whether a piece makes a run longer: it is of one kind with it, and follows. A child pool is a run of
-/// its own.
+/// Whether a piece extends a run: it is adjacent and of the same kind. Each child pool is its own run.
 fn joins(run: &MapRun, block: Prefix, kind: &MapKind) -> bool {
     let same = match (&run.kind, kind) {
         (MapKind::Mixed(_), MapKind::Mixed(_)) => true,

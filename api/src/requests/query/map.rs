@@ -1,6 +1,6 @@
-//! Parameters of `pool_map`.
+//! Parameters of `pool_map` and `pool_cells`.
 
-use allocator::prefix::{Address, Family};
+use allocator::prefix::{Address, Family, Prefix};
 
 use super::parameters::Parameters;
 use super::{LIMIT_MAX, Reading, require_length_of};
@@ -10,13 +10,13 @@ use crate::problem::Problem;
 /// Parameters of `pool_map`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Map {
-    /// From which state.
+    /// The consistency of the read.
     pub reading: Reading,
-    /// `prefixLength`: of a cell.
+    /// `prefixLength`: the prefix length of a cell.
     pub prefix_length: Option<u8>,
-    /// `from`: from this address on.
+    /// `from`: the address to start at.
     pub from: Option<Address>,
-    /// `limit`: most runs.
+    /// `limit`: the maximum number of runs.
     pub limit: u64,
 }
 
@@ -32,7 +32,7 @@ impl Map {
         })
     }
 
-    /// Both are of that family, which is known once the pool is.
+    /// Checks `prefixLength` and `from` against the pool's address family.
     pub fn require_family(&self, family: Family) -> Result<(), Problem> {
         require_length_of(family, self.prefix_length)?;
         match self.from {
@@ -43,5 +43,28 @@ impl Map {
             )),
             Some(_) | None => Ok(()),
         }
+    }
+}
+
+/// Parameters of `pool_cells`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cells {
+    /// The consistency of the read.
+    pub reading: Reading,
+    /// `within`: the CIDR to divide.
+    pub within: Option<Prefix>,
+    /// `prefixLength`: the prefix length of a cell.
+    pub prefix_length: Option<u8>,
+}
+
+impl Cells {
+    /// Parses the query string.
+    pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
+        let parameters = Parameters::of("pool_cells", query)?;
+        Ok(Self {
+            reading: parameters.reading(),
+            within: parameters.read("within", parse::cidr)?,
+            prefix_length: parameters.number("prefixLength"),
+        })
     }
 }

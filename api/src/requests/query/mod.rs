@@ -28,7 +28,7 @@ pub use history::{EventList, HistoryList, Lookup};
 pub use lists::{
     AllocationList, AllocationListAll, ClaimList, ClaimListAll, PoolList, PoolListAll, TenantList,
 };
-pub use map::Map;
+pub use map::{Cells, Map};
 use parameters::Parameters;
 pub use removal::{Cascade, PoolDelete};
 pub use search::{Search, SearchKey};

@@ -57,6 +57,7 @@ handlers! {
     "pool_delete" Mutation pools::pool_delete;
     "pool_free" Read pools::pool_free;
     "pool_map" Read pools::pool_map;
+    "pool_cells" Read pools::pool_cells;
     "pool_tree" Read pools::pool_tree;
     "claim_create" NamedByKey claims::claim_create;
     "claim_list" Read claims::claim_list;

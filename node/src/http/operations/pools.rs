@@ -1,12 +1,13 @@
 //! HTTP handlers that create, read, edit and delete pools.
 
+use allocator::answer::Rejection;
 use allocator::command::Command;
 use api::headers::IF_REVISION;
-use api::problem::Viewer;
+use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, PoolCreation, PoolDelete, PoolList, Reading};
 use api::requests::{PoolCreate, PoolPatch};
 use api::scalar::{Cidr, Decimal};
-use api::views::{Free, Pool, PoolMap, PoolTree};
+use api::views::{Free, Pool, PoolCells, PoolMap, PoolTree};
 use hyper::StatusCode;
 
 use crate::http::answer::{self, Answered, Failure};
@@ -137,6 +138,29 @@ pub(super) async fn pool_map(server: &Server, call: Call) -> Answered {
     .await?;
     let map = map.map_err(|problem| Failure::at(problem, stamp))?;
     let document = PoolMap::of(&map, viewer, stamp.revision);
+    Ok(answer::json(StatusCode::OK, &document, stamp))
+}
+
+pub(super) async fn pool_cells(server: &Server, call: Call) -> Answered {
+    let (tenant, pool) = (call.path_name("tenant")?, call.path_name("pool")?);
+    let wanted = query::Cells::parse(call.query())?;
+    let viewer = Viewer::Tenant(&tenant);
+    let (grid, stamp) = read(server, &call, wanted.reading, viewer, |state| {
+        match state.cells(&tenant, &pool, wanted.within, wanted.prefix_length) {
+            Err(Rejection::InvalidField(fields)) if !fields.is_empty() => {
+                let wrong = &fields[0];
+                Ok(Err(Problem::invalid_parameter(
+                    &wrong.field,
+                    &wrong.problem,
+                    &wrong.allowed,
+                )))
+            }
+            other => other.map(Ok),
+        }
+    })
+    .await?;
+    let grid = grid.map_err(|problem| Failure::at(problem, stamp))?;
+    let document = PoolCells::of(grid, stamp.revision);
     Ok(answer::json(StatusCode::OK, &document, stamp))
 }
 

@@ -1,0 +1,163 @@
+//! A part of a pool as a grid of equal cells, with the usage of each, for the web console's map.
+//!
+//! Unlike `map`, this looks inside child pools. It reads at most one allocation per cell and pool
+//! level; everything smaller than a cell is counted from the tries.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+use core::iter;
+
+use crate::free::Budget;
+use crate::record::{Holder, PoolId};
+use crate::state::State;
+use crate::state::validation::invalid;
+use crate::types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
+use crate::types::{
+    Count, Name, Prefix, Rejection, address_number, address_of_number, minus, plus,
+};
+
+/// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
+/// allocated takes about 1,040.
+const CELL_STEPS_MAX: u32 = 2_048;
+
+impl State {
+    /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
+    /// the pool's lowest CIDR and `length` is the next octet boundary.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] if
+    /// `within` is not inside a CIDR of the pool or `length` does not give 1 to 256 cells.
+    pub fn cells(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        within: Option<Prefix>,
+        length: Option<u8>,
+    ) -> Result<GridView, Rejection> {
+        let id = self.pool_get(tenant, pool)?;
+        let index = self.pool_index(id);
+        let cidr = within
+            .or_else(|| index.tries.first().map(|trie| trie.cidr()))
+            .filter(|cidr| index.trie(*cidr).is_some())
+            .ok_or_else(|| {
+                let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");
+                invalid("within", "is outside the pool", allowed)
+            })?;
+        let shortest = cidr.length();
+        let longest = shortest
+            .saturating_add(GRID_BITS_MAX)
+            .min(cidr.family().bits());
+        let length = length.unwrap_or(longest & !7);
+        if !(shortest..=longest).contains(&length) {
+            let allowed = format!("{shortest} to {longest}");
+            return Err(invalid("prefixLength", "must give 1 to 256 cells", allowed));
+        }
+        let mut pools = BTreeMap::new();
+        let cells = subnets(cidr, length).map(|cell| self.cell(id, cell, &mut pools));
+        let cells: Vec<CellView> = cells.collect();
+        let pools = pools.into_iter().map(|((block, _), name)| (block, name));
+        Ok(GridView {
+            cidr,
+            prefix_length: length,
+            cells,
+            pools: pools.collect(),
+        })
+    }
+
+    /// Descends through the child pools that cover a cell, and adds them to `pools` by block and depth.
+    fn cell(
+        &self,
+        mut pool: PoolId,
+        cidr: Prefix,
+        pools: &mut BTreeMap<(Prefix, u8), Name>,
+    ) -> CellView {
+        let tenant = self.tables.pool(pool).tenant;
+        let nodes = &self.index.nodes;
+        let mut depth = 0_u8;
+        let content = loop {
+            let trie = self.pool_index(pool).trie(cidr);
+            let trie = trie.expect("a pool contains the cells of its blocks");
+            let Some(id) = trie.covering(nodes, cidr) else {
+                break match trie.overlapping(nodes, cidr) {
+                    Some(_) => CellContent::Mixed(self.cell_usage(pool, cidr)),
+                    None => CellContent::Free,
+                };
+            };
+            let allocation = self.tables.allocation(id);
+            let block = allocation.block;
+            match &allocation.holder {
+                Holder::Child { pool: child } if self.tables.pool(*child).tenant == tenant => {
+                    (pool, depth) = (*child, depth.saturating_add(1));
+                    pools.insert((block, depth), self.tables.pool(pool).spec.name.clone());
+                }
+                Holder::Child { .. } => break CellContent::ForeignPool(block),
+                Holder::Reservation { reason } => {
+                    let reason = reason.clone();
+                    break CellContent::Excluded { block, reason };
+                }
+                Holder::Claim(claim) => {
+                    break CellContent::Claim {
+                        block,
+                        name: (claim.tenant == tenant).then(|| claim.name.clone()),
+                        phase: allocation.phase,
+                        reservation: claim.asked.reservation,
+                    };
+                }
+            }
+        };
+        CellView {
+            cidr,
+            pool: self.tables.pool(pool).spec.name.clone(),
+            content,
+        }
+    }
+
+    fn cell_usage(&self, pool: PoolId, cell: Prefix) -> CellUsage {
+        let mut budget = Budget::new(CELL_STEPS_MAX);
+        let (used, excluded) = self.used_in(pool, cell, &mut budget);
+        CellUsage {
+            used,
+            excluded: excluded.min(used),
+            approximate: budget.is_exceeded(),
+        }
+    }
+
+    /// The used and the excluded addresses of a block that no single allocation of the pool exceeds.
+    /// The recursion is as deep as the pool tree, at most 16 levels.
+    fn used_in(&self, pool: PoolId, block: Prefix, budget: &mut Budget) -> (Count, Count) {
+        let index = self.pool_index(pool);
+        let mut used = index.trie(block).map_or(Count::ZERO, |trie| {
+            trie.used(&self.index.nodes, block, budget)
+        });
+        let mut excluded = Count::ZERO;
+        for (part, _) in index.withheld.range(block..) {
+            if !block.contains(*part) || !budget.step() {
+                break;
+            }
+            excluded = plus(excluded, part.size());
+        }
+        let tenant = self.tables.pool(pool).tenant;
+        for (part, child) in index.held.children.range((block, PoolId::MIN)..) {
+            // If a step is left, the count above was complete and includes the child's whole block.
+            if !block.contains(*part) || !budget.step() {
+                break;
+            }
+            if self.tables.pool(*child).tenant == tenant {
+                let (used_below, excluded_below) = self.used_in(*child, *part, budget);
+                used = plus(minus(used, part.size()), used_below);
+                excluded = plus(excluded, excluded_below);
+            }
+        }
+        (used, excluded)
+    }
+}
+
+/// The subnets of `cidr` with prefix length `length`, by address.
+fn subnets(cidr: Prefix, length: u8) -> impl Iterator<Item = Prefix> {
+    iter::successors(Prefix::around(cidr.first(), length), move |previous| {
+        let number = address_number(previous.last()).checked_add(1)?;
+        let next = Prefix::around(address_of_number(cidr.family(), number)?, length)?;
+        cidr.contains(next).then_some(next)
+    })
+}

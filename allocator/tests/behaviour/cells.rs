@@ -1,0 +1,128 @@
+//! The cells of a pool agree with a count of the claims, also inside child pools.
+
+use allocator::cells::{CellContent, GridView};
+use proptest::prelude::*;
+
+use crate::prelude::*;
+
+fn grid(harness: &Harness, within: Option<Prefix>, length: Option<u8>) -> GridView {
+    let grid = harness
+        .state
+        .cells(&name(TENANT), &name("p"), within, length);
+    grid.unwrap()
+}
+
+fn size(block: Prefix) -> u128 {
+    block.size().as_u128().unwrap()
+}
+
+fn used(cidr: Prefix, content: &CellContent) -> u128 {
+    match content {
+        CellContent::Free => 0,
+        CellContent::Mixed(usage) => usage.used.as_u128().unwrap(),
+        _ => size(cidr),
+    }
+}
+
+#[test]
+fn cells_name_the_innermost_pool_and_count_inside_child_pools() {
+    let mut harness = Harness::new();
+    harness.pool(root("p", "10.0.0.0/22"));
+    harness.pool(child("wide", "p", "10.0.0.0/23"));
+    harness.pool(child("inner", "wide", "10.0.1.0/24"));
+    let small = child("small", "p", "10.0.2.0/26");
+    harness.pool(exclude(small, &[("10.0.2.1", "router")]));
+    harness.take("a", "inner", "10.0.1.0/28");
+    harness.take("b", "small", "10.0.2.8/30");
+    let grid = grid(&harness, None, None);
+    let cells = grid.cells.iter().map(|cell| {
+        let used = used(cell.cidr, &cell.content);
+        format!("{} {} {used}", cell.cidr, cell.pool)
+    });
+    assert_eq!(
+        cells.collect::<Vec<_>>(),
+        [
+            "10.0.0.0/24 wide 0",
+            "10.0.1.0/24 inner 16",
+            "10.0.2.0/24 p 5",
+            "10.0.3.0/24 p 0"
+        ]
+    );
+    assert!(
+        matches!(grid.cells[2].content, CellContent::Mixed(usage) if usage.excluded.as_u128() == Some(1))
+    );
+    assert_eq!(
+        grid.pools,
+        [
+            (block("10.0.0.0/23"), name("wide")),
+            (block("10.0.1.0/24"), name("inner"))
+        ]
+    );
+}
+
+#[test]
+fn the_whole_ipv6_space_can_be_one_cell() {
+    let mut harness = Harness::new();
+    harness.pool(root("p", "::/0"));
+    harness.take("low", "p", "::/1");
+    harness.take("high", "p", "8000::/1");
+    assert_eq!(grid(&harness, None, None).cells.len(), 256);
+    let whole = grid(&harness, None, Some(0));
+    assert!(
+        matches!(whole.cells[0].content, CellContent::Mixed(usage) if usage.used == whole.cidr.size())
+    );
+}
+
+#[test]
+fn a_cell_beyond_the_work_limit_is_marked_as_approximate() {
+    let mut harness = Harness::new();
+    harness.pool(root("p", "2001:db8::/32"));
+    let numbers: Vec<u32> = (0..3_000).collect();
+    for part in numbers.chunks(500) {
+        let claim =
+            |n: &u32| create_claim(&format!("c{n}"), "p", &format!("2001:db8:0:{n:x}::1/128"));
+        harness.ok(batch(false, part.iter().map(claim).collect()));
+    }
+    let usage = |within| match grid(&harness, Some(block(within)), None).cells[0].content {
+        CellContent::Mixed(usage) => (usage.used.as_u128().unwrap(), usage.approximate),
+        ref other => panic!("{other:?}"),
+    };
+    assert!(matches!(usage("2001:db8::/32"), (1..3_000, true)));
+    assert_eq!(usage("2001:db8::/48"), (256, false));
+}
+
+proptest! {
+    #[test]
+    fn each_cell_counts_the_addresses_of_the_claims_that_overlap_it(
+        wanted in prop::collection::vec((22_u8..=32, 0_u8..16, any::<u8>(), 0_u8..4), 0..60),
+        (view_length, third, extra) in (20_u8..=28, 0_u8..16, 0_u8..=8),
+    ) {
+        let mut harness = Harness::new();
+        harness.pool(root("p", "10.0.0.0/20"));
+        harness.pool(child("c", "p", "10.0.4.0/22"));
+        harness.pool(child("d", "c", "10.0.5.128/25"));
+        let mut claimed = Vec::new();
+        for (number, (length, high, low, fate)) in wanted.into_iter().enumerate() {
+            let cidr = Prefix::around(Address::from([10, 0, high, low]), length).unwrap();
+            let text = format!("c{number}");
+            let taken = ["p", "c", "d"].into_iter().any(|pool| {
+                let claim = crate::prelude::claim(&text, pool, &cidr.to_string());
+                harness.answer(claim).result.is_ok()
+            });
+            if taken && fate == 0 {
+                harness.release(&text);
+            } else if taken {
+                claimed.push(cidr);
+            }
+        }
+        let view = Prefix::around(Address::from([10, 0, third, 128]), view_length).unwrap();
+        let length = (view_length + extra).min(32);
+        let grid = grid(&harness, Some(view), Some(length));
+        prop_assert_eq!(grid.cells.len(), 1 << (length - view_length));
+        for cell in grid.cells {
+            let overlapping = claimed.iter().filter(|cidr| cidr.overlaps(cell.cidr));
+            let expected: u128 = overlapping.map(|cidr| size(*cidr).min(size(cell.cidr))).sum();
+            prop_assert_eq!(used(cell.cidr, &cell.content), expected, "{}", cell.cidr);
+        }
+    }
+}

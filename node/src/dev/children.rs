@@ -1,8 +1,8 @@
-//! The node processes of `ipamd dev`: this program again, as `ipamd serve`.
+//! The node processes of `ipamd dev`: this binary, run as `ipamd serve`.
 //!
-//! 1. A child never outlives the command: it is stopped at the end, and the kernel signals it
-//!    should this process be killed (`--exit-with-parent`).
-//! 2. What a child says goes to a file, and the last lines of it are shown when it ends unasked.
+//! 1. A child never outlives the command: it is stopped on exit, and the kernel signals it
+//!    if this process is killed (`--exit-with-parent`).
+//! 2. A child's output goes to a file, whose last lines are shown if the child exits unexpectedly.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -23,7 +23,7 @@ const LOG_TAIL_BYTES: u64 = 16 * 1024;
 /// How many lines are shown.
 const LOG_TAIL_LINES: usize = 12;
 
-/// Where a node is.
+/// The addresses and paths of a node.
 #[derive(Debug, Clone)]
 pub(super) struct NodeAddresses {
     /// Its id.
@@ -38,7 +38,7 @@ pub(super) struct NodeAddresses {
     pub(super) log: PathBuf,
 }
 
-/// A node that runs.
+/// A running node.
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) place: NodeAddresses,
@@ -74,10 +74,10 @@ impl Node {
             // Ctrl-C at the terminal is for this process; it then stops the nodes.
             .process_group(0)
             .kill_on_drop(true);
-        for (switch, path) in secrets.iter().flat_map(|secrets| secrets.flags()) {
-            command.arg(switch).arg(path);
+        for (flag, path) in secrets.iter().flat_map(|secrets| secrets.flags()) {
+            command.arg(flag).arg(path);
         }
-        // A variable that is meant for another node must not reach into these.
+        // Environment variables meant for another node must not configure these nodes.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("IPAMD_") && text != "IPAMD_LOG_FILTER" {
@@ -95,26 +95,26 @@ impl Node {
         self.child.id()
     }
 
-    /// Waits for its end.
+    /// Waits for it to exit.
     pub(super) async fn ended(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// Tells it to stop at once, by two signals: with all nodes gone there is nobody to hand anything over to.
-    pub(super) fn tell_to_stop(&self) {
+    /// Stops it at once with two signals. All nodes stop, so there is no point in transferring leadership.
+    pub(super) fn signal_stop(&self) {
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         let Some(pid) = id.and_then(Pid::from_raw) else {
             return;
         };
-        // Two of the same kind may arrive as one.
+        // Two identical signals may be merged into one.
         for signal in [Signal::TERM, Signal::INT] {
             if let Err(error) = rustix::process::kill_process(pid, signal) {
-                tracing::warn!(node = self.place.id, %error, "a node cannot be signalled");
+                tracing::warn!(node = self.place.id, %error, "cannot signal a node");
             }
         }
     }
 
-    /// Waits for its end after it was asked to stop, and kills it if that takes too long.
+    /// Waits for it to exit after the signals, and kills it after a timeout.
     pub(super) async fn stopped(mut self) -> io::Result<()> {
         if tokio::time::timeout(STOP_TIMEOUT, self.child.wait())
             .await

@@ -1,4 +1,4 @@
-//! How `ipamd dev` asks its nodes.
+//! The HTTP client with which `ipamd dev` sets up its cluster.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,33 +10,33 @@ use serde_json::Value;
 use super::secrets::Secrets;
 use crate::fetch::{FetchError, Fetcher};
 
-/// Why a tenant could not be filled.
+/// Why an example tenant could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
-    /// A request had no answer.
-    #[error("POST {path} had no answer")]
+    /// A request got no response.
+    #[error("POST {path} got no response")]
     Call {
-        /// Of the request.
+        /// The request path.
         path: String,
-        /// What went wrong.
+        /// The cause.
         source: FetchError,
     },
     /// A request was refused.
     #[error("POST {path} was refused ({status}): {detail}")]
     Refused {
-        /// Of the request.
+        /// The request path.
         path: String,
-        /// Of the answer.
+        /// The response status.
         status: StatusCode,
-        /// The problem's.
+        /// The problem's `detail`.
         detail: String,
     },
-    /// A token could not be kept.
-    #[error("a token cannot be written")]
+    /// A token could not be saved.
+    #[error("cannot write a token file")]
     Token(#[from] io::Error),
 }
 
-/// How the nodes are asked.
+/// A client with the cluster's CA and admin token, if it is secured.
 pub(super) struct DevClient {
     pub(super) fetcher: Fetcher,
     pub(super) secrets: Option<Secrets>,
@@ -52,7 +52,7 @@ impl DevClient {
         })
     }
 
-    /// A path of a node's API.
+    /// The URL of an API path on a node.
     pub(super) fn url(&self, address: SocketAddr, path: &str) -> String {
         let scheme = if self.secrets.is_some() {
             "https"
@@ -63,15 +63,15 @@ impl DevClient {
     }
 }
 
-/// Has something made; what is there already is answered as it is.
+/// Sends a POST request and returns the body of a successful response.
 pub(super) async fn post(
-    asking: &DevClient,
+    client: &DevClient,
     address: SocketAddr,
     path: String,
     body: Value,
 ) -> Result<Value, DemoError> {
-    let url = asking.url(address, &path);
-    let answered = asking.fetcher.ask(Method::POST, &url, Some(&body)).await;
+    let url = client.url(address, &path);
+    let answered = client.fetcher.ask(Method::POST, &url, Some(&body)).await;
     let read = |body: Bytes| serde_json::from_slice(&body).unwrap_or(Value::Null);
     match answered.map(|(status, body)| (status, read(body))) {
         Ok((status, answer)) if status.is_success() => Ok(answer),
@@ -84,7 +84,7 @@ pub(super) async fn post(
     }
 }
 
-/// A value without its quotes.
+/// A JSON value as text; a string loses its quotes.
 pub(super) fn text(value: &Value) -> String {
     value
         .as_str()

@@ -1,4 +1,4 @@
-//! The tenant `demo`, and the text that says what to do with it.
+//! The tenant `demo`, and the guide that `ipamd dev` prints.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -8,23 +8,24 @@ use serde_json::{Value, json};
 
 use super::children::NodeAddresses;
 use super::client::{DemoError, DevClient, post, text};
+use super::company;
 use super::secrets::Secrets;
 use super::secure;
 
 /// The tenant.
 const TENANT: &str = "demo";
 
-/// Makes the tenant, its pools and a few claims; what is there already is left as it is. Answers
-/// one line for each.
+/// Creates the tenant, its pools and a few claims, unless they exist. Returns one line of the guide
+/// for each pool and claim.
 pub(super) async fn fill(
-    asking: &DevClient,
+    client: &DevClient,
     address: SocketAddr,
 ) -> Result<Vec<String>, DemoError> {
     let tenant = json!({"name": TENANT, "description": "made by ipamd dev"});
-    post(asking, address, "/v1/tenants".to_owned(), tenant).await?;
+    post(client, address, "/v1/tenants".to_owned(), tenant).await?;
     let mut lines = Vec::new();
     for pool in pools() {
-        let made = post(asking, address, format!("/v1/tenants/{TENANT}/pools"), pool).await?;
+        let made = post(client, address, format!("/v1/tenants/{TENANT}/pools"), pool).await?;
         let blocks = made["status"]["allocatedCIDRs"]
             .as_array()
             .cloned()
@@ -39,7 +40,7 @@ pub(super) async fn fill(
     }
     for claim in claims() {
         let made = post(
-            asking,
+            client,
             address,
             format!("/v1/tenants/{TENANT}/claims"),
             claim,
@@ -79,10 +80,9 @@ fn claims() -> Vec<Value> {
     ]
 }
 
-/// What is printed once the cluster is up: where it is, what is in it, and commands that work as
-/// they stand.
+/// The text printed once the cluster is up: its addresses, its contents, and commands to paste.
 pub(super) fn guide(
-    places: &[(NodeAddresses, Option<u32>)],
+    addresses: &[(NodeAddresses, Option<u32>)],
     shown: &[String],
     secrets: Option<&Secrets>,
     directory: &Path,
@@ -97,13 +97,13 @@ pub(super) fn guide(
     };
     line(format_args!(
         "{} up:",
-        if places.len() == 1 {
+        if addresses.len() == 1 {
             "One node is"
         } else {
             "The nodes are"
         }
     ));
-    for (place, process) in places {
+    for (place, process) in addresses {
         let process = process.map_or_else(String::new, |id| {
             format!("  (process {id}, log {})", place.log.display())
         });
@@ -116,8 +116,8 @@ pub(super) fn guide(
     for text in shown {
         line(format_args!("{text}"));
     }
-    let first = &places.first().expect("there is at least one node").0;
-    let last = &places.last().expect("there is at least one node").0;
+    let first = &addresses.first().expect("there is at least one node").0;
+    let last = &addresses.last().expect("there is at least one node").0;
     line(format_args!("\nTry, in another terminal:"));
     let ends = (first.http, last.http);
     line(format_args!(
@@ -132,6 +132,18 @@ pub(super) fn guide(
         first.http
     ));
     line(format_args!(
+        "\nThe web console is at {scheme}://{}/ui/ and opens the example tenant {}.",
+        first.http,
+        company::TENANT
+    ));
+    if let Some(secrets) = secrets {
+        let token = secrets.token("admin");
+        line(format_args!(
+            "Sign in with the token in {}",
+            token.display()
+        ));
+    }
+    line(format_args!(
         "\nThe data is in {}{}.",
         directory.display(),
         if kept {
@@ -144,7 +156,7 @@ pub(super) fn guide(
     out
 }
 
-/// What to try where everyone may do everything.
+/// Commands to try on a cluster without access control.
 fn open_commands((first, last): (SocketAddr, SocketAddr)) -> String {
     let endpoint = if first.to_string() == "127.0.0.1:7400" {
         String::new()

@@ -1,10 +1,11 @@
-//! `ipamd dev`: a whole cluster on this machine, for trying out and for developing against.
+//! `ipamd dev`: a local cluster for evaluation and development.
 //!
-//! It starts node processes on loopback, waits until they have formed a cluster, fills a tenant
-//! `demo`, prints what to try, and stops them when it is told to stop.
+//! It starts node processes on loopback, waits until they form a cluster, creates two example
+//! tenants, prints commands to try, and stops the nodes on SIGINT or SIGTERM.
 
 mod children;
 mod client;
+mod company;
 mod demo;
 mod secrets;
 mod secure;
@@ -26,14 +27,14 @@ pub use crate::fetch::FetchError;
 pub use client::DemoError;
 pub use secrets::SecretsError;
 
-/// Most nodes of one command.
+/// The maximum of `--nodes`.
 const NODES_MAX: u16 = 9;
-/// How long the nodes may take until each is ready.
+/// How long each node may take to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Between two looks at a node that is not ready yet.
+/// The interval between readiness checks.
 const READY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The switches of `ipamd dev`.
+/// The flags of `ipamd dev`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct DevFlags {
     /// How many nodes
@@ -51,31 +52,31 @@ pub struct DevFlags {
     pub secure: bool,
 }
 
-/// Why the command ended.
+/// Why `ipamd dev` failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DevError {
-    /// Nodes without access control belong on loopback.
-    #[error(
-        "--listen is {0}, which others than this machine can reach; choose an address of 127.0.0.0/8 or [::1]"
-    )]
+    /// A development cluster listens only on loopback.
+    #[error("--listen is {0}, which other hosts can reach; use an address in 127.0.0.0/8 or [::1]")]
     NotLoopback(SocketAddr),
-    /// There are not that many ports above the one given.
-    #[error("--listen is {0}, and the nodes' ports would pass 65535; choose a lower one")]
+    /// The port is too high for the number of nodes.
+    #[error("--listen is {0}, and the nodes' ports would exceed 65535; choose a lower port")]
     PortsExceeded(SocketAddr),
-    /// Something listens there.
-    #[error("cannot listen on {address}; end what uses that port, or choose others with --listen")]
+    /// The address cannot be bound.
+    #[error(
+        "cannot listen on {address}; stop the process that uses this port, or choose another with --listen"
+    )]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// A directory cannot be made.
-    #[error("cannot make the directory {path}; name one that can be written with --data-dir")]
+    /// A directory cannot be created.
+    #[error("cannot create the directory {path}; choose a writable one with --data-dir")]
     Directory {
         /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
     /// A process cannot be started.
@@ -83,11 +84,11 @@ pub enum DevError {
     Start {
         /// The node.
         id: u64,
-        /// What the system said.
+        /// The OS error.
         source: io::Error,
     },
-    /// A node ended before the cluster was ready.
-    #[error("node {id} ended ({status}) before the cluster was ready; the end of its log:\n{log}")]
+    /// A node exited before the cluster was ready.
+    #[error("node {id} exited ({status}) before the cluster was ready; the end of its log:\n{log}")]
     EndedEarly {
         /// The node.
         id: u64,
@@ -104,17 +105,17 @@ pub enum DevError {
         /// The last lines of its log.
         log: String,
     },
-    /// Certificates or tokens could not be made.
+    /// Certificates or tokens could not be created.
     #[error("the cluster cannot be secured")]
     Secrets(#[from] SecretsError),
-    /// Nobody could ask the nodes.
-    #[error("the nodes cannot be asked")]
+    /// The HTTP client could not be set up.
+    #[error("cannot set up the client for the nodes")]
     Fetch(#[from] FetchError),
-    /// The demonstration could not be set up.
-    #[error("the tenant `demo` could not be filled")]
+    /// The example tenants could not be created.
+    #[error("cannot create the example tenants")]
     Demo(#[source] DemoError),
-    /// Every node has ended.
-    #[error("every node has ended")]
+    /// Every node has exited.
+    #[error("every node has exited")]
     AllEnded,
     /// Standard output, or waiting for a process, failed.
     #[error("input or output failed")]
@@ -124,13 +125,13 @@ pub enum DevError {
 /// Runs a cluster until SIGINT or SIGTERM.
 ///
 /// # Errors
-/// [`DevError`]: something is in the way of the start, or every node has ended.
+/// [`DevError`]: the cluster cannot start, or every node has exited.
 pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     let mut interrupted = Signals::listen()?;
-    // Kept until the end, and removed with what the nodes wrote when it is dropped.
+    // Dropping the guard removes the temporary directory with the nodes' data.
     let (directory, _temporary) = directory(flags.data_dir.as_deref())?;
-    let places = places(&flags, &directory)?;
-    let cluster = places
+    let addresses = addresses(&flags, &directory)?;
+    let cluster = addresses
         .iter()
         .map(|place| format!("{}={}", place.id, place.peer))
         .collect::<Vec<_>>()
@@ -140,24 +141,24 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     } else {
         None
     };
-    let asking = DevClient::of(secrets)?;
+    let client = DevClient::of(secrets)?;
     let program = std::env::current_exe()?;
     let mut nodes = Vec::new();
-    for place in places {
+    for place in addresses {
         let id = place.id;
         nodes.push(
-            Node::start(&program, place, &cluster, asking.secrets.as_ref())
+            Node::start(&program, place, &cluster, client.secrets.as_ref())
                 .map_err(|source| DevError::Start { id, source })?,
         );
     }
     let outcome = tokio::select! {
         () = interrupted.next() => Ok(()),
-        outcome = run(&mut nodes, &asking, &directory, flags.data_dir.is_some()) => outcome,
+        outcome = run(&mut nodes, &client, &directory, flags.data_dir.is_some()) => outcome,
     };
-    // Whoever read this may be gone already, such as the other end of a pipe on Ctrl-C.
+    // The reader may be gone, for example the other end of a pipe after Ctrl-C.
     say("Stopping.\n").ok();
     for node in &nodes {
-        node.tell_to_stop();
+        node.signal_stop();
     }
     for node in nodes {
         node.stopped().await?;
@@ -165,30 +166,31 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
     outcome
 }
 
-/// Until every node has ended; the caller stops polling it when asked to stop.
+/// Sets up the cluster and waits until every node has exited. The caller cancels it on a signal.
 async fn run(
     nodes: &mut Vec<Node>,
-    asking: &DevClient,
+    client: &DevClient,
     directory: &Path,
     kept: bool,
 ) -> Result<(), DevError> {
     for node in nodes.iter_mut() {
-        ready(node, asking).await?;
+        ready(node, client).await?;
     }
     let first = nodes
         .first()
         .map(|node| node.place.http)
         .expect("there is at least one node");
-    let shown = demo::fill(asking, first).await.map_err(DevError::Demo)?;
-    if let Some(secrets) = &asking.secrets {
-        let filled = secure::fill(asking, secrets, first).await;
+    let shown = demo::fill(client, first).await.map_err(DevError::Demo)?;
+    company::fill(client, first).await.map_err(DevError::Demo)?;
+    if let Some(secrets) = &client.secrets {
+        let filled = secure::fill(client, secrets, first).await;
         filled.map_err(DevError::Demo)?;
     }
-    let places: Vec<_> = nodes
+    let addresses: Vec<_> = nodes
         .iter()
         .map(|node| (node.place.clone(), node.process_id()))
         .collect();
-    let guide = demo::guide(&places, &shown, asking.secrets.as_ref(), directory, kept);
+    let guide = demo::guide(&addresses, &shown, client.secrets.as_ref(), directory, kept);
     say(&guide)?;
     while !nodes.is_empty() {
         let waiting = nodes.iter_mut().map(|node| Box::pin(node.ended()));
@@ -204,11 +206,11 @@ async fn run(
     Err(DevError::AllEnded)
 }
 
-async fn ready(node: &mut Node, asking: &DevClient) -> Result<(), DevError> {
-    let address = asking.url(node.place.http, "/readyz");
+async fn ready(node: &mut Node, client: &DevClient) -> Result<(), DevError> {
+    let address = client.url(node.place.http, "/readyz");
     let waiting = async {
         loop {
-            let answer = asking.fetcher.ask(Method::GET, &address, None).await;
+            let answer = client.fetcher.ask(Method::GET, &address, None).await;
             if matches!(answer, Ok((StatusCode::OK, _))) {
                 return;
             }
@@ -225,7 +227,7 @@ async fn ready(node: &mut Node, asking: &DevClient) -> Result<(), DevError> {
     }
 }
 
-/// The directory to work in, and what removes it where it is temporary.
+/// The working directory, with a guard that removes it if it is temporary.
 fn directory(given: Option<&Path>) -> Result<(PathBuf, Option<tempfile::TempDir>), DevError> {
     if let Some(path) = given {
         let failed = |source| DevError::Directory {
@@ -243,9 +245,9 @@ fn directory(given: Option<&Path>) -> Result<(PathBuf, Option<tempfile::TempDir>
     Ok((temporary.path().to_owned(), Some(temporary)))
 }
 
-/// Where each node will be. Each address is bound once here, so that a port in use is told before
-/// any process is started.
-fn places(flags: &DevFlags, directory: &Path) -> Result<Vec<NodeAddresses>, DevError> {
+/// Assigns addresses and paths to the nodes. Each address is bound once, so that a port in use is
+/// reported before any process starts.
+fn addresses(flags: &DevFlags, directory: &Path) -> Result<Vec<NodeAddresses>, DevError> {
     let listen = flags.listen;
     if !listen.ip().is_loopback() {
         return Err(DevError::NotLoopback(listen));

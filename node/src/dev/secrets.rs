@@ -9,25 +9,25 @@ use raft_store::env::{Env, RealEnv};
 
 use crate::tls::ca::{CaError, Make, make};
 
-/// Where they are.
+/// The directory that holds them.
 #[derive(Debug, Clone)]
 pub(super) struct Secrets {
     folder: PathBuf,
 }
 
-/// Why there are none.
+/// Why they could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
-    /// No certificate could be made.
-    #[error("no certificate")]
+    /// A certificate could not be created.
+    #[error("cannot create a certificate")]
     Certificate(#[from] CaError),
     /// A token could not be written.
-    #[error("no token")]
+    #[error("cannot write a token file")]
     Token(#[from] io::Error),
 }
 
 impl Secrets {
-    /// Makes what is not there yet.
+    /// Issues a node certificate, and creates the CA and the admin token if they are missing.
     pub(super) fn make(directory: &Path, listen: SocketAddr) -> Result<Self, SecretsError> {
         let folder = directory.join("secrets");
         let env = RealEnv::new();
@@ -57,17 +57,17 @@ impl Secrets {
         Ok(secrets)
     }
 
-    /// The certificate of the nodes' authority.
+    /// The CA certificate.
     pub(super) fn authority(&self) -> PathBuf {
         self.folder.join("ca.crt")
     }
 
-    /// The file with somebody's token.
+    /// The file with a user's token.
     pub(super) fn token(&self, who: &str) -> PathBuf {
         self.folder.join(format!("{who}.token"))
     }
 
-    /// Writes somebody's token, for him alone.
+    /// Writes a user's token to a file that only its owner can read.
     pub(super) fn keep(&self, who: &str, token: &str) -> io::Result<()> {
         let path = self.token(who);
         fs::write(&path, "")?;
@@ -76,7 +76,7 @@ impl Secrets {
         fs::write(&path, format!("{token}\n"))
     }
 
-    /// The switches of a node.
+    /// The flags that secure a node.
     pub(super) fn flags(&self) -> [(&'static str, PathBuf); 3] {
         let node = self.folder.join("node");
         [

@@ -1,4 +1,4 @@
-//! Two tenants, who may do what in them, and commands that show it.
+//! The example users of `ipamd dev --secure`, and commands that demonstrate their roles.
 
 use std::net::SocketAddr;
 
@@ -7,33 +7,33 @@ use serde_json::json;
 use super::client::{DemoError, DevClient, post, text};
 use super::secrets::Secrets;
 
-/// Whose tokens there are, beside the administrator's: name, role, tenant.
+/// Name, role and tenant of each token other than the admin token.
 const TOKENS: [(&str, &str, &str); 3] = [
     ("dana", "user", "demo"),
     ("omar", "operator", "demo"),
     ("vera", "viewer", "other"),
 ];
 
-/// Makes the second tenant, and the tokens that are not there yet.
+/// Creates the tenant `other` and any missing tokens.
 pub(super) async fn fill(
-    asking: &DevClient,
+    client: &DevClient,
     secrets: &Secrets,
     address: SocketAddr,
 ) -> Result<(), DemoError> {
     let other = json!({"name": "other", "description": "sees nothing of demo"});
-    post(asking, address, "/v1/tenants".to_owned(), other).await?;
+    post(client, address, "/v1/tenants".to_owned(), other).await?;
     for (name, role, tenant) in TOKENS {
         if secrets.token(name).exists() {
             continue;
         }
         let token = json!({"name": name, "roles": [{"role": role, "tenant": tenant}]});
-        let made = post(asking, address, "/v1/tokens".to_owned(), token).await?;
+        let made = post(client, address, "/v1/tokens".to_owned(), token).await?;
         secrets.keep(name, &text(&made["token"]))?;
     }
     Ok(())
 }
 
-/// What to try, line by line.
+/// Commands to try, one per line.
 pub(super) fn commands((first, last): (SocketAddr, SocketAddr), secrets: &Secrets) -> String {
     let authority = secrets.authority();
     let authority = authority.display();
@@ -41,14 +41,14 @@ pub(super) fn commands((first, last): (SocketAddr, SocketAddr), secrets: &Secret
     let (dana, omar, vera, admin) = (who("dana"), who("omar"), who("vera"), who("admin"));
     format!(
         "  export IPAMCTL_ENDPOINTS=https://{first} IPAMCTL_CA_FILE={authority} IPAMCTL_TENANT=demo\n\
-         Dana may claim in the tenant demo, and not change its pools:\n  \
+         Dana can claim in the tenant demo, but cannot change its pools:\n  \
          ipamctl {dana} whoami\n  \
          ipamctl {dana} claim create again --pool pods\n  \
          ipamctl {dana} pool drain pods\n\
-         Omar may, Vera sees only another tenant:\n  \
+         Omar can change pools; Vera can only view another tenant:\n  \
          ipamctl {omar} pool drain pods --dry-run\n  \
          ipamctl {vera} claim list\n\
-         The administrator sees who did what, and gives and takes access:\n  \
+         The administrator reads the audit log, and grants and revokes access:\n  \
          ipamctl {admin} audit\n  \
          ipamctl {admin} token create ci --role user@demo --expires-in 90d\n  \
          ipamctl {admin} token revoke dana --yes\n\

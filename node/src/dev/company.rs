@@ -1,0 +1,69 @@
+//! The tenant `acme-corp`: a fictional company's address plan, for exploring the web console.
+
+use std::iter;
+use std::net::SocketAddr;
+
+use allocator::prefix::{Prefix, address_number, address_of_number};
+use hyper::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::client::{DemoError, DevClient, post, text};
+
+/// The tenant's name. It sorts before `demo`, so the console opens here.
+pub(super) const TENANT: &str = "acme-corp";
+
+/// Creates the tenant from `company.json`. An existing tenant is left as the user changed it.
+///
+/// The file has `pools`; `earlier` claims, which are released at once to give addresses a history;
+/// `series` of similar claims; and single `claims`.
+pub(super) async fn fill(client: &DevClient, address: SocketAddr) -> Result<(), DemoError> {
+    let base = format!("/v1/tenants/{TENANT}");
+    let url = client.url(address, &format!("{base}?consistency=linearizable"));
+    if let Ok((StatusCode::OK, _)) = client.fetcher.ask(Method::GET, &url, None).await {
+        return Ok(());
+    }
+    let plan: Value =
+        serde_json::from_str(include_str!("company.json")).expect("company.json is valid JSON");
+    let list = |key: &str| plan[key].as_array().into_iter().flatten();
+    let tenant = json!({"name": TENANT, "description": "Example company, created by ipamd dev"});
+    post(client, address, "/v1/tenants".to_owned(), tenant).await?;
+    for pool in list("pools") {
+        post(client, address, format!("{base}/pools"), pool.clone()).await?;
+    }
+    let create = |claim: &Value| json!({"createClaim": claim});
+    let mut batches: Vec<Vec<Value>> = Vec::new();
+    batches.extend(list("series").map(|series| claims_of(series).iter().map(create).collect()));
+    for claim in list("earlier") {
+        batches.push(vec![create(claim)]);
+        batches.push(vec![json!({"releaseClaim": {"name": claim["name"]}})]);
+    }
+    batches.push(list("claims").map(create).collect());
+    for operations in batches {
+        let batch = json!({"atomic": true, "operations": operations});
+        post(client, address, format!("{base}/batch"), batch).await?;
+    }
+    Ok(())
+}
+
+/// Claims for about `percent` of the `count` consecutive blocks from `first`, the same on every run.
+fn claims_of(series: &Value) -> Vec<Value> {
+    let first: Prefix = text(&series["first"])
+        .parse()
+        .expect("a series starts at a CIDR");
+    let number = |key: &str| series[key].as_u64().expect("a series has its numbers");
+    let blocks = iter::successors(Some(first), |block| {
+        let next = address_of_number(block.family(), address_number(block.last()) + 1)?;
+        Prefix::around(next, block.length())
+    });
+    (1..=number("count"))
+        .zip(blocks)
+        // A cheap scramble, so that the gaps look irregular.
+        .filter(|(index, _)| index.pow(3) * 7_919 % 1_009 % 100 < number("percent"))
+        .map(|(index, block)| {
+            let mut claim = series["claim"].clone();
+            claim["name"] = format!("{}-{index}", text(&series["name"])).into();
+            claim["cidr"] = block.to_string().into();
+            claim
+        })
+        .collect()
+}

@@ -11,6 +11,7 @@ mod access;
 mod answer;
 mod call;
 mod caller;
+mod console;
 mod drain_body;
 mod fairness;
 mod limits;

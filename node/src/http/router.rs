@@ -1,4 +1,4 @@
-//! The router, made from the table of operations.
+//! Builds the HTTP router from the API's table of operations.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -15,15 +15,16 @@ use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
 
+use super::console;
 use super::middleware::{self, Kind, Route};
 use super::operations::handler;
 use super::server::Server;
 use crate::metrics::http::RouteMetrics;
 
-/// Shorter lists are sent as they are.
+/// Shorter lists are not compressed.
 const GZIP_BYTES_MIN: u16 = 1_024;
 
-/// All operations of the API, and a problem for everything else.
+/// Routes the API and the web console. Any other request gets a problem document.
 pub(super) fn router(server: &Server) -> Router {
     let mut paths: BTreeMap<String, Vec<&'static Operation>> = BTreeMap::new();
     for operation in operations() {
@@ -53,14 +54,14 @@ pub(super) fn router(server: &Server) -> Router {
     }
     let server = server.clone();
     router.fallback(move |request: Request| {
-        let problem = Problem::not_found(request.uri().path());
-        ready(middleware::serve_unrouted(
-            &server, &unrouted, &request, problem,
-        ))
+        ready(console::serve(&request).unwrap_or_else(|| {
+            let problem = Problem::not_found(request.uri().path());
+            middleware::serve_unrouted(&server, &unrouted, &request, problem)
+        }))
     })
 }
 
-/// One operation with its handler.
+/// Connects one operation to its handler.
 fn served(server: &Server, operation: &'static Operation) -> MethodRouter {
     let (kind, handler) = handler(operation.id)
         .unwrap_or_else(|| unreachable!("every operation has a handler: {}", operation.id));
@@ -81,7 +82,7 @@ fn served(server: &Server, operation: &'static Operation) -> MethodRouter {
         Method::Patch => MethodFilter::PATCH,
         Method::Delete => MethodFilter::DELETE,
     };
-    // A service is called as it is; a handler of axum would be boxed once more for each request.
+    // A plain service avoids the extra allocation that an axum handler makes for each request.
     let service = tower::service_fn(move |request: Request| {
         middleware::serve(server.clone(), Arc::clone(&route), request).map(Ok::<_, Infallible>)
     });

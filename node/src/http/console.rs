@@ -1,0 +1,169 @@
+//! Serves the web console: the files of `node/ui`, compiled into the binary.
+//!
+//! The files are public and contain no data. The console gets all data from the API, with the
+//! user's token.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::LazyLock;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use hyper::header::{
+    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderName, HeaderValue,
+    IF_NONE_MATCH, LOCATION, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::{Method, StatusCode};
+
+/// Only this node's scripts, styles and API. Trusted Types make the browser refuse to parse any
+/// string as markup.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+macro_rules! files {
+    ($($path:literal)*) => {
+        &[$(($path, include_str!(concat!("../../ui/", $path)))),*]
+    };
+}
+
+/// Path and content of every file in `node/ui`.
+const FILES: &[(&str, &str)] = files! {
+    "forms/claim.js"
+    "forms/command.js"
+    "forms/fields.js"
+    "forms/form.js"
+    "forms/pool.js"
+    "icon.svg"
+    "index.html"
+    "lib/csv.js"
+    "lib/dom.js"
+    "lib/format.js"
+    "lib/ip.js"
+    "lib/tasks.js"
+    "main.js"
+    "map/geometry.js"
+    "map/grid.js"
+    "map/map.js"
+    "pages/activity.js"
+    "pages/cluster.js"
+    "pages/overview.js"
+    "pages/pool-settings.js"
+    "pages/pool-tables.js"
+    "pages/pool.js"
+    "pages/search.js"
+    "pages/sign-in.js"
+    "state/actors.js"
+    "state/api.js"
+    "state/events.js"
+    "state/health.js"
+    "state/live.js"
+    "state/pools.js"
+    "state/route.js"
+    "state/session.js"
+    "styles/base.css"
+    "styles/content.css"
+    "styles/layout.css"
+    "styles/map.css"
+    "types.js"
+    "widgets/block.js"
+    "widgets/feed.js"
+    "widgets/header.js"
+    "widgets/inspector.js"
+    "widgets/paged-table.js"
+    "widgets/parts.js"
+    "widgets/tree.js"
+};
+
+struct File {
+    content: &'static str,
+    media_type: &'static str,
+    etag: HeaderValue,
+}
+
+static BY_PATH: LazyLock<BTreeMap<&str, File>> = LazyLock::new(|| {
+    let files = FILES.iter();
+    files
+        .map(|(path, content)| (*path, File::new(path, content)))
+        .collect()
+});
+
+/// The response to a request for the console; `None` for any other request.
+pub(super) fn serve(request: &Request) -> Option<Response> {
+    if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        return None;
+    }
+    let path = match request.uri().path() {
+        // API clients still get `not_found` at the root.
+        "/" => return accepts_html(request).then(redirect),
+        "/ui" => return Some(redirect()),
+        "/ui/" => "index.html",
+        path => path.strip_prefix("/ui/")?,
+    };
+    Some(BY_PATH.get(path)?.response(request))
+}
+
+fn accepts_html(request: &Request) -> bool {
+    let mut values = request.headers().get_all(ACCEPT).iter();
+    values.any(|value| value.to_str().is_ok_and(|text| text.contains("text/html")))
+}
+
+fn redirect() -> Response {
+    // A relative location also works behind a proxy that adds a path prefix.
+    let headers = [(LOCATION, "ui/"), (CACHE_CONTROL, "no-store")];
+    response(StatusCode::FOUND, headers, "")
+}
+
+fn response(
+    status: StatusCode,
+    headers: impl IntoIterator<Item = (HeaderName, &'static str)>,
+    body: &'static str,
+) -> Response {
+    let mut response = Response::new(Body::from(body));
+    *response.status_mut() = status;
+    for (name, value) in headers {
+        let value = HeaderValue::from_static(value);
+        response.headers_mut().insert(name, value);
+    }
+    response
+}
+
+impl File {
+    fn new(path: &str, content: &'static str) -> Self {
+        let media_type = match path.rsplit('.').next() {
+            Some("html") => "text/html; charset=utf-8",
+            Some("css") => "text/css; charset=utf-8",
+            Some("js") => "text/javascript; charset=utf-8",
+            Some("svg") => "image/svg+xml",
+            _ => unreachable!("every console file has a known extension: {path}"),
+        };
+        let mut hasher = DefaultHasher::new();
+        hasher.write(content.as_bytes());
+        let etag = HeaderValue::try_from(format!("\"{:016x}\"", hasher.finish()));
+        Self {
+            content,
+            media_type,
+            etag: etag.expect("hex digits are a valid header value"),
+        }
+    }
+
+    fn response(&self, request: &Request) -> Response {
+        let (status, body) = if request.headers().get(IF_NONE_MATCH) == Some(&self.etag) {
+            (StatusCode::NOT_MODIFIED, "")
+        } else {
+            (StatusCode::OK, self.content)
+        };
+        let headers = [
+            (CONTENT_TYPE, self.media_type),
+            // Browsers revalidate on each load, so an upgrade takes effect at once.
+            (CACHE_CONTROL, "no-cache"),
+            (CONTENT_SECURITY_POLICY, POLICY),
+            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+            (REFERRER_POLICY, "no-referrer"),
+        ];
+        let mut response = response(status, headers, body);
+        response.headers_mut().insert(ETAG, self.etag.clone());
+        response
+    }
+}

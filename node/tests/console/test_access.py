@@ -1,0 +1,100 @@
+"""Signing in, roles, tenant isolation, and hostile text."""
+
+import csv
+import re
+
+from playwright.sync_api import expect
+from steps import cell, expect_cell, fill, follow, press, search, selection
+
+MARKUP = """=1+1"><img src=x onerror=alert(1)><b id="injected">'&amp;"""
+OWNER = "@<script>alert(1)</script>"
+
+
+def tour(page, tenant, block):
+    """Visits every view of the pool `lan`, and yields once each shows its data."""
+    views = {
+        "": "Top-level pools",
+        f"/pools/lan?select={block}": "Since",
+        "/pools/lan?tab=claims": "Allocated",
+        "/pools/lan?tab=free": "Last address",
+        "/pools/lan?tab=history": "Current",
+        "/pools/lan?tab=settings": "Claim sizes",
+        f"/search?q={block}": "Matching pools",
+        "/activity": "Pool lan created",
+        "/cluster": "in sync",
+    }
+    for route, text in views.items():
+        page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}{route}")
+        expect(page.locator("#columns")).to_contain_text(text)
+        yield route
+
+
+def test_the_token_is_checked_and_kept_for_the_tab_only(cluster, context):
+    assert f"{cluster.urls[1]}/ui/" in cluster.guide
+    page = context.new_page()
+    page.goto(cluster.urls[1])
+    fill(page, Token="wrong")
+    press(page, "Sign in")
+    expect(page.get_by_role("alert")).not_to_be_empty()
+    fill(page, Token=cluster.admin)
+    press(page, "Sign in")
+    expect(page.get_by_role("heading", level=1)).to_have_text("acme-corp")
+    assert context.storage_state() == {"cookies": [], "origins": []}
+    other = context.new_page()
+    other.goto(page.url)
+    expect(other.get_by_label("Token")).to_be_visible()
+    press(page, "Sign out")
+    expect(page.get_by_label("Token")).to_be_visible()
+    assert page.evaluate("sessionStorage.length") == 0
+
+
+def test_a_revoked_token_leads_back_to_the_sign_in(visit, cluster, tenant):
+    page = visit(f"{tenant}/pools/lan", "user")
+    name = page.locator(".user").text_content().split()[0]
+    cluster.request("DELETE", f"tokens/{name}")
+    expect(page.get_by_label("Token")).to_be_visible()
+    assert "10.0.0.0" not in page.content()
+
+
+def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, tenant):
+    cluster.request("POST", "tenants", {"name": "secret-tenant"})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lan", {"sharedWith": ["secret-tenant"]})
+    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "own", "pool": "lan"})
+    shared = {"name": "lan", "tenant": tenant}
+    cluster.request("POST", "tenants/secret-tenant/claims", {"name": "secret-claim", "pool": shared, "owner": "secret-owner"})
+    cluster.request("POST", "tenants/secret-tenant/pools", {"name": "secret-pool", "parent": shared, "prefixLength": 24})
+    page = visit(tenant, "viewer")
+    for block in ["10.0.0.0/24", "10.0.1.0/24", "10.0.2.0/24"]:
+        for route in tour(page, tenant, block):
+            assert not re.search("secret-|acme-corp|demo", page.content()), route
+            buttons = page.locator("#main button, #side button").all_text_contents()
+            assert set(buttons) <= {"Download CSV", "×"}, route
+    page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/lan")
+    expect_cell(page, "10.0.1.0/24", "allocated to another tenant")
+    cell(page, "10.0.9.0/24").click()
+    expect(selection(page)).to_contain_text("Free")
+    expect(selection(page).locator("form")).to_have_count(0)
+    page.evaluate("location.assign('#/secret-tenant/pools/secret-pool')")
+    expect(page.get_by_role("alert")).to_contain_text("Not found")
+
+
+def test_markup_stays_text_in_every_view_and_formulas_stay_text_in_csv(visit, cluster, tenant):
+    text = {"description": MARKUP, "labels": {"<i>": MARKUP}}
+    cluster.request("PATCH", f"tenants/{tenant}", text)
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lan", text | {"exclude": [{"addresses": "10.0.8.0/21", "reason": MARKUP}]})
+    cluster.request("POST", f"tenants/{tenant}/claims", text | {"name": "javascript:x", "pool": "lan", "owner": OWNER})
+    page = visit(tenant, "operator")
+    for route in tour(page, tenant, "10.0.0.0/24"):
+        expect(page.locator("#injected, body script, #columns img, a[href^='javascript']")).to_have_count(0)
+        if route not in ["/activity", "/cluster"]:
+            expect(page.get_by_role("main")).to_contain_text(MARKUP)
+    search(page, MARKUP)
+    expect(page.get_by_role("heading", level=1)).to_contain_text(MARKUP)
+    follow(page, "javascript:x")
+    expect(selection(page)).to_contain_text(f"{OWNER}Note{MARKUP}Labels<i>={MARKUP}")
+    follow(page, "Claims")
+    with page.expect_download() as download:
+        press(page, "Download CSV")
+    with open(download.value.path(), encoding="utf-8-sig", newline="") as file:
+        row = next(csv.DictReader(file))
+    assert (row["cidr"], row["description"], row["owner"]) == ("10.0.0.0/24", f"'{MARKUP}", f"'{OWNER}")

@@ -1,0 +1,204 @@
+// Forms that claim, reserve, edit and release blocks.
+
+/** @import {Allocation, Claim, Pool} from "../types.js" */
+/** @import {Field, FormSpec, Values} from "./form.js" */
+
+import { h } from "../lib/dom.js";
+import { duration, pairs } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { get, tenantPath } from "../state/api.js";
+import { pools } from "../state/pools.js";
+import { blockHref, go, hrefWith, replace } from "../state/route.js";
+import { toast } from "../widgets/parts.js";
+import { ipamctl } from "./command.js";
+import { labelsEdit, labelsField, NAME, noteField, parseLabels, parseNumber, sizeOptions } from "./fields.js";
+import { createForm, openDialog, refusal } from "./form.js";
+
+/**
+ * Opens the dialog that claims a pool's next free block.
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function claimNext(tenant, pool) {
+  const { defaultPrefixLength, maxPrefixLength } = pool.status;
+  const spec = claimSpec(tenant, pool, defaultPrefixLength ?? maxPrefixLength, (length) => ({ prefixLength: length }));
+  openDialog(`Claim from ${pool.name}`, "You get the next free block. To choose one, select it on the map.", {
+    ...spec,
+    submit: "Claim",
+    done: (claim) => {
+      spec.done(claim);
+      go(blockHref(pool.name, claim.status.allocatedCIDR));
+    },
+  });
+}
+
+/**
+ * The form that claims the block selected on the map. Changing the size changes the selection.
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {ip.Prefix} initial
+ */
+export function claimBlockForm(tenant, pool, initial) {
+  let selected = initial;
+  const { minPrefixLength, maxPrefixLength } = pool.status;
+  const allowedLength = () => Math.min(maxPrefixLength, Math.max(minPrefixLength, selected.length));
+  const spec = claimSpec(tenant, pool, allowedLength(), (length) => ({ cidr: ip.cidr(ip.resize(selected, length)) }));
+  const { element, check } = createForm(spec);
+  const size = /** @type {HTMLSelectElement} */ (element.elements.namedItem("prefixLength"));
+  size.addEventListener("change", () => {
+    // A larger block may overlap an allocation. The form then stays, and shows the refusal.
+    const length = Number(size.value);
+    check().then(
+      (isFree) => isFree && length === Number(size.value) && replace(hrefWith({ select: ip.cidr(ip.resize(selected, length)) })),
+    );
+  });
+  return {
+    element,
+    /** @param {ip.Prefix} block */
+    select(block) {
+      if (ip.compare(block, selected) === 0) return;
+      selected = block;
+      size.value = String(allowedLength());
+      check();
+    },
+  };
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {number} length The size to start with.
+ * @param {(length: number) => {cidr?: string, prefixLength?: number}} block
+ * @returns {FormSpec}
+ */
+function claimSpec(tenant, pool, length, block) {
+  const { allocatedCIDRs, minPrefixLength, maxPrefixLength } = pool.status;
+  const options = sizeOptions(ip.prefix(allocatedCIDRs[0] ?? "").bits, minPrefixLength, maxPrefixLength);
+  /** @type {Field[]} */
+  const fields = [
+    NAME,
+    { name: "prefixLength", label: "Size", options, value: String(length), codes: ["pool_exhausted", "address_taken"] },
+    noteField(),
+    { name: "owner", label: "Owner", placeholder: "optional, such as team/host" },
+    { name: "purpose", label: "Reserve only, so that nobody gets it", type: "checkbox" },
+    { ...labelsField(), advanced: true },
+    { name: "ttlSeconds", label: "Lease", placeholder: "seconds", advanced: true },
+  ];
+  return {
+    fields,
+    submit: "Claim this block",
+    request: (values) => claimRequest(tenant, pool.name, values, block(Number(values.prefixLength))),
+    preview: (/** @type {Claim} */ claim, status) => {
+      const cidr = ip.short(claim.status.allocatedCIDR);
+      // The API treats a repeated claim as a success, but the user asked for a new block.
+      if (status === 200) throw refusal("name", `A claim with this name already holds ${cidr}.`);
+      return [claim.purpose === "Reservation" ? "This reserves " : "You will get ", h("strong", { class: "address" }, cidr), "."];
+    },
+    done: (/** @type {Claim} */ { name, purpose, status }) => {
+      toast(`${purpose === "Reservation" ? "Reserved" : "Claimed"} ${ip.short(status.allocatedCIDR)} as ${name}.`);
+    },
+  };
+}
+
+/**
+ * @param {string} tenant
+ * @param {string} pool
+ * @param {Values} values
+ * @param {{cidr?: string, prefixLength?: number}} block
+ */
+function claimRequest(tenant, pool, values, block) {
+  const body = {
+    name: values.name || undefined,
+    pool,
+    ...block,
+    purpose: values.purpose ? "Reservation" : undefined,
+    owner: values.owner || undefined,
+    description: values.description || undefined,
+    labels: parseLabels(values.labels),
+    ttlSeconds: parseNumber(values, "ttlSeconds"),
+  };
+  const command = ipamctl(tenant, ["claim", "create", body.name ?? "NAME"], {
+    pool,
+    cidr: body.cidr,
+    length: body.prefixLength,
+    reservation: Boolean(body.purpose),
+    owner: body.owner,
+    description: body.description,
+    label: pairs(body.labels),
+    ttl: body.ttlSeconds,
+  });
+  return { method: "POST", path: tenantPath(tenant, "claims"), body, command };
+}
+
+/**
+ * @param {string} tenant
+ * @param {Claim} claim
+ */
+export function editClaim(tenant, claim) {
+  openDialog(`Edit ${claim.name}`, `The claim keeps ${ip.short(claim.status.allocatedCIDR)}.`, {
+    fields: [noteField(claim.description), labelsField(claim.labels)],
+    submit: "Save",
+    request: (_, { description, ...edited }) => {
+      const labels = labelsEdit(claim.labels, edited.labels);
+      const isEdited = description !== undefined || labels.patch;
+      return {
+        method: "PATCH",
+        path: tenantPath(tenant, "claims", claim.name),
+        headers: { "If-Revision": String(claim.status.revision) },
+        body: { description, labels: labels.patch },
+        command: isEdited ? ipamctl(tenant, ["claim", "edit", claim.name], { description, ...labels.flags }) : "",
+      };
+    },
+    done: () => toast(`Saved ${claim.name}.`),
+  });
+}
+
+/**
+ * Releases the generation that is on screen. If the name was claimed again meanwhile, the new claim stays.
+ * @param {string} tenant
+ * @param {Claim} claim
+ */
+export function releaseClaim(tenant, { name, status }) {
+  const { generation, pool } = status;
+  const cidr = ip.short(status.allocatedCIDR);
+  const grace = typeof pool === "string" && pools.byName.get(pool)?.graceSeconds;
+  openDialog(`Release ${name}?`, `This ends generation ${generation} of the claim, which holds ${cidr}.`, {
+    fields: [],
+    submit: "Release",
+    danger: true,
+    request: () => ({
+      method: "DELETE",
+      path: tenantPath(tenant, "claims", name),
+      query: { generation },
+      command: ipamctl(tenant, ["claim", "release", name], { generation, yes: true }),
+    }),
+    preview: () =>
+      grace ? `The pool has a grace period of ${duration(grace)}.` : "Make sure that nothing uses the block any more.",
+    done: async () => {
+      // Releasing an ended generation also succeeds, so only the claim's present state tells the two cases apart.
+      const newer = await get(tenantPath(tenant, "claims", name)).catch(() => undefined);
+      toast(newer ? `Generation ${generation} had already ended. A newer claim ${name} keeps its block.` : `Released ${cidr}.`);
+    },
+  });
+}
+
+/**
+ * Ends a released block's grace period.
+ * @param {string} tenant
+ * @param {Allocation} allocation
+ */
+export function reclaimBlock(tenant, { cidr, space, generation }) {
+  openDialog(`Free ${ip.short(cidr)} now?`, "This ends the grace period of the block.", {
+    fields: [],
+    submit: "Free now",
+    danger: true,
+    request: () => ({
+      method: "POST",
+      path: tenantPath(tenant, "allocations", "reclaim"),
+      body: { cidr, space, generation },
+      command: ipamctl(tenant, ["allocation", "reclaim", cidr], { space, generation, yes: true }),
+    }),
+    preview: () => "The next claim can get the block, and its last holder may not get it back.",
+    done: () => toast(`Freed ${ip.short(cidr)}.`),
+  });
+}

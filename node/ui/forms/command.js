@@ -1,0 +1,30 @@
+// The `ipamctl` command that does the same as a form.
+
+import { root } from "../state/api.js";
+
+const DEFAULT_ENDPOINT = "http://127.0.0.1:7400";
+
+/**
+ * A command line, quoted for a POSIX shell.
+ * @param {string} tenant Empty for a command that is not about one tenant.
+ * @param {string[]} words The subcommand and its arguments.
+ * @param {Record<string, string | number | boolean | string[] | undefined>} [flags] An array repeats its flag.
+ */
+export function ipamctl(tenant, words, flags = {}) {
+  const endpoint = root.href.replace(/\/$/, "");
+  /** @type {typeof flags} */
+  const all = { ...flags, endpoint: endpoint !== DEFAULT_ENDPOINT && endpoint };
+  const options = Object.entries(all).flatMap(([name, value]) => {
+    if (value === undefined || value === false) return [];
+    if (value === true) return [`--${name}`];
+    // After a space, a value with a leading dash would be read as a flag.
+    return [value].flat().map((item) => `--${name}${String(item).startsWith("-") ? "=" : " "}${quote(String(item))}`);
+  });
+  const start = ["ipamctl", ...(tenant ? ["-t", tenant] : []), ...words].map(quote).join(" ");
+  return [start, ...options].join(" ");
+}
+
+/** @param {string} word */
+function quote(word) {
+  return /^[\w./:,+@-][\w./:,+@=-]*$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}

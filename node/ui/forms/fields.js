@@ -1,0 +1,103 @@
+// Fields that several forms share, and parsers for what users type into them.
+
+/** @import {Labels} from "../types.js" */
+/** @import {Field} from "./form.js" */
+
+import { count, pairs, plural } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { refusal } from "./form.js";
+
+/** @type {Field} */
+export const NAME = { name: "name", label: "Name", required: true, codes: ["already_exists", "claim_mismatch"] };
+
+/**
+ * @param {string} [value]
+ * @returns {Field}
+ */
+export function noteField(value) {
+  return { name: "description", label: "Note", placeholder: "optional", value };
+}
+
+/**
+ * @param {Labels} [labels]
+ * @returns {Field}
+ */
+export function labelsField(labels) {
+  return {
+    name: "labels",
+    label: "Labels",
+    type: "lines",
+    placeholder: "key=value, one per line",
+    value: pairs(labels).join("\n"),
+  };
+}
+
+/**
+ * The prefix lengths from `shortest` to `longest`, as options of a select.
+ * @param {32 | 128} bits
+ * @param {number} shortest
+ * @param {number} longest
+ * @returns {[string, string][]}
+ */
+export function sizeOptions(bits, shortest, longest) {
+  return Array.from({ length: longest - shortest + 1 }, (_, index) => {
+    const length = shortest + index;
+    const size = plural(ip.size({ bits, first: 0n, length }), "address");
+    const subnets = length < 64 ? `${count(1n << BigInt(64 - length))} × /64` : "one subnet";
+    return [String(length), `/${length} · ${bits === 128 && length <= 64 ? subnets : size}`];
+  });
+}
+
+/**
+ * The entries of a field with one entry per line.
+ * @param {string} [text]
+ */
+export function lines(text = "") {
+  return text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter(Boolean);
+}
+
+/**
+ * @param {string} [text]
+ * @returns {Labels}
+ */
+export function parseLabels(text) {
+  const entries = lines(text).map((line) => {
+    const split = line.indexOf("=");
+    if (split < 1) throw refusal("labels", `"${line}" is not of the form key=value.`);
+    return [line.slice(0, split), line.slice(split + 1)];
+  });
+  const labels = Object.fromEntries(entries);
+  if (Object.keys(labels).length < entries.length) throw refusal("labels", "A key is used twice.");
+  return labels;
+}
+
+/**
+ * An edit of the labels field as a merge patch and as `ipamctl` flags. Labels that were not edited are left out.
+ * @param {Labels | undefined} labels
+ * @param {string | undefined} text Undefined if the field was not edited.
+ */
+export function labelsEdit(labels, text) {
+  if (text === undefined) return {};
+  const wanted = parseLabels(text);
+  const removed = Object.keys(labels ?? {}).filter((key) => !Object.hasOwn(wanted, key));
+  const set = Object.fromEntries(Object.entries(wanted).filter(([key, value]) => labels?.[key] !== value));
+  return {
+    patch: { ...Object.fromEntries(removed.map((key) => [key, null])), ...set },
+    flags: { label: pairs(set), "remove-label": removed },
+  };
+}
+
+/**
+ * A whole number, or undefined for an empty field. A prefix length may start with a slash.
+ * @param {Record<string, string>} values
+ * @param {string} name
+ */
+export function parseNumber(values, name) {
+  const text = values[name];
+  if (!text) return undefined;
+  if (!/^\/?\d{1,15}$/.test(text)) throw refusal(name, "Enter a whole number.");
+  return Number(text.replace("/", ""));
+}

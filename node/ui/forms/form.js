@@ -1,0 +1,254 @@
+// A form for one write. It checks its input with dry runs, shows refusals at the field that they concern, and shows
+// the equivalent `ipamctl` command.
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Request} from "../state/api.js" */
+/** @import {Problem} from "../types.js" */
+
+import { h, patch } from "../lib/dom.js";
+import { sequence } from "../lib/tasks.js";
+import { ApiError, decode, isTemporary, open, problemOf } from "../state/api.js";
+import { changed } from "../state/live.js";
+import { button, toast } from "../widgets/parts.js";
+
+/**
+ * @typedef {object} Field
+ * @property {string} name The API's name for the field, so that refusals find it.
+ * @property {string} label
+ * @property {"lines" | "checkbox"} [type]
+ * @property {string} [value]
+ * @property {[value: string, label: string][]} [options]
+ * @property {string} [placeholder]
+ * @property {string} [hint]
+ * @property {boolean} [required]
+ * @property {boolean} [advanced] Shown under "More options".
+ * @property {string[]} [codes] Problem codes that concern this field, although the problem does not name it.
+ */
+
+/** @typedef {Record<string, string>} Values A checkbox is "true" or "". */
+
+/**
+ * @typedef {object} FormSpec
+ * @property {Field[]} fields
+ * @property {string} submit
+ * @property {boolean} [danger]
+ * @property {(values: Values, edited: Values) => Request & {command: string}} request The command is empty while there is
+ *   nothing to do. May throw a `refusal`.
+ * @property {(answer: any, status: number) => Content} [preview] Describes a dry run's result. May throw a `refusal`.
+ * @property {(answer: any) => unknown} done
+ */
+
+const CHECK_DELAY_MS = 250;
+const RETRY_DELAY_MS = 1000;
+let nextId = 0;
+
+/**
+ * An error that the form shows at a field.
+ * @param {string} field
+ * @param {string} detail
+ */
+export function refusal(field, detail) {
+  return new ApiError({ status: 422, code: "invalid_field", field, detail });
+}
+
+/**
+ * @param {FormSpec} spec
+ * @param {() => void} [close] Closes the form's dialog.
+ */
+export function createForm(spec, close) {
+  const fields = spec.fields.map(createField);
+  const advanced = fields.filter(({ field }) => field.advanced).map(({ row }) => row);
+  const more = h("details", {}, h("summary", {}, "More options"), advanced);
+  const outcome = h("div", { class: "outcome", "aria-live": "polite" });
+  const command = h("code");
+  const submit = h("button", { type: "submit", class: spec.danger ? "primary danger" : "primary" }, spec.submit);
+  const element = h(
+    "form",
+    { class: "form", novalidate: true, onsubmit },
+    fields.filter(({ field }) => !field.advanced).map(({ row }) => row),
+    advanced.length > 0 && more,
+    outcome,
+    h("div", { class: "actions" }, submit, close && button("Cancel", close)),
+    h(
+      "div",
+      { class: "command" },
+      h("span", {}, "Same as"),
+      button("Copy", () => copy(command), "quiet"),
+      command,
+    ),
+  );
+  const begin = sequence();
+  let timer = 0;
+  let isSending = false;
+  /** The last write may have been applied. Its repeat then skips the dry run, which would report a conflict. */
+  let isInDoubt = false;
+
+  function buildRequest() {
+    /** @param {typeof fields} some */
+    const values = (some) => Object.fromEntries(some.map(({ field, read }) => [field.name, read()]));
+    const request = spec.request(values(fields), values(fields.filter(({ read, initial }) => read() !== initial)));
+    // Each word stays on one line if it fits, so that it is not broken at a dash.
+    patch(
+      command,
+      request.command.split(/( )/).map((word) => (word.includes("-") && word.length < 32 ? h("span", {}, word) : word)),
+    );
+    return request;
+  }
+
+  /** @param {Problem} [problem] */
+  function showProblem(problem) {
+    const messages = problem ? messagesOf(problem, spec.fields) : new Map();
+    for (const { field, control, error } of fields) {
+      error.textContent = messages.get(field.name) ?? "";
+      control.ariaInvalid = String(messages.has(field.name));
+      if (field.advanced && messages.has(field.name)) more.open = true;
+    }
+    patch(outcome, messages.has("") && h("p", { class: "callout bad" }, messages.get("")));
+  }
+
+  /** Runs the request as a dry run, and returns whether it would succeed. */
+  async function check() {
+    clearTimeout(timer);
+    const isLatest = begin();
+    /** @param {Problem} problem */
+    const isUnfilled = (problem) => missing().some(({ field }) => messagesOf(problem, spec.fields).has(field.name));
+    try {
+      const request = buildRequest();
+      const response = await open({ ...request, query: { ...request.query, dryRun: true } });
+      const preview = await decode(response).then((answer) => spec.preview?.(answer, response.status));
+      if (!isLatest()) return true;
+      showProblem();
+      patch(outcome, preview && h("p", { class: `callout ${spec.danger ? "warning" : "good"}` }, preview));
+      return true;
+    } catch (error) {
+      const problem = problemOf(error);
+      // A required field that is still empty is only an error on submit.
+      if (isLatest()) showProblem(isUnfilled(problem) ? undefined : problem);
+      if (isLatest() && isTemporary(problem)) checkAfter(RETRY_DELAY_MS);
+      return false;
+    }
+  }
+
+  /** @param {number} delayMs */
+  function checkAfter(delayMs) {
+    clearTimeout(timer);
+    timer = setTimeout(() => element.isConnected && !isSending && check(), delayMs);
+  }
+
+  function missing() {
+    return fields.filter(({ field, read }) => field.required && !read());
+  }
+
+  async function send() {
+    const [empty] = missing();
+    if (empty) {
+      clearTimeout(timer);
+      begin();
+      return showProblem(refusal(empty.field.name, "This field is required.").problem);
+    }
+    if (!isInDoubt && !(await check())) return;
+    try {
+      const answer = await decode(await open(buildRequest()));
+      close?.();
+      await spec.done(answer);
+    } catch (error) {
+      const problem = problemOf(error);
+      isInDoubt = isTemporary(problem);
+      const advice = isInDoubt ? " The change may or may not have been made. It is safe to try again." : "";
+      showProblem({ ...problem, detail: problem.detail + advice });
+    }
+    changed();
+  }
+
+  /** @param {SubmitEvent} event */
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (isSending) return;
+    isSending = true;
+    submit.ariaBusy = "true";
+    await send();
+    isSending = false;
+    submit.ariaBusy = "false";
+    fields.find(({ control }) => control.ariaInvalid === "true")?.control.focus();
+  }
+
+  element.addEventListener("input", () => {
+    isInDoubt = false;
+    checkAfter(CHECK_DELAY_MS);
+  });
+  check();
+  return { element, check };
+}
+
+/**
+ * Opens a form in a modal dialog.
+ * @param {string} title
+ * @param {Content} introduction
+ * @param {FormSpec} spec
+ */
+export function openDialog(title, introduction, spec) {
+  const dialog = h(
+    "dialog",
+    { "aria-label": title },
+    h("h2", {}, title),
+    introduction && h("p", { class: "muted" }, introduction),
+  );
+  dialog.append(createForm(spec, () => dialog.close()).element);
+  dialog.addEventListener("close", () => dialog.remove());
+  document.body.append(dialog);
+  dialog.showModal();
+  // A stray Enter must not confirm a deletion.
+  if (spec.danger) /** @type {HTMLElement | null} */ (dialog.querySelector('[data-key="Cancel"]'))?.focus();
+}
+
+/** @param {Field} field */
+function createField(field) {
+  const id = `field-${nextId++}`;
+  const { name, type, options, placeholder, required } = field;
+  const common = { id, name, placeholder, required, autocomplete: "off", spellcheck: "false", "aria-describedby": `${id}-help` };
+  const control = options
+    ? h(
+        "select",
+        common,
+        options.map(([value, label]) => h("option", { value }, label)),
+      )
+    : h(type === "lines" ? "textarea" : "input", { ...common, type: type === "checkbox" && type });
+  if (field.value !== undefined) control.value = field.value;
+  const read = () => (type === "checkbox" ? (control.matches(":checked") ? "true" : "") : control.value.trim());
+  const error = h("p", { class: "error", "aria-live": "polite" });
+  const help = h("div", { id: `${id}-help` }, error, field.hint && h("small", {}, field.hint));
+  const label = h("label", { for: id }, field.label);
+  const row = h("div", { class: `field ${type ?? ""}` }, type === "checkbox" ? [control, label] : [label, control], help);
+  return { field, control, error, row, read, initial: read() };
+}
+
+/**
+ * A problem's messages by field name. A message that concerns no field of the form is under "".
+ * @param {Problem} problem
+ * @param {Field[]} fields
+ */
+function messagesOf(problem, fields) {
+  /** @param {string} [path] Such as `labels.team` or `cidrs[1]`. */
+  const named = (path) => fields.find(({ name }) => name === path?.split(/[.[]/)[0]);
+  /** @type {Map<string, string>} */
+  const messages = new Map();
+  for (const { field, problem: text, allowed } of problem.fields ?? []) {
+    const target = named(field);
+    messages.set(target?.name ?? "", `${target?.label ?? field}: ${text}. Allowed: ${allowed}.`);
+  }
+  const target = fields.find(({ codes }) => codes?.includes(problem.code)) ?? named(problem.field);
+  if (messages.size === 0) messages.set(target?.name ?? "", problem.detail);
+  return messages;
+}
+
+/** @param {HTMLElement} element */
+async function copy(element) {
+  try {
+    await navigator.clipboard.writeText(element.textContent ?? "");
+    toast("Command copied.");
+  } catch {
+    // The clipboard needs HTTPS or localhost.
+    getSelection()?.selectAllChildren(element);
+    toast("The command is selected. Press Ctrl+C to copy it.");
+  }
+}

@@ -1,0 +1,272 @@
+// Forms that create, edit, drain and delete pools, and create tenants.
+
+/** @import {Pool} from "../types.js" */
+/** @import {Field, Values} from "./form.js" */
+
+import { h } from "../lib/dom.js";
+import { pairs, plural } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { tenantPath } from "../state/api.js";
+import { parentOf } from "../state/pools.js";
+import { go, href, poolHref } from "../state/route.js";
+import { loadTenants } from "../state/session.js";
+import { toast } from "../widgets/parts.js";
+import { ipamctl } from "./command.js";
+import { labelsEdit, labelsField, lines, NAME, noteField, parseLabels, parseNumber, sizeOptions } from "./fields.js";
+import { openDialog, refusal } from "./form.js";
+
+/** @type {[string, string][]} */
+export const STRATEGIES = [
+  ["FirstFit", "Lowest free block"],
+  ["BestFit", "Smallest gap that fits"],
+  ["NextFit", "After the previous claim"],
+  ["LeastUtilized", "From the least used CIDR"],
+];
+
+/** The numeric settings, with their `ipamctl` flags. */
+const NUMBER_FLAGS = {
+  defaultPrefixLength: "default-length",
+  minPrefixLength: "min-length",
+  maxPrefixLength: "max-length",
+  graceSeconds: "grace",
+};
+
+/** @type {Field} */
+const CIDRS = {
+  name: "cidrs",
+  label: "CIDRs",
+  type: "lines",
+  required: true,
+  placeholder: "10.0.0.0/16, one per line",
+  codes: ["cidr_overlap", "family_mismatch", "not_private", "pool_in_use"],
+};
+
+/**
+ * The fields that both creating and editing a pool have.
+ * @param {Pool} [pool]
+ * @returns {Field[]}
+ */
+function settingsFields(pool) {
+  /** @type {(name: keyof typeof NUMBER_FLAGS, label: string, placeholder: string) => Field} */
+  const number = (name, label, placeholder) => ({ name, label, placeholder, value: pool?.[name]?.toString() });
+  const excluded = pool?.exclude?.map(addressesOf).join("\n");
+  /** @type {Field[]} */
+  const advanced = [
+    labelsField(pool?.labels),
+    {
+      name: "exclude",
+      label: "Excluded",
+      type: "lines",
+      placeholder: "address, CIDR or FIRST-LAST, one per line",
+      value: excluded,
+    },
+    number("minPrefixLength", "Largest claim", "prefix length"),
+    number("maxPrefixLength", "Smallest claim", "prefix length"),
+    number("graceSeconds", "Grace period", "seconds"),
+    { name: "strategy", label: "Strategy", options: STRATEGIES, value: pool?.strategy },
+  ];
+  return [
+    noteField(pool?.description),
+    number("defaultPrefixLength", "Default claim", "prefix length, such as 24"),
+    {
+      name: "gateway",
+      label: "Gateway",
+      placeholder: "first, last or an address",
+      value: pool?.gateway,
+      codes: ["gateway_not_in_subnet"],
+    },
+    ...advanced.map((field) => ({ ...field, advanced: true })),
+  ];
+}
+
+/** @param {string | {addresses: string}} exclusion */
+function addressesOf(exclusion) {
+  return typeof exclusion === "string" ? exclusion : exclusion.addresses;
+}
+
+/**
+ * The edited settings, other than labels, as body fields and as flags. An emptied field removes its setting.
+ * @param {Values} edited
+ * @param {Pool} [pool]
+ */
+function settings(edited, pool) {
+  /** @type {Record<string, unknown>} */
+  const body = { description: edited.description, strategy: edited.strategy };
+  /** @type {NonNullable<Parameters<typeof ipamctl>[2]>} */
+  const flags = { description: edited.description, strategy: edited.strategy };
+  for (const [name, flag] of Object.entries({ ...NUMBER_FLAGS, gateway: "gateway" })) {
+    if (edited[name] === undefined) continue;
+    const value = name === "gateway" ? edited.gateway || undefined : parseNumber(edited, name);
+    body[name] = value ?? null;
+    flags[flag] = value ?? "none";
+  }
+  if (edited.exclude !== undefined) {
+    const entries = lines(edited.exclude);
+    // Entries that stay keep their reasons.
+    body.exclude = entries.map((entry) => pool?.exclude?.find((old) => addressesOf(old) === entry) ?? entry);
+    Object.assign(flags, { exclude: entries, "exclude-nothing": entries.length === 0 });
+  }
+  return { body, flags };
+}
+
+/**
+ * Opens the dialog that creates a top-level pool, or a child pool of `parent`.
+ * @param {string} tenant
+ * @param {Pool} [parent]
+ * @param {string} [cidr] The block of a child pool.
+ */
+export function createPool(tenant, parent, cidr) {
+  const introduction = parent
+    ? "A child pool takes a block of its parent and has its own rules."
+    : "A pool is address space to claim blocks from.";
+  openDialog(parent ? `New child pool in ${parent.name}` : "New pool", introduction, {
+    fields: [NAME, ...placementFields(parent, cidr), ...settingsFields()],
+    submit: "Create pool",
+    request: (values, edited) => {
+      const { body, flags } = settings(edited);
+      const labels = parseLabels(values.labels);
+      const prefixLength = parent && !cidr ? Number(values.prefixLength) : undefined;
+      const space = values.space || undefined;
+      const cidrs = parent ? undefined : lines(values.cidrs);
+      const placement = { parent: parent?.name, cidr: cidrs ?? cidr, length: prefixLength, space };
+      return {
+        method: "POST",
+        path: tenantPath(tenant, "pools"),
+        body: { name: values.name, parent: parent?.name, cidr, cidrs, prefixLength, space, labels, ...body },
+        command: ipamctl(tenant, ["pool", "create", values.name || "NAME"], { ...placement, ...flags, label: pairs(labels) }),
+      };
+    },
+    preview: (/** @type {Pool} */ pool, status) => {
+      if (status === 200) throw refusal("name", "A pool with this name already exists.");
+      const cidrs = h("strong", { class: "address" }, pool.status.allocatedCIDRs.join(", "));
+      return ["The pool will have ", cidrs, `, ${plural(pool.status.capacity.total, "address")}.`];
+    },
+    done: (/** @type {Pool} */ pool) => {
+      toast(`Created pool ${pool.name}.`);
+      go(poolHref(pool.name));
+    },
+  });
+}
+
+/**
+ * @param {Pool} [parent]
+ * @param {string} [cidr]
+ * @returns {Field[]}
+ */
+function placementFields(parent, cidr) {
+  if (!parent)
+    return [
+      CIDRS,
+      { name: "space", label: "Space", placeholder: "default", hint: "Pools in different spaces may overlap.", advanced: true },
+    ];
+  if (cidr) return [];
+  const { allocatedCIDRs, minPrefixLength, maxPrefixLength, defaultPrefixLength } = parent.status;
+  const options = sizeOptions(ip.prefix(allocatedCIDRs[0] ?? "").bits, minPrefixLength, maxPrefixLength);
+  const value = String(Math.min(defaultPrefixLength ?? maxPrefixLength, minPrefixLength + 8));
+  return [{ name: "prefixLength", label: "Size", options, value, codes: ["pool_exhausted"] }];
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function editPool(tenant, pool) {
+  const { name, status } = pool;
+  const cidrsField = pool.parent ? [] : [{ ...CIDRS, value: status.allocatedCIDRs.join("\n") }];
+  openDialog(`Edit ${name}`, "Existing claims keep their blocks.", {
+    fields: [...cidrsField, ...settingsFields(pool)],
+    submit: "Save",
+    request: (_, edited) => {
+      const { body, flags } = settings(edited, pool);
+      const labels = labelsEdit(pool.labels, edited.labels);
+      const cidrs = edited.cidrs === undefined ? status.allocatedCIDRs : lines(edited.cidrs);
+      const add = cidrs.filter((cidr) => !status.allocatedCIDRs.includes(cidr));
+      const remove = status.allocatedCIDRs.filter((cidr) => !cidrs.includes(cidr));
+      const isResized = add.length + remove.length > 0;
+      // CIDRs that stay keep their own gateways and subnets.
+      if (isResized)
+        body.cidrs = cidrs.map((cidr) => pool.cidrs?.find((old) => typeof old !== "string" && old.cidr === cidr) ?? cidr);
+      const hasOtherEdits = Object.keys(edited).some((field) => field !== "cidrs");
+      const commands = [
+        isResized && ipamctl(tenant, ["pool", "resize", name], { add, remove }),
+        hasOtherEdits && ipamctl(tenant, ["pool", "edit", name], { ...flags, ...labels.flags }),
+      ];
+      return {
+        method: "PATCH",
+        path: tenantPath(tenant, "pools", name),
+        headers: { "If-Revision": String(status.revision) },
+        body: { ...body, labels: labels.patch },
+        command: commands.filter(Boolean).join(" && "),
+      };
+    },
+    done: () => toast(`Saved pool ${name}.`),
+  });
+}
+
+/**
+ * Starts or ends draining a pool.
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function toggleDrain(tenant, { name, drain }) {
+  const introduction = drain
+    ? "The pool will allocate new blocks again."
+    : "The pool will refuse new claims. Existing claims keep their blocks.";
+  openDialog(drain ? `Stop draining ${name}?` : `Drain ${name}?`, introduction, {
+    fields: [],
+    submit: drain ? "Stop draining" : "Drain",
+    request: () => ({
+      method: "PATCH",
+      path: tenantPath(tenant, "pools", name),
+      body: { drain: !drain },
+      command: ipamctl(tenant, ["pool", "drain", name], { end: drain }),
+    }),
+    done: () => toast(drain ? `Pool ${name} allocates again.` : `Pool ${name} is draining.`),
+  });
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function deletePool(tenant, pool) {
+  const { name, status } = pool;
+  const parent = parentOf(pool);
+  openDialog(`Delete ${name}?`, "Only a pool without claims and child pools can be deleted.", {
+    fields: [],
+    submit: "Delete pool",
+    danger: true,
+    request: () => ({
+      method: "DELETE",
+      path: tenantPath(tenant, "pools", name),
+      headers: { "If-Revision": String(status.revision) },
+      command: ipamctl(tenant, ["pool", "delete", name], { "if-revision": status.revision, yes: true }),
+    }),
+    preview: () => "The pool is empty. Deleting it cannot be undone.",
+    done: () => {
+      toast(`Deleted pool ${name}.`);
+      go(parent ? poolHref(parent.name) : href({}));
+    },
+  });
+}
+
+export function createTenant() {
+  openDialog("New tenant", "A tenant owns pools and claims, and is isolated from other tenants.", {
+    fields: [NAME, noteField()],
+    submit: "Create tenant",
+    request: ({ name }, { description }) => ({
+      method: "POST",
+      path: "v1/tenants",
+      body: { name, description },
+      command: ipamctl("", ["tenant", "create", name || "NAME"], { description }),
+    }),
+    preview: (_, status) => {
+      if (status === 200) throw refusal("name", "A tenant with this name already exists.");
+      return undefined;
+    },
+    done: async ({ name }) => {
+      await loadTenants();
+      go(href({ tenant: name }));
+    },
+  });
+}

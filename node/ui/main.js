@@ -1,0 +1,153 @@
+// Starts the console: signs in, shows the page that the URL names, and refreshes it when data changes.
+
+/** @import {Route} from "./state/route.js" */
+
+import { byId, h, patch } from "./lib/dom.js";
+import { sequence, sleep, throttle } from "./lib/tasks.js";
+import { activityPage } from "./pages/activity.js";
+import { clusterPage } from "./pages/cluster.js";
+import { overviewPage } from "./pages/overview.js";
+import { poolPage } from "./pages/pool.js";
+import { searchPage } from "./pages/search.js";
+import { signIn } from "./pages/sign-in.js";
+import { isTemporary, problemOf, token } from "./state/api.js";
+import { health, monitorHealth } from "./state/health.js";
+import { follow, onChange } from "./state/live.js";
+import { clearPools, loadPools, pools } from "./state/pools.js";
+import { currentRoute, href, replace } from "./state/route.js";
+import { loadSession, loadTenants, session } from "./state/session.js";
+import { renderFeed } from "./widgets/feed.js";
+import { mountHeader, renderHeader, showQuery } from "./widgets/header.js";
+import { clearInspector, mountInspector } from "./widgets/inspector.js";
+import { notice } from "./widgets/parts.js";
+import { renderTree, reveal } from "./widgets/tree.js";
+
+/**
+ * @typedef {object} Page It lives while the URL's path stays the same.
+ * @property {string} title
+ * @property {HTMLElement} element
+ * @property {(route: Route) => unknown} update Loads and shows the data. Called on every navigation and change.
+ */
+
+/** @type {Map<string, (route: Route, signal: AbortSignal) => Page>} */
+const PAGES = new Map(
+  Object.entries({ "": overviewPage, pools: poolPage, search: searchPage, activity: activityPage, cluster: clusterPage }),
+);
+const REFRESH_PAUSE_MS = 400;
+
+const failure = h("div", { role: "alert" });
+const begin = sequence();
+/** @type {{key: string, tenant: string, page: Page, left: AbortController} | undefined} */
+let current;
+/** The last update failed for a reason that will pass. */
+let needsRetry = false;
+
+async function authenticate() {
+  for (;;) {
+    try {
+      return await loadSession();
+    } catch (error) {
+      const { status, detail } = problemOf(error);
+      if (status === 401) {
+        const message = token.get() ? detail : "";
+        token.clear();
+        return signIn(message);
+      }
+      patch(byId("main"), notice("Waiting for the node", h("p", {}, `${detail} The console keeps trying.`)));
+      await sleep(1000);
+    }
+  }
+}
+
+async function navigate() {
+  const route = currentRoute();
+  const [firstTenant] = session.tenants;
+  const create = PAGES.get(route.page);
+  if (!route.tenant && firstTenant) return replace(href({ ...route, tenant: firstTenant }));
+  const isIncomplete = route.page === "pools" ? !route.name : route.page === "search" && !route.params.q;
+  if (!create || isIncomplete || (!route.tenant && route.page && route.page !== "cluster")) return replace(href({}));
+  if (current?.tenant !== route.tenant) {
+    clearPools();
+    follow(route.tenant);
+  }
+  const key = href({ ...route, params: {} });
+  if (current?.key !== key) {
+    const hadFocus = byId("main").contains(document.activeElement);
+    const left = new AbortController();
+    current?.left.abort();
+    current = { key, tenant: route.tenant, page: create(route, left.signal), left };
+    document.title = `${current.page.title} · ipamd`;
+    document.querySelector("dialog")?.close();
+    document.body.dataset.page = route.page || "overview";
+    document.body.dataset.layout = route.page === "pools" && !route.params.tab ? "map" : "tree";
+    clearInspector();
+    patch(failure);
+    byId("main").replaceChildren(failure, current.page.element);
+    byId("main").scrollTo(0, 0);
+    scrollTo(0, 0);
+    if (hadFocus) byId("main").focus({ preventScroll: true });
+  }
+  showQuery(route);
+  renderHeader(route);
+  await update(pools.tenant !== route.tenant || (route.name !== "" && !pools.byName.has(route.name)));
+  reveal(currentRoute());
+  renderTree();
+}
+
+/** @param {boolean} reloadPools */
+async function update(reloadPools) {
+  const isLatest = begin();
+  const route = currentRoute();
+  const page = current?.page;
+  // After the URL has changed, `navigate` is about to run.
+  if (!page || current?.key !== href({ ...route, params: {} })) return;
+  try {
+    if (reloadPools && route.tenant && route.page !== "cluster") await loadPools(route.tenant);
+    if (page !== current.page) return;
+    renderTree();
+    renderFeed();
+    await page.update(currentRoute());
+    if (!isLatest()) return;
+    patch(failure);
+    page.element.hidden = false;
+    needsRetry = false;
+  } catch (error) {
+    const problem = problemOf(error);
+    if (!isLatest()) return;
+    needsRetry = isTemporary(problem);
+    // After a temporary failure the old data stays, and the banner says that it may be stale.
+    page.element.hidden = !needsRetry;
+    const back = h(
+      "a",
+      { class: "button", href: href(problem.code === "pool_not_found" ? {} : { tenant: "" }) },
+      "Back to the pools",
+    );
+    if (!needsRetry)
+      patch(
+        failure,
+        notice(problem.status === 404 ? "Not found" : "This page cannot be shown", h("p", {}, problem.detail), back),
+      );
+    else if (health.state === "ready")
+      patch(failure, h("p", { class: "callout warning" }, `${problem.detail} The console keeps trying.`));
+  }
+}
+
+await authenticate();
+const refresh = throttle(() => update(true), REFRESH_PAUSE_MS);
+const refreshTenants = throttle(() => loadTenants().catch(problemOf), 10_000);
+let knownRevision = 0;
+mountHeader();
+mountInspector();
+onChange(refresh);
+addEventListener("hashchange", navigate);
+navigate();
+monitorHealth(() => {
+  // Reloading drops the data on screen and leads to the sign-in form.
+  if (health.signedOut) return location.reload();
+  const route = currentRoute();
+  renderHeader(route);
+  renderFeed();
+  if (route.page === "cluster" || (needsRetry && health.state === "ready")) refresh();
+  if (health.revision !== knownRevision) refreshTenants();
+  knownRevision = health.revision;
+});

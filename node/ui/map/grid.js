@@ -1,0 +1,199 @@
+// Draws the cells of one view, with child pools, multi-cell claims and the selection on top.
+
+/** @import {Cell, Grid} from "../types.js" */
+
+import { h } from "../lib/dom.js";
+import { percent, plural } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { poolHref } from "../state/route.js";
+import { COLUMNS, lastOctet, rectangle } from "./geometry.js";
+
+/** Even one used address in a huge cell must be visible. */
+const FILL_MIN = 0.14;
+
+/**
+ * @param {Grid} grid
+ * @param {ip.Prefix | undefined} selected
+ * @param {string | undefined} cursor The CIDR of the cell that was focused last.
+ */
+export function drawGrid(grid, selected, cursor) {
+  const view = ip.prefix(grid.cidr);
+  const columns = Math.min(COLUMNS, grid.items.length);
+  const selection = selected && ip.contains(view, selected) ? rectangle(view, grid.prefixLength, selected) : undefined;
+  const cursorIndex = grid.items.findIndex((cell) => cell.cidr === cursor);
+  const tabStop = cursorIndex >= 0 ? cursorIndex : (selection?.index ?? 0);
+  const cells = grid.items.map((cell, index) => {
+    const isSelected = selection !== undefined && index >= selection.index && index < selection.index + selection.cells;
+    return drawCell(cell, index === tabStop, isSelected);
+  });
+  const rows = [];
+  for (let start = 0; start < cells.length; start += COLUMNS) {
+    const label = rowLabel(ip.prefix(grid.items[start]?.cidr ?? ""));
+    rows.push(
+      h(
+        "div",
+        { role: "row" },
+        h("span", { class: "axis row", "aria-hidden": "true" }, label),
+        cells.slice(start, start + COLUMNS),
+      ),
+    );
+  }
+  const isVacant =
+    selection && grid.items.slice(selection.index, selection.index + selection.cells).every(({ state }) => state === "Free");
+  const hasRoom = selection && selection.columns >= (view.bits === 32 ? 4 : 8) && grid.prefixLength < view.bits;
+  const selectionLabel = selected && isVacant && hasRoom && h("span", { "aria-hidden": "true" }, ip.cidr(selected));
+  const step = 2 ** (-grid.prefixLength & 7);
+  const offsets = Array.from({ length: columns }, (_, column) => `+${(column * step).toString(view.bits === 32 ? 10 : 16)}`);
+  const label = `Map of ${grid.cidr}, one /${grid.prefixLength} per cell`;
+  return h(
+    "div",
+    { class: rows.length > 4 ? "grid" : "grid short", "data-key": grid.cidr, style: `--columns: ${columns};` },
+    h(
+      "div",
+      { "aria-hidden": "true" },
+      h("span"),
+      offsets.map((offset) => h("span", { class: "axis" }, offset)),
+    ),
+    h("div", { role: "grid", "aria-label": label, "aria-multiselectable": "true", "aria-describedby": "map-keys" }, rows),
+    h("div", { "aria-hidden": "true" }, drawClaims(grid, view)),
+    h("div", {}, drawPools(grid, view)),
+    selection && h("span", { class: "selection", style: area(selection) }, selectionLabel),
+  );
+}
+
+/**
+ * A row's label: its first octet value, or the prefix that the row stands for.
+ * @param {ip.Prefix} first The row's first cell.
+ */
+function rowLabel(first) {
+  const block = first.length % 8 === 0 ? first : ip.resize(first, first.length - 4);
+  if (first.bits === 128) return lastOctet(block).toString(16).padStart(2, "0");
+  const outerOctets = ip.address(block).split(".", block.length / 8 - 1);
+  return [
+    block !== first &&
+      h(
+        "span",
+        {},
+        outerOctets.map((octet) => `${octet}.`),
+      ),
+    lastOctet(block),
+  ];
+}
+
+/**
+ * @param {Cell} cell
+ * @param {boolean} isTabStop
+ * @param {boolean} isSelected
+ */
+function drawCell(cell, isTabStop, isSelected) {
+  const block = ip.prefix(cell.cidr);
+  const octet = block.bits === 32 ? [h("span", { class: "dot" }, "."), lastOctet(block)] : lastOctet(block).toString(16);
+  const text = block.length === block.bits && (cell.reason === "gateway" ? "gw" : octet);
+  const attributes = {
+    role: "gridcell",
+    class: `cell ${lookOf(cell)}`,
+    style: cell.state === "Mixed" && fillStyle(cell),
+    tabindex: isTabStop ? 0 : -1,
+    "data-cidr": cell.cidr,
+    "aria-label": describeCell(cell),
+    "aria-selected": String(isSelected),
+  };
+  return h("div", attributes, text && h("span", {}, text));
+}
+
+/**
+ * The CSS class for a cell's state.
+ * @param {Cell} cell
+ */
+export function lookOf({ state, used, excluded, cidr }) {
+  if (state === "Mixed") return BigInt(excluded) === ip.size(ip.prefix(cidr)) ? "reserved" : used === "0" ? "carved" : "mixed";
+  return {
+    Free: "free",
+    Allocated: "allocated",
+    InUse: "allocated",
+    Child: "allocated",
+    Released: "grace",
+    Reserved: "reserved",
+  }[state];
+}
+
+/** @param {Cell} cell */
+export function fillStyle(cell) {
+  return `--fill: ${Math.round(100 * (FILL_MIN + (1 - FILL_MIN) * shareOf(cell)))}%;`;
+}
+
+/** @param {Cell} cell */
+function shareOf(cell) {
+  return Number(cell.used) / Number(ip.size(ip.prefix(cell.cidr)));
+}
+
+/**
+ * A cell in words, for screen readers and the tooltip.
+ * @param {Cell} cell
+ */
+export function describeCell(cell) {
+  const holder = cell.claim ?? "another tenant";
+  const used = `${cell.approximate ? "about " : ""}${percent(shareOf(cell))} used (${plural(cell.used, "address")})`;
+  const state = {
+    Free: "free",
+    Allocated: `allocated to ${holder}`,
+    InUse: `in use by ${holder}`,
+    Released: `in grace period for ${holder}`,
+    Reserved: ["reserved", cell.reason ?? holder].filter(Boolean).join(": "),
+    Child: "a pool of another tenant",
+    Mixed: cell.used === "0" ? "contains empty child pools" : used,
+  }[cell.state];
+  return `${ip.short(cell.cidr)} · ${state} · pool ${cell.pool}`;
+}
+
+/**
+ * Draws each claim that covers several cells as one named shape.
+ * @param {Grid} grid
+ * @param {ip.Prefix} view
+ */
+function drawClaims(grid, view) {
+  const blocks = new Map(
+    grid.items.filter((cell) => cell.block !== cell.cidr && cell.block).map((cell) => [cell.block ?? "", cell]),
+  );
+  return [...blocks].map(([block, cell]) => {
+    const shape = rectangle(view, grid.prefixLength, ip.prefix(block));
+    const name = cell.claim ?? cell.reason ?? "another tenant";
+    // The cells of an excluded range keep their addresses.
+    if (cell.reason !== undefined && grid.prefixLength === view.bits) return undefined;
+    const size = shape.columns >= 4 && h("small", {}, block.slice(block.indexOf("/")));
+    return h("span", { class: `shape ${lookOf(cell)}`, style: area(shape) }, h("span", {}, name, " ", size));
+  });
+}
+
+/**
+ * Outlines the child pools and names them, down to grandchildren.
+ * @param {Grid} grid
+ * @param {ip.Prefix} view
+ */
+function drawPools(grid, view) {
+  const all = grid.pools.map(({ name, cidr }) => ({ name, cidr, block: ip.prefix(cidr) }));
+  return all.map(({ name, cidr, block }, index) => {
+    const depth = all.slice(0, index).filter((outer) => ip.contains(outer.block, block)).length;
+    const shape = rectangle(view, grid.prefixLength, block);
+    const detail = shape.columns >= 8 ? cidr : shape.columns >= 4 && `/${block.length}`;
+    const link = h(
+      "a",
+      { href: poolHref(name), title: `Open pool ${name}, ${cidr}` },
+      name,
+      detail && h("small", {}, ` ${detail}`),
+    );
+    return h(
+      "span",
+      { class: `outline ${depth > 0 ? "nested" : ""} ${shape.columns === 1 ? "narrow" : ""}`, style: area(shape) },
+      depth < 2 && link,
+    );
+  });
+}
+
+/**
+ * Places an overlay. The first row and column of the CSS grid are the axes.
+ * @param {ReturnType<typeof rectangle>} shape
+ */
+function area({ row, column, rows, columns }) {
+  return `grid-area: ${row + 2} / ${column + 2} / span ${rows} / span ${columns};`;
+}

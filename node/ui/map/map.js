@@ -1,0 +1,278 @@
+// The Map tab: loads the cells of the current view, and handles zooming and selection by mouse and keyboard.
+
+/** @import {Params} from "../state/route.js" */
+/** @import {Cell, Grid, Pool} from "../types.js" */
+
+import { h, patch } from "../lib/dom.js";
+import * as ip from "../lib/ip.js";
+import { sequence } from "../lib/tasks.js";
+import { get, problemOf, tenantPath } from "../state/api.js";
+import { parentOf } from "../state/pools.js";
+import { go, poolHref, replace } from "../state/route.js";
+import { inspect } from "../widgets/inspector.js";
+import { toast } from "../widgets/parts.js";
+import { COLUMNS, cellLength, viewOf, zoomLength, zoomPath } from "./geometry.js";
+import { describeCell, drawGrid } from "./grid.js";
+
+/** A pool with more CIDRs than this shows the others as links. */
+const GRIDS_MAX = 4;
+
+/** @type {Record<string, number>} */
+const MOVES = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -COLUMNS, ArrowDown: COLUMNS };
+
+/** @type {string | undefined} The cell that had the focus last. It outlives a zoom into another pool. */
+let cursor;
+/** @type {string | undefined} The URL that a zoom leads to. Its grid takes over the focus. */
+let zoomingTo;
+
+/**
+ * @param {string} tenant
+ * @param {string} pool
+ * @param {ip.Prefix} view
+ * @returns {Promise<Grid>}
+ */
+export function loadGrid(tenant, pool, view) {
+  return get(tenantPath(tenant, "pools", pool, "cells"), { within: ip.cidr(view), prefixLength: cellLength(view) });
+}
+
+/**
+ * What the URL asks for. A view or selection outside the pool is dropped; a selection alone brings its own view.
+ * @param {Pool} pool
+ * @param {Params} params
+ */
+function resolve(pool, params) {
+  const tops = pool.status.allocatedCIDRs.map(ip.prefix);
+  /** @param {ip.Prefix | undefined} block */
+  const topOf = (block) => block && tops.find((top) => ip.contains(top, block));
+  const [asked, selected] = [params.view, params.select]
+    .map((text) => ip.parse(text ?? ""))
+    .map((block) => topOf(block) && block);
+  const top = topOf(asked ?? selected);
+  const isInView = asked && (!selected || ip.contains(asked, selected));
+  const view = isInView ? asked : selected && viewOf(selected, topOf(selected) ?? selected);
+  const path = view ? zoomPath(topOf(view) ?? view, view) : [];
+  const shownTops = tops.slice(0, GRIDS_MAX);
+  const isZoomed = view && (path.length > 1 || (top && !shownTops.includes(top)));
+  return { tops, selected, path: isZoomed ? path : [], views: isZoomed ? [view] : shownTops };
+}
+
+/** @param {string} tenant */
+export function createMap(tenant) {
+  const levels = h("nav", { class: "levels", "aria-label": "Zoom level" });
+  const tooltip = h("p", { class: "tooltip", "aria-hidden": "true", hidden: true });
+  const hint = h("p", { class: "hint" }, "Click a cell to zoom in or select it");
+  const canvas = h("div", { class: "grids" });
+  const legend = h("div", { class: "legend" });
+  const element = h("div", { class: "map" }, h("div", { class: "map-bar" }, levels, hint), canvas, legend, tooltip);
+  const begin = sequence();
+  /** @type {{pool: Pool, grids: Grid[]} & ReturnType<typeof resolve>} */
+  let shown;
+
+  /**
+   * @param {Params} params
+   * @param {Pool} pool
+   */
+  async function update(params, pool) {
+    const isLatest = begin();
+    const wanted = resolve(pool, params);
+    const before = canvas.querySelector(".selection")?.getAttribute("style");
+    const loading = Promise.all(wanted.views.map((view) => loadGrid(tenant, pool.name, view))).then((grids) => {
+      if (!isLatest()) return;
+      shown = { ...wanted, pool, grids };
+      render();
+      if (zoomingTo !== poolHref(pool.name, { view: params.view })) return;
+      zoomingTo = undefined;
+      /** @type {HTMLElement | null} */ (canvas.querySelector('.cell[tabindex="0"]'))?.focus({ preventScroll: true });
+    });
+    await Promise.all([loading, inspect(tenant, pool, wanted.selected)]);
+    // On a phone, the panel of a new selection would otherwise cover it.
+    const selection = canvas.querySelector(".selection");
+    if (selection?.getAttribute("style") !== before) selection?.scrollIntoView({ block: "nearest" });
+  }
+
+  function render() {
+    const { pool, grids, selected, path, tops } = shown;
+    /** @param {ip.Prefix} level */
+    const link = (level) => h("a", { class: "address", href: poolHref(pool.name, { view: ip.cidr(level) }) }, ip.cidr(level));
+    // An IPv6 path can have 15 levels.
+    const crumbs = (path.length > 4 ? [...path.slice(0, 1), ...path.slice(-2)] : path).map(link);
+    crumbs.at(-1)?.setAttribute("aria-current", "true");
+    const out = zoomOutHref();
+    patch(levels, out && h("a", { class: "button", href: out }, "Zoom out"), crumbs);
+    const isStacked = tops.length > 1 && path.length === 0;
+    const others = isStacked ? tops.slice(GRIDS_MAX) : [];
+    patch(
+      canvas,
+      grids.map((grid) => [isStacked && h("h2", { class: "address" }, grid.cidr), drawGrid(grid, selected, cursor)]),
+      others.length > 0 && h("p", { class: "more-cidrs" }, "More CIDRs of this pool:", others.map(link)),
+    );
+    patch(legend, drawLegend(grids));
+    showTooltip(canvas.querySelector(".cell:focus-visible") ?? canvas.querySelector(".cell:hover"));
+  }
+
+  /** One level up: a wider view of this pool, or the view of the parent that contains this pool. */
+  function zoomOutHref() {
+    const { pool, path, tops } = shown;
+    const [wider, top] = [path.at(-2), tops[0]];
+    if (path.length > 0) return poolHref(pool.name, { view: wider && ip.cidr(wider) });
+    const parent = parentOf(pool);
+    const outer = top && parent?.status.allocatedCIDRs.map(ip.prefix).find((cidr) => ip.contains(cidr, top));
+    return parent && outer && poolHref(parent.name, { view: ip.cidr(viewOf(top, outer)) });
+  }
+
+  /**
+   * Zooms to the next octet at a cell, in the innermost pool that contains all of it.
+   * @param {Grid} grid
+   * @param {Cell} cell
+   */
+  async function zoomIn(grid, cell) {
+    let target = ip.resize(ip.prefix(cell.cidr), zoomLength(ip.prefix(grid.cidr)));
+    if (target.length === target.bits) return;
+    const from = location.hash;
+    const pool = grid.pools.findLast(({ cidr }) => ip.contains(ip.prefix(cidr), target))?.name ?? shown.pool.name;
+    // The hosts of an IPv6 subnet are often seven octets down, with nothing to choose on the way.
+    while (cell.state === "Mixed" && target.length >= 64 && target.length < 120) {
+      const [only, other] = (await loadGrid(tenant, pool, target)).items.filter(({ state }) => state !== "Free");
+      if (other || only?.state !== "Mixed") break;
+      target = ip.prefix(only.cidr);
+    }
+    if (location.hash !== from) return;
+    zoomingTo = poolHref(pool, { view: ip.cidr(target) });
+    go(zoomingTo);
+  }
+
+  /**
+   * @param {Grid} grid
+   * @param {ip.Prefix} [block]
+   */
+  function select(grid, block) {
+    replace(poolHref(shown.pool.name, { view: grid.cidr, select: block && ip.cidr(block) }));
+  }
+
+  /**
+   * A click or Enter zooms into a mixed cell and selects any other. With Shift it extends the selection.
+   * @param {Grid} grid
+   * @param {Cell} cell
+   * @param {boolean} extend
+   */
+  function activate(grid, cell, extend) {
+    const [view, block, { selected }] = [ip.prefix(grid.cidr), ip.prefix(cell.cidr), shown];
+    const allocation = ip.prefix(cell.block ?? cell.cidr);
+    if (extend) select(grid, selected && ip.contains(view, selected) ? ip.span(selected, block) : block);
+    else if (cell.state === "Mixed") zoomIn(grid, cell).catch(report);
+    else select(grid, ip.contains(view, allocation) ? allocation : block);
+  }
+
+  /** @param {EventTarget | null} target */
+  function cellAt(target) {
+    const cidr = target instanceof Element ? target.closest(".cell")?.getAttribute("data-cidr") : undefined;
+    for (const grid of cidr ? shown.grids : []) {
+      const index = grid.items.findIndex((cell) => cell.cidr === cidr);
+      const cell = grid.items[index];
+      if (cell) return { grid, cell, index };
+    }
+  }
+
+  /**
+   * Shows a cell's description above it, or hides the tooltip.
+   * @param {EventTarget | null} target
+   */
+  function showTooltip(target) {
+    const at = cellAt(target);
+    const box = target instanceof Element && target.closest(".cell")?.getBoundingClientRect();
+    tooltip.hidden = !at;
+    if (!at || !box) return;
+    tooltip.textContent = describeCell(at.cell);
+    const frame = element.getBoundingClientRect();
+    const left = Math.min(box.left + (box.width - tooltip.offsetWidth) / 2, frame.right - tooltip.offsetWidth);
+    tooltip.style.translate = `${Math.max(0, left - frame.left)}px ${box.top - frame.top - tooltip.offsetHeight - 6}px`;
+  }
+
+  /** @param {KeyboardEvent} event */
+  function onKey(event) {
+    const at = cellAt(event.target);
+    if (!at || event.ctrlKey || event.metaKey || event.altKey) return;
+    const { grid, cell, index } = at;
+    const column = index % COLUMNS;
+    const move = { ...MOVES, Home: -column, End: Math.min(COLUMNS, grid.items.length) - 1 - column }[event.key];
+    const out = zoomOutHref();
+    if (move !== undefined) {
+      const next = grid.items[index + move];
+      if (next) /** @type {HTMLElement} */ (canvas.querySelector(`[data-cidr="${next.cidr}"]`)).focus();
+      if (next && event.shiftKey) select(grid, ip.span(ip.prefix(next.cidr), anchor(grid) ?? ip.prefix(cell.cidr)));
+    } else if (event.key === "Enter" || event.key === " ") activate(grid, cell, event.shiftKey);
+    else if (event.key === "+" || event.key === "=") zoomIn(grid, cell).catch(report);
+    else if (event.key === "Escape") select(grid);
+    else if (out && (event.key === "-" || event.key === "Backspace")) {
+      [cursor, zoomingTo] = [grid.cidr, out];
+      go(out);
+    } else return;
+    event.preventDefault();
+  }
+
+  /**
+   * The selection, if it is in this grid.
+   * @param {Grid} grid
+   */
+  function anchor(grid) {
+    return shown.selected && ip.contains(ip.prefix(grid.cidr), shown.selected) ? shown.selected : undefined;
+  }
+
+  canvas.addEventListener("keydown", onKey);
+  canvas.addEventListener("click", (event) => {
+    const at = cellAt(event.target);
+    // The second click of a double click may already hit the next view.
+    if (at && event.detail < 2) activate(at.grid, at.cell, event.shiftKey);
+    else if (at && at.cell.state !== "Mixed" && anchor(at.grid)) zoomIn(at.grid, at.cell).catch(report);
+  });
+  canvas.addEventListener("pointerover", (event) => showTooltip(event.target));
+  canvas.addEventListener("pointerleave", () => showTooltip(null));
+  canvas.addEventListener("focusout", () => showTooltip(null));
+  canvas.addEventListener("focusin", ({ target }) => {
+    const at = cellAt(target);
+    if (!at || !(target instanceof HTMLElement)) return;
+    cursor = at.cell.cidr;
+    target.closest(".grid")?.querySelector('.cell[tabindex="0"]')?.setAttribute("tabindex", "-1");
+    target.tabIndex = 0;
+    showTooltip(target);
+  });
+  return { element, update };
+}
+
+/** @param {unknown} error */
+function report(error) {
+  toast(problemOf(error).detail);
+}
+
+/** @param {Grid[]} grids */
+function drawLegend(grids) {
+  const units = new Set(
+    grids.map(({ cidr, prefixLength }) => (prefixLength === ip.prefix(cidr).bits ? "an address" : `a /${prefixLength}`)),
+  );
+  const hasShares = units.size > 1 || !units.has("an address");
+  /** @type {(look: string, label: string) => HTMLElement} */
+  const item = (look, label) => h("span", {}, h("i", { class: `swatch ${look}` }), label);
+  /** @type {(key: string, label: string) => HTMLElement} */
+  const key = (name, label) => h("span", {}, h("kbd", {}, name), label);
+  return [
+    h(
+      "p",
+      {},
+      h("span", {}, `One cell is ${[...units].join(" or ")}`),
+      item("free", "free"),
+      hasShares && item("scale", "partly used"),
+      item("allocated", "allocated"),
+      item("grace", "in grace period"),
+      item("reserved", "reserved"),
+    ),
+    h(
+      "p",
+      { id: "map-keys" },
+      key("Arrows", "move"),
+      key("Enter", "select"),
+      key("Shift", "extend"),
+      key("+", "zoom in"),
+      key("−", "zoom out"),
+    ),
+  ];
+}

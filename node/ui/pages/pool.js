@@ -1,0 +1,121 @@
+// A pool's page: its summary, its actions and its tabs.
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Params, Route} from "../state/route.js" */
+/** @import {Pool} from "../types.js" */
+
+import { claimNext } from "../forms/claim.js";
+import { createPool, editPool } from "../forms/pool.js";
+import { h, patch } from "../lib/dom.js";
+import { count, percent } from "../lib/format.js";
+import { sequence } from "../lib/tasks.js";
+import { createMap } from "../map/map.js";
+import { get, tenantPath } from "../state/api.js";
+import { ancestors, utilization } from "../state/pools.js";
+import { href, poolHref } from "../state/route.js";
+import { hasRole } from "../state/session.js";
+import { clearInspector } from "../widgets/inspector.js";
+import { badge, button, cidrSummary, freeSubnets, poolLink, stats } from "../widgets/parts.js";
+import { createSettings } from "./pool-settings.js";
+import { claimsTable, freeTable, historyTable } from "./pool-tables.js";
+
+/** @typedef {{element: HTMLElement, update: (params: Params, pool: Pool) => unknown}} Tab */
+
+/** @type {{id: string, label: string, create: (tenant: string, pool: Pool) => Tab}[]} */
+const TABS = [
+  { id: "", label: "Map", create: createMap },
+  { id: "claims", label: "Claims", create: claimsTable },
+  { id: "free", label: "Free blocks", create: freeTable },
+  { id: "history", label: "History", create: historyTable },
+  { id: "settings", label: "Settings", create: createSettings },
+];
+
+/**
+ * @param {Route} route
+ * @param {AbortSignal} signal Aborted when the user leaves the page.
+ */
+export function poolPage({ tenant, name }, signal) {
+  const head = h("div");
+  const body = h("div");
+  const begin = sequence();
+  /** @type {{id: string, tab: Tab} | undefined} */
+  let open;
+
+  /** @param {Route} route */
+  async function update({ params }) {
+    const isLatest = begin();
+    /** @type {Pool} */
+    const pool = await get(tenantPath(tenant, "pools", name));
+    if (!isLatest() || signal.aborted) return;
+    const { id, create } = TABS.find((tab) => tab.id === params.tab) ?? { id: "", create: createMap };
+    if (open?.id !== id) {
+      open = { id, tab: create(tenant, pool) };
+      clearInspector();
+      document.body.dataset.layout = id ? "tree" : "map";
+      body.replaceChildren(open.tab.element);
+    }
+    const tabs = TABS.map((tab) =>
+      h("a", { href: poolHref(name, { tab: tab.id }), "aria-current": tab.id === id && "page" }, tab.label),
+    );
+    patch(head, heading(tenant, pool), summary(pool), h("nav", { class: "tabs", "aria-label": "Views of this pool" }, tabs));
+    await open.tab.update(params, pool);
+  }
+
+  return { title: name, element: h("div", {}, head, body), update };
+}
+
+/**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+function heading(tenant, pool) {
+  const { phase, space } = pool.status;
+  const crumbs = [
+    h("a", { href: href({}) }, space === "default" ? "Pools" : `Pools in ${space}`),
+    ...ancestors(pool).map(({ name }) => poolLink(name)),
+  ];
+  const canManage = hasRole("operator", tenant);
+  return h(
+    "div",
+    { class: "page-head" },
+    h(
+      "div",
+      {},
+      h("nav", { class: "crumbs", "aria-label": "Parent pools" }, crumbs),
+      h(
+        "h1",
+        {},
+        pool.name,
+        " ",
+        h("span", { class: "address" }, cidrSummary(pool)),
+        " ",
+        phase !== "Ready" && badge(phase, "warning"),
+      ),
+      pool.description && h("p", { class: "muted" }, pool.description),
+    ),
+    h(
+      "div",
+      { class: "actions" },
+      canManage && button("Edit pool", () => editPool(tenant, pool)),
+      canManage && button("New child pool", () => createPool(tenant, pool)),
+      hasRole("user", tenant) && button("Claim", () => claimNext(tenant, pool), "primary"),
+    ),
+  );
+}
+
+/** @param {Pool} pool */
+function summary(pool) {
+  const { largestFreePrefixLength: largest, capacity, children, claims, cidrs, parameters } = pool.status;
+  const blocks = freeSubnets(pool);
+  /** @type {[Content, string][]} */
+  const items = [
+    [percent(utilization(pool)), "used"],
+    blocks ? [count(blocks.available), `/${blocks.prefixLength} blocks free`] : [count(capacity.available), "addresses free"],
+    [largest !== undefined && `/${largest}`, "largest free block"],
+    [count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
+    [children > 0 && count(children), children === 1 ? "child pool" : "child pools"],
+    [cidrs.length === 1 && cidrs[0]?.gateway, "gateway"],
+    [parameters?.vlan, "VLAN"],
+  ];
+  return stats(items.filter(([value]) => value));
+}

@@ -1,0 +1,135 @@
+// Requests to the public API of the node that served the console.
+
+/** @import {Page, Problem} from "../types.js" */
+
+/** @typedef {Record<string, string | number | boolean | undefined>} Query */
+
+/**
+ * @typedef {object} Request
+ * @property {string} path Relative to the node's root.
+ * @property {string} [method]
+ * @property {Query} [query] Empty values are left out.
+ * @property {Record<string, string>} [headers]
+ * @property {object} [body]
+ * @property {AbortSignal} [signal]
+ */
+
+const TOKEN_KEY = "ipamd.token";
+const TIMEOUT_MS = 20_000;
+
+/** The node's root URL, which may have a path behind a proxy. */
+export const root = new URL("..", document.baseURI);
+
+/** A request that the node refused or did not answer. */
+export class ApiError extends Error {
+  /** @param {Problem} problem */
+  constructor(problem) {
+    super(problem.detail);
+    this.problem = problem;
+  }
+}
+
+/** The bearer token. It is stored for this tab only, and sent to this node only. */
+export const token = {
+  get: () => sessionStorage.getItem(TOKEN_KEY),
+  /** @param {string} value */
+  set: (value) => sessionStorage.setItem(TOKEN_KEY, value),
+  clear: () => sessionStorage.removeItem(TOKEN_KEY),
+};
+
+/**
+ * The API path of a tenant's resource.
+ * @param {string} tenant
+ * @param {...string} segments
+ */
+export function tenantPath(tenant, ...segments) {
+  return ["v1", "tenants", tenant, ...segments].map(encodeURIComponent).join("/");
+}
+
+/**
+ * Sends a request and returns the response, whatever its status.
+ * @param {Request} request
+ */
+export async function open({ path, method, query = {}, headers, body, signal }) {
+  const url = new URL(path, root);
+  for (const [name, value] of Object.entries(query)) {
+    if (value !== undefined && value !== "") url.searchParams.set(name, String(value));
+  }
+  const all = new Headers(headers);
+  if (token.get()) all.set("authorization", `Bearer ${token.get()}`);
+  if (body) all.set("content-type", method === "PATCH" ? "application/merge-patch+json" : "application/json");
+  try {
+    return await fetch(url, {
+      method,
+      headers: all,
+      body: JSON.stringify(body),
+      cache: "no-store",
+      signal: signal ?? AbortSignal.timeout(TIMEOUT_MS),
+    });
+  } catch {
+    throw unreachable();
+  }
+}
+
+/**
+ * The JSON document of a response. Throws an `ApiError` unless the request succeeded.
+ * @param {Response} response
+ * @returns {Promise<any>}
+ */
+export async function decode(response) {
+  const body = await response.json().catch(() => undefined);
+  if (response.ok && body) return body;
+  // Anything but a problem document comes from a proxy or a broken connection.
+  throw body?.code ? new ApiError(body) : unreachable();
+}
+
+/**
+ * @param {string} path
+ * @param {Query} [query]
+ */
+export async function get(path, query) {
+  return decode(await open({ path, query }));
+}
+
+/**
+ * Reads up to `limit` items of a list. The server may return short or empty pages before the end, so this takes as
+ * many requests as needed.
+ * @param {string} path
+ * @param {Query} query
+ * @param {number} limit
+ * @returns {Promise<Page<any>>}
+ */
+export async function list(path, query, limit) {
+  const items = [];
+  let pageToken = query.pageToken;
+  for (;;) {
+    /** @type {Page<any>} */
+    const page = await get(path, { ...query, pageToken, limit: Math.min(1000, limit - items.length) });
+    items.push(...page.items);
+    pageToken = page.nextPageToken;
+    if (!pageToken || items.length >= limit) return { ...page, items };
+  }
+}
+
+/**
+ * Any thrown value as a problem.
+ * @param {unknown} error
+ * @returns {Problem}
+ */
+export function problemOf(error) {
+  if (error instanceof ApiError) return error.problem;
+  reportError(error);
+  return { status: 500, code: "console_error", detail: `The console failed: ${error}` };
+}
+
+/**
+ * Whether the same request may succeed once the node or the cluster has recovered.
+ * @param {Problem} problem
+ */
+export function isTemporary(problem) {
+  return [0, 429, 503, 504].includes(problem.status);
+}
+
+function unreachable() {
+  return new ApiError({ status: 0, code: "unreachable", detail: "The node is not responding." });
+}

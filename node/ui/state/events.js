@@ -1,0 +1,124 @@
+// Reads a tenant's events from the watch endpoint. It uses `fetch`, because `EventSource` cannot send a token.
+
+/** @import {PoolRef} from "../types.js" */
+
+import { ApiError, decode, open, tenantPath } from "./api.js";
+
+/** @typedef {{revision: number, ordinal: number}} Position */
+/** @typedef {Position & {data: string}} RawEvent Not parsed yet, since under load most events are never shown. */
+
+/**
+ * @typedef {object} Change
+ * @property {number} revision
+ * @property {number} ordinal
+ * @property {string} at
+ * @property {string} type
+ * @property {string} name The name of the claim, pool or tenant.
+ * @property {string} [cidr] A claim's block.
+ * @property {PoolRef} [pool] A claim's pool.
+ */
+
+/** A replay has no end marker, so it is complete when the stream has been silent for this long. */
+const REPLAY_SILENCE_MS = 400;
+/** The server sends a bookmark after 10 s without events, so a longer silence means a dead connection. */
+const STREAM_SILENCE_MS = 25_000;
+
+/**
+ * Streams the events after a revision, in batches, until the stream ends, falls silent or is aborted.
+ * @param {string} tenant
+ * @param {number} fromRevision
+ * @param {AbortSignal} signal
+ * @param {number} [silenceMs]
+ * @returns {AsyncGenerator<RawEvent[]>}
+ */
+export async function* watch(tenant, fromRevision, signal, silenceMs = STREAM_SILENCE_MS) {
+  const done = new AbortController();
+  let timer = setTimeout(() => done.abort(), STREAM_SILENCE_MS);
+  try {
+    const path = tenantPath(tenant, "watch");
+    const response = await open({ path, query: { fromRevision }, signal: AbortSignal.any([signal, done.signal]) });
+    if (!response.ok || !response.body) return await decode(response);
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = "";
+    for (;;) {
+      clearTimeout(timer);
+      timer = setTimeout(() => done.abort(), silenceMs);
+      const chunk = await reader.read().catch(() => undefined);
+      if (!chunk || chunk.done) return;
+      const messages = (rest + chunk.value).split("\n\n");
+      rest = messages.pop() ?? "";
+      yield messages.flatMap(parseMessage);
+    }
+  } finally {
+    clearTimeout(timer);
+    done.abort();
+  }
+}
+
+/**
+ * Bookmarks and comments have no ordinal, and are dropped.
+ * @param {string} message
+ * @returns {RawEvent[]}
+ */
+function parseMessage(message) {
+  const id = /^id: (\d+)\.(\d+)$/m.exec(message);
+  const data = message.slice(message.indexOf("data: ") + "data: ".length);
+  return id ? [{ revision: Number(id[1]), ordinal: Number(id[2]), data }] : [];
+}
+
+/**
+ * The last `count` events before a position and after revision `floor`, newest first. A watch only reads forwards, so
+ * this replays growing windows of revisions, backwards.
+ * @param {string} tenant
+ * @param {{before: Position, floor: number, count: number}} range
+ * @param {AbortSignal} signal
+ */
+export async function replay(tenant, { before, floor, count }, signal) {
+  /** @type {RawEvent[]} */
+  let found = [];
+  let [end, oldest] = [before, floor];
+  for (let width = 16; found.length < count && end.revision > oldest; width *= 8) {
+    const from = Math.max(oldest, end.revision - width);
+    try {
+      /** @type {RawEvent[]} */
+      let window = [];
+      for await (const batch of watch(tenant, from, signal, REPLAY_SILENCE_MS)) {
+        const earlier = batch.filter((event) => order(event, end) < 0);
+        window = window.concat(earlier).slice(-count);
+        if (earlier.length < batch.length) break;
+      }
+      found = window.concat(found).slice(-count);
+      end = { revision: from, ordinal: Infinity };
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.problem.code !== "compacted") throw error;
+      oldest = Math.max(from + 1, error.problem.oldestRevision ?? end.revision);
+    }
+  }
+  return found.reverse().map(parseEvent);
+}
+
+/**
+ * Orders events by time.
+ * @param {Position} one
+ * @param {Position} other
+ */
+export function order(one, other) {
+  return one.revision - other.revision || one.ordinal - other.ordinal;
+}
+
+/**
+ * @param {RawEvent} event
+ * @returns {Change}
+ */
+export function parseEvent({ revision, ordinal, data }) {
+  const { at, type, object } = JSON.parse(data);
+  return {
+    revision,
+    ordinal,
+    at,
+    type,
+    name: object?.name ?? "",
+    cidr: object?.status?.allocatedCIDR,
+    pool: object?.status?.pool,
+  };
+}

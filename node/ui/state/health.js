@@ -1,0 +1,61 @@
+// Polls the health of the node that serves the console.
+
+/** @import {Cluster} from "../types.js" */
+
+import { sleep } from "../lib/tasks.js";
+import { decode, open, problemOf } from "./api.js";
+import { hasRole } from "./session.js";
+
+const INTERVAL_MS = 1500;
+const TIMEOUT_MS = 5000;
+
+export const health = {
+  /** @type {"connecting" | "ready" | "stale" | "away"} */
+  state: "connecting",
+  /** @type {string[]} Why the node is not ready. */
+  reasons: [],
+  /** @type {string[]} */
+  warnings: [],
+  /** The revision of the node's state. */
+  revision: 0,
+  /** @type {Cluster | undefined} The last known status. Reading it takes a role for all tenants. */
+  cluster: undefined,
+  /** The token has expired or was revoked. */
+  signedOut: false,
+};
+
+/**
+ * Checks the node while the tab is visible, and calls `onUpdate` after each check.
+ * @param {() => void} onUpdate
+ */
+export async function monitorHealth(onUpdate) {
+  for (;;) {
+    if (!document.hidden) {
+      await check();
+      onUpdate();
+    }
+    await sleep(document.hidden ? 250 : INTERVAL_MS);
+  }
+}
+
+async function check() {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  try {
+    const response = await open({ path: "readyz", signal });
+    const { reasons, warnings = [] } = await response.json();
+    if (!Array.isArray(reasons)) throw new Error("not a health document");
+    const revision = Number(response.headers.get("ipam-revision"));
+    Object.assign(health, { state: response.ok ? "ready" : "stale", reasons, warnings, revision });
+  } catch {
+    health.state = "away";
+    return;
+  }
+  // Either request shows whether the token is still valid.
+  const path = hasRole("viewer") ? "v1/cluster" : "v1/whoami";
+  try {
+    const answer = await decode(await open({ path, signal }));
+    health.cluster = answer.members ? answer : undefined;
+  } catch (error) {
+    health.signedOut = problemOf(error).status === 401;
+  }
+}

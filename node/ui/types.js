@@ -1,0 +1,181 @@
+// The parts of the API's documents that the console reads. /openapi.json has the full schemas.
+
+/** @typedef {Record<string, string>} Labels */
+/** @typedef {string | {name: string, tenant?: string}} PoolRef An object if the pool is another tenant's. */
+
+/**
+ * @template T
+ * @typedef {{items: T[], nextPageToken?: string, revision: number}} Page
+ */
+
+/**
+ * @typedef {object} Pool
+ * @property {string} name
+ * @property {PoolRef} [parent]
+ * @property {string} [description]
+ * @property {string} [owner]
+ * @property {Labels} [labels]
+ * @property {(string | {cidr: string})[]} [cidrs]
+ * @property {(string | {addresses: string, reason?: string})[]} [exclude]
+ * @property {string} [gateway]
+ * @property {string} [strategy]
+ * @property {number} [defaultPrefixLength]
+ * @property {number} [minPrefixLength]
+ * @property {number} [maxPrefixLength]
+ * @property {number} [graceSeconds]
+ * @property {number} [maxTtlSeconds]
+ * @property {boolean} [drain]
+ * @property {string[]} [sharedWith]
+ * @property {PoolStatus} status
+ */
+
+/**
+ * @typedef {object} PoolStatus
+ * @property {string} phase
+ * @property {string} space
+ * @property {string[]} allocatedCIDRs
+ * @property {{cidr: string, gateway?: string}[]} cidrs
+ * @property {Record<"total" | "allocated" | "released" | "reserved" | "available", string>} capacity
+ * @property {{prefixLength: number, available: string}} [blocks]
+ * @property {string} utilization
+ * @property {number} [largestFreePrefixLength]
+ * @property {number} [defaultPrefixLength]
+ * @property {number} minPrefixLength
+ * @property {number} maxPrefixLength
+ * @property {number} children
+ * @property {{allocated: number, released: number}} claims
+ * @property {{nameservers?: string[], domain?: string}} [dns]
+ * @property {{dst: string, gw?: string}[]} [routes]
+ * @property {number} [mtu]
+ * @property {Labels} [parameters]
+ * @property {{type: string, status: string, message: string}[]} conditions
+ * @property {string} createdAt
+ * @property {number} revision
+ */
+
+/**
+ * @typedef {object} Claim
+ * @property {string} name
+ * @property {string} [owner]
+ * @property {string} [description]
+ * @property {string} [purpose]
+ * @property {Labels} [labels]
+ * @property {Labels} [annotations]
+ * @property {{allocatedCIDR: string, pool: PoolRef, generation: number, revision: number, gateway?: string}} status
+ */
+
+/**
+ * @typedef {object} Allocation
+ * @property {string} cidr
+ * @property {string} space
+ * @property {PoolRef} pool
+ * @property {"Claim" | "Child" | "Reservation"} purpose
+ * @property {"Allocated" | "InUse" | "Released"} phase
+ * @property {string} [claim]
+ * @property {string} [child]
+ * @property {string} [owner]
+ * @property {string} [reason]
+ * @property {string} allocatedAt
+ * @property {string} [expiresAt]
+ * @property {string} [releasedAt]
+ * @property {string} [reclaimAt]
+ * @property {number} generation
+ * @property {number} revision
+ */
+
+/**
+ * @typedef {object} Lookup
+ * @property {string} cidr
+ * @property {string} space
+ * @property {PoolRef[]} pools Outermost first.
+ * @property {Allocation} [allocation]
+ * @property {Claim} [claim]
+ * @property {string} [by]
+ * @property {boolean} [heldInPart]
+ * @property {Lookup[]} [elsewhere] The same block in other spaces.
+ */
+
+/**
+ * @typedef {object} Holding A row of the history.
+ * @property {string} cidr
+ * @property {string} space
+ * @property {string} purpose
+ * @property {string} [claim]
+ * @property {string} [child]
+ * @property {string} [owner]
+ * @property {string} [description]
+ * @property {string} [reason]
+ * @property {number} generation
+ * @property {string} from
+ * @property {string} [fromBy]
+ * @property {number} [fromRevision]
+ * @property {string} [to]
+ * @property {string} [toBy]
+ * @property {number} [toRevision]
+ */
+
+/**
+ * @typedef {object} Cell
+ * @property {string} cidr
+ * @property {string} pool
+ * @property {"Free" | "Allocated" | "InUse" | "Released" | "Reserved" | "Child" | "Mixed"} state
+ * @property {string} used
+ * @property {string} excluded
+ * @property {boolean} [approximate]
+ * @property {string} [block]
+ * @property {string} [claim]
+ * @property {string} [reason]
+ */
+
+/** @typedef {{cidr: string, prefixLength: number, items: Cell[], pools: {name: string, cidr: string}[]}} Grid */
+
+/**
+ * @typedef {object} SearchHit
+ * @property {"Tenant" | "Pool" | "Claim"} kind
+ * @property {string} name
+ * @property {string[]} [cidrs]
+ * @property {PoolRef} [pool]
+ * @property {string} [owner]
+ * @property {string} [description]
+ * @property {Labels} [labels]
+ */
+
+/**
+ * @typedef {object} Member
+ * @property {number} id
+ * @property {string} role
+ * @property {string} address
+ * @property {string} [httpUrl]
+ * @property {string} [version] Absent while the answering node is not connected to the member.
+ * @property {number} [matchedIndex]
+ * @property {number} [lastContactMs]
+ * @property {number} [knowsStateVersion]
+ * @property {string} [connectionError]
+ */
+
+/**
+ * @typedef {object} Cluster
+ * @property {number} node
+ * @property {number} [leader]
+ * @property {number} term
+ * @property {number} lastLogIndex
+ * @property {number} appliedIndex
+ * @property {number} revision
+ * @property {number} [stateVersion]
+ * @property {Member[]} members
+ */
+
+/**
+ * @typedef {object} Problem
+ * @property {number} status 0 if the node did not respond.
+ * @property {string} code
+ * @property {string} detail
+ * @property {string} [field]
+ * @property {string} [parameter]
+ * @property {{field: string, problem: string, allowed: string}[]} [fields]
+ * @property {number} [oldestRevision]
+ */
+
+/** @typedef {{accessControl: boolean, actor?: string, roles: {role: string, tenant?: string}[]}} WhoAmI */
+
+export {};

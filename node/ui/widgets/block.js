@@ -1,0 +1,110 @@
+// What is known about one address or block: its state, its holder and its earlier holders.
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Allocation, Holding, Lookup} from "../types.js" */
+
+import { editClaim, reclaimBlock, releaseClaim } from "../forms/claim.js";
+import { h } from "../lib/dom.js";
+import { age, plural } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
+import { list, tenantPath } from "../state/api.js";
+import { actorName, hasRole } from "../state/session.js";
+import { badge, button, chips, facts, poolLink, stateOf, time } from "./parts.js";
+
+const HISTORY_ROWS_MAX = 1000;
+const HOLDERS_SHOWN = 10;
+
+/**
+ * Whether the whole block can be claimed.
+ * @param {Lookup} lookup
+ */
+export function isFree(lookup) {
+  return lookup.pools.length > 0 && !lookup.allocation && !lookup.heldInPart;
+}
+
+/** @param {Lookup} lookup */
+export function blockHeading(lookup) {
+  const { allocation, heldInPart } = lookup;
+  const cidr = allocation?.cidr ?? lookup.cidr;
+  const size = ip.size(ip.prefix(cidr));
+  const vacant = isFree(lookup) ? badge("Free", "good") : badge(heldInPart ? "Partly allocated" : "Not in any pool", "neutral");
+  return [
+    h("h2", { class: "address" }, ip.short(cidr)),
+    h("p", { class: "subtitle" }, allocation ? badge(...stateOf(allocation)) : vacant, size > 1n && plural(size, "address")),
+  ];
+}
+
+/** @param {Lookup} lookup */
+export function blockFacts({ allocation, claim, by, pools }) {
+  const pool = allocation?.pool ?? pools.at(-1);
+  if (!allocation) return pool && facts([["Pool", poolLink(pool)]]);
+  const isReleased = allocation.phase === "Released";
+  const isExcluded = allocation.purpose === "Reservation" && allocation.reason !== undefined;
+  return facts([
+    holderFact(allocation),
+    ["Owner", allocation.owner],
+    ["Note", claim?.description],
+    ["Labels", chips(claim?.labels)],
+    ["Annotations", chips(claim?.annotations)],
+    ["Pool", pool && poolLink(pool)],
+    ["Gateway", claim?.status.gateway],
+    ["Since", !isExcluded && [time(allocation.allocatedAt), by && `, by ${actorName(by)}`]],
+    ["Lease ends", time(allocation.expiresAt)],
+    ["Released", time(allocation.releasedAt)],
+    ["Free from", isReleased && (time(allocation.reclaimAt) ?? "When an operator frees it")],
+    ["Generation", claim && allocation.generation],
+  ]);
+}
+
+/**
+ * @param {Allocation} allocation
+ * @returns {[string, Content]}
+ */
+function holderFact({ claim, child, reason, phase }) {
+  if (claim) return [phase === "Released" ? "Last claim" : "Claim", h("strong", {}, claim)];
+  if (child) return ["Child pool", poolLink(child)];
+  return reason === undefined ? ["Holder", "Another tenant"] : ["Reason", reason || "Excluded in the pool's settings"];
+}
+
+/**
+ * The buttons for an allocated block that the user's role allows.
+ * @param {string} tenant
+ * @param {Lookup} lookup
+ */
+export function blockActions(tenant, { allocation, claim }) {
+  if (claim && hasRole("user", tenant)) {
+    return [button("Edit", () => editClaim(tenant, claim)), button("Release…", () => releaseClaim(tenant, claim), "danger")];
+  }
+  const canReclaim = allocation?.phase === "Released" && hasRole("operator", tenant);
+  return canReclaim ? [button("Free now…", () => reclaimBlock(tenant, allocation), "danger")] : [];
+}
+
+/**
+ * The claims that held any part of a block before, the latest first.
+ * @param {string} tenant
+ * @param {Lookup} lookup
+ */
+export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
+  // The history of a partly allocated block lists every allocation inside it.
+  if (heldInPart) return;
+  const page = await list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX);
+  /** @type {Holding[]} */
+  const ended = page.items.filter((holding) => holding.to && holding.purpose !== "Child");
+  const rows = ended
+    .slice(-HOLDERS_SHOWN)
+    .reverse()
+    .map(({ claim, owner, to = "", toBy, reason, ...holding }) => {
+      const ending = reason === "expired" ? "lease expired" : `released${toBy ? ` by ${actorName(toBy)}` : ""}`;
+      const details = [holding.cidr !== cidr && ip.short(holding.cidr), owner, ending].filter(Boolean).join(" · ");
+      const when = h("time", { datetime: to, title: `${holding.from} to ${to}` }, age(to));
+      return h("li", {}, when, h("span", {}, h("strong", {}, claim ?? "Another tenant"), h("small", {}, details)));
+    });
+  const isCut = page.nextPageToken || ended.length > HOLDERS_SHOWN;
+  return (
+    rows.length > 0 && [
+      h("h3", { class: "eyebrow" }, "Earlier holders"),
+      h("ul", { class: "timeline" }, rows),
+      isCut && h("p", { class: "muted" }, "The pool's History tab has the full list."),
+    ]
+  );
+}

@@ -1,0 +1,50 @@
+// Changes as sentences, and the list of the latest ones next to the map.
+
+/** @import {Change} from "../state/events.js" */
+
+import { byId, h, patch } from "../lib/dom.js";
+import { age } from "../lib/format.js";
+import { live } from "../state/live.js";
+import { pools } from "../state/pools.js";
+import { href } from "../state/route.js";
+import { blockLink, poolLink } from "./parts.js";
+
+const SHOWN = 6;
+
+/** @type {Record<string, string>} What stands between a claim's block and its name. */
+const CLAIM_EVENTS = {
+  allocated: "allocated to",
+  confirmed: "confirmed by",
+  renewed: "renewed for",
+  expiring: "is about to expire for",
+  expired: "expired for",
+  released: "released from",
+  returned: "returned to",
+  reclaimed: "reclaimed from",
+  claimChanged: "edited for",
+};
+
+/** @type {Record<string, string>} */
+const VERBS = { Created: "created", Changed: "edited", Deleted: "deleted" };
+
+/** @param {Change} change */
+export function describeChange({ type, name, cidr, pool }) {
+  const [, kind, verb = ""] = /^(pool|tenant)(\w+)$/.exec(type) ?? [];
+  if (kind) {
+    const subject = kind === "pool" && pools.byName.has(name) ? poolLink(name) : name;
+    return h("span", {}, kind === "pool" ? "Pool " : "Tenant ", h("strong", {}, subject), ` ${VERBS[verb] ?? verb}`);
+  }
+  return h("span", {}, cidr ? blockLink(pool, cidr) : "Block", ` ${CLAIM_EVENTS[type] ?? type} `, h("strong", {}, name));
+}
+
+export function renderFeed() {
+  const rows = live.recent?.slice(0, SHOWN).map((change) => {
+    const when = h("time", { datetime: change.at, title: change.at }, age(change.at));
+    return h("li", {}, when, describeChange(change));
+  });
+  patch(
+    byId("feed"),
+    h("h2", { class: "eyebrow" }, "Live", h("a", { href: href({ page: "activity" }) }, "All activity")),
+    rows?.length ? h("ul", { class: "timeline" }, rows) : h("p", { class: "muted" }, rows ? "No recent changes." : "Loading…"),
+  );
+}

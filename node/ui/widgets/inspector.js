@@ -1,0 +1,100 @@
+// The panel next to the map: the selected block, with a form to claim it if it is free.
+
+/** @import {Lookup, Pool} from "../types.js" */
+
+import { claimBlockForm } from "../forms/claim.js";
+import { createPool } from "../forms/pool.js";
+import { byId, h, patch } from "../lib/dom.js";
+import * as ip from "../lib/ip.js";
+import { sequence } from "../lib/tasks.js";
+import { get, tenantPath } from "../state/api.js";
+import { pools } from "../state/pools.js";
+import { hrefWith, replace } from "../state/route.js";
+import { hasRole } from "../state/session.js";
+import { blockActions, blockFacts, blockHeading, earlierHolders, isFree } from "./block.js";
+import { button } from "./parts.js";
+
+const summary = h("div", { "aria-live": "polite" });
+const formSlot = h("div");
+const footer = h("div");
+const begin = sequence();
+
+/** @typedef {{pool: string, form: ReturnType<typeof claimBlockForm>}} Claiming */
+
+/** @type {Claiming | undefined} Kept while the selection moves. */
+let claiming;
+
+export function mountInspector() {
+  byId("inspector").append(summary, formSlot, footer);
+  byId("inspector").addEventListener("keydown", (event) => {
+    if (event.key === "Escape") deselect();
+  });
+}
+
+function deselect() {
+  /** @type {HTMLElement | null} */ (document.querySelector('.cell[tabindex="0"]'))?.focus();
+  replace(hrefWith({ select: undefined }));
+}
+
+/** Empties the panel. */
+export function clearInspector() {
+  begin();
+  showForm();
+  patch(summary);
+  patch(footer);
+  byId("inspector").classList.remove("open");
+}
+
+/**
+ * Shows the selected block of a pool, or how to select one.
+ * @param {string} tenant
+ * @param {Pool} pool
+ * @param {ip.Prefix | undefined} selected
+ */
+export async function inspect(tenant, pool, selected) {
+  const isLatest = begin();
+  if (!selected) {
+    const hint = `Select a cell to see who holds it${hasRole("user", tenant) ? ", or a free cell to claim it" : ""}.`;
+    byId("inspector").classList.remove("open");
+    showForm();
+    patch(summary, h("p", { class: "hint" }, hint));
+    patch(footer);
+    return;
+  }
+  /** @type {Lookup} */
+  const lookup = await get(tenantPath(tenant, "lookup", ip.cidr(selected)), { space: pool.status.space });
+  const holders = await earlierHolders(tenant, lookup);
+  if (!isLatest()) return;
+  const innermost = lookup.pools.at(-1);
+  const source = innermost === pool.name ? pool : typeof innermost === "string" ? pools.byName.get(innermost) : undefined;
+  const claimable = isFree(lookup) && hasRole("user", tenant) ? source : undefined;
+  const isDivisible = !lookup.allocation && selected.length < selected.bits;
+  const actions = [
+    ...blockActions(tenant, lookup),
+    isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
+    isDivisible &&
+      claimable &&
+      hasRole("operator", tenant) &&
+      button("Make it a pool…", () => createPool(tenant, claimable, lookup.cidr)),
+  ];
+  const close = h(
+    "button",
+    { type: "button", class: "close quiet", "aria-label": "Clear the selection", onclick: deselect },
+    "×",
+  );
+  byId("inspector").classList.add("open");
+  patch(summary, close, blockHeading(lookup), blockFacts(lookup));
+  if (claimable && claiming?.pool !== claimable.name) {
+    showForm({ pool: claimable.name, form: claimBlockForm(tenant, claimable, selected) });
+  } else if (claimable) claiming?.form.select(selected);
+  else showForm();
+  patch(footer, actions.some(Boolean) && h("div", { class: "actions" }, actions), holders);
+}
+
+/** @param {Claiming} [next] */
+function showForm(next) {
+  // Keyboard focus would otherwise fall back to the top of the page.
+  if (formSlot.contains(document.activeElement)) byId("inspector").focus();
+  claiming = next;
+  formSlot.replaceChildren(...(next ? [next.form.element] : []));
+}

@@ -1,0 +1,136 @@
+// A table whose rows the server filters and pages, with a CSV download. Filters and page are part of the URL.
+
+/** @import {Content} from "../lib/dom.js" */
+/** @import {Params} from "../state/route.js" */
+
+import { download, record } from "../lib/csv.js";
+import { h, patch } from "../lib/dom.js";
+import { plural } from "../lib/format.js";
+import { sequence } from "../lib/tasks.js";
+import { isTemporary, problemOf } from "../state/api.js";
+import { go, hrefWith } from "../state/route.js";
+import { notice, table, toast } from "./parts.js";
+
+/** @typedef {{name: string, label: string, placeholder?: string, options?: [value: string, label: string][]}} Filter */
+
+/**
+ * @template Row
+ * @typedef {{items: Row[], nextPageToken?: string, note?: string}} Rows
+ */
+
+/**
+ * @template Row
+ * @typedef {object} TableSpec
+ * @property {string} label
+ * @property {string} file The name of the CSV file, without its extension.
+ * @property {string} empty What to say if there are no rows and no filters.
+ * @property {Filter[]} filters
+ * @property {(filters: Params, page: string | undefined, limit: number) => Promise<Rows<Row>>} load
+ * @property {(rows: Row[]) => Promise<void>} [complete] Adds details to rows that are already on screen.
+ * @property {Record<string, (row: Row) => Content>} columns
+ * @property {Record<string, (row: Row) => string | number | undefined>} csv
+ */
+
+export const PAGE_ROWS = 50;
+
+/**
+ * @template Row
+ * @param {TableSpec<Row>} spec
+ */
+export function pagedTable(spec) {
+  const controls = spec.filters.map(filterControl);
+  const save = h("button", { type: "button", onclick: saveCsv }, "Download CSV");
+  const labeled = controls.map((control, index) => h("label", {}, h("span", {}, spec.filters[index]?.label), control));
+  const form = h("form", { class: "filters", onsubmit: applyFilters, onchange: applyFilters }, labeled, save);
+  const body = h("div", {}, h("p", { class: "muted" }, "Loading…"));
+  const begin = sequence();
+  /** @type {Map<string, string | undefined>} The page before each page that was reached with Next. */
+  const previous = new Map();
+  /** @type {Params} */
+  let filters = {};
+
+  /** @param {Event} event */
+  function applyFilters(event) {
+    event.preventDefault();
+    go(hrefWith({ ...Object.fromEntries(controls.map(({ name, value }) => [name, value.trim()])), page: undefined }));
+  }
+
+  async function saveCsv() {
+    const wanted = filters;
+    const parts = [new Blob([record(Object.keys(spec.csv))])];
+    save.disabled = true;
+    try {
+      let rows = 0;
+      let page;
+      do {
+        page = await spec.load(wanted, page?.nextPageToken, 1000);
+        parts.push(new Blob(page.items.map((row) => record(Object.values(spec.csv).map((cell) => cell(row))))));
+        rows += page.items.length;
+        save.textContent = `${plural(rows, "row")}…`;
+      } while (page.nextPageToken);
+      download(`${spec.file}.csv`, parts);
+      toast(`Downloaded ${plural(rows, "row")}. ${page.note ?? ""}`);
+    } catch (error) {
+      toast(`The download failed. ${problemOf(error).detail}`);
+    }
+    save.disabled = false;
+    save.textContent = "Download CSV";
+  }
+
+  /** @param {Params} params */
+  async function update(params) {
+    const isLatest = begin();
+    for (const control of controls) {
+      // A live update must not overwrite what the user is typing.
+      if (filters[control.name] !== params[control.name]) control.value = params[control.name] ?? "";
+    }
+    filters = Object.fromEntries(controls.map(({ name }) => [name, params[name]]));
+    try {
+      const page = await spec.load(filters, params.page, PAGE_ROWS);
+      if (!isLatest()) return;
+      if (page.nextPageToken) previous.set(page.nextPageToken, params.page);
+      const completing = spec.complete?.(page.items);
+      render(page, params.page);
+      await completing;
+      if (completing && isLatest()) render(page, params.page);
+    } catch (error) {
+      const problem = problemOf(error);
+      if (isTemporary(problem)) throw error;
+      if (isLatest()) patch(body, h("p", { class: "callout bad", role: "alert" }, problem.detail));
+    }
+  }
+
+  /**
+   * @param {Rows<Row>} page
+   * @param {string | undefined} token The token that led to this page.
+   */
+  function render({ items, nextPageToken, note }, token) {
+    const rows = items.map((row) => Object.values(spec.columns).map((cell) => cell(row)));
+    const empty = Object.values(filters).some(Boolean) ? "No rows match these filters" : spec.empty;
+    const total = `${plural(rows.length, "row")}${token || nextPageToken ? " on this page" : ""}. ${note ?? ""}`;
+    const back = previous.has(token ?? "") ? "Previous" : "First page";
+    patch(
+      body,
+      rows.length > 0 ? table(spec.label, Object.keys(spec.columns), rows) : notice(token ? "No more rows" : empty),
+      h(
+        "div",
+        { class: "pager" },
+        h("span", { class: "muted" }, rows.length > 0 && total),
+        token && h("a", { class: "button", href: hrefWith({ page: previous.get(token) }) }, back),
+        nextPageToken && h("a", { class: "button", href: hrefWith({ page: nextPageToken }) }, "Next"),
+      ),
+    );
+  }
+
+  return { element: h("div", {}, form, body), update };
+}
+
+/** @param {Filter} filter */
+function filterControl({ name, placeholder, options }) {
+  if (!options) return h("input", { name, placeholder, autocomplete: "off", spellcheck: "false" });
+  return h(
+    "select",
+    { name },
+    options.map(([value, label]) => h("option", { value }, label)),
+  );
+}

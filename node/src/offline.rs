@@ -172,6 +172,17 @@ pub(crate) fn restore(restore: Restore) -> Result<String, OfflineError> {
             restored.tokens_dropped
         ));
     }
+    if !restored.bindings.is_empty() {
+        let names: Vec<&str> = restored
+            .bindings
+            .iter()
+            .map(allocator::name::Name::as_str)
+            .collect();
+        tell(format!(
+            "Warning: these role bindings are valid again, even if they were deleted after the backup: {}. Review them with `ipamctl binding list`.",
+            names.join(", ")
+        ));
+    }
     tell("Now start this node, and the others with empty directories: they form a new cluster with this state.".to_owned());
     Ok(told)
 }

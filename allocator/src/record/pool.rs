@@ -46,8 +46,8 @@ pub(crate) enum Closure {
     Never,
     /// It is closed, since that wall time.
     Closed { since_ms: u64 },
-    /// It was reopened at that time of the log clock.
-    Reopened { at_ms: u64 },
+    /// It was reopened at that time of the log clock, and in that revision.
+    Reopened { at_ms: u64, revision: u64 },
 }
 
 /// One CIDR of a pool, with the subnet and gateway for its holders.

@@ -47,6 +47,8 @@ pub struct Restored {
     pub closed: u64,
     /// Number of tokens that were revoked.
     pub tokens_dropped: u64,
+    /// The names of the role bindings, which stay valid even if they were deleted after the backup.
+    pub bindings: Vec<Name>,
 }
 
 impl State {
@@ -73,9 +75,12 @@ impl State {
         } else {
             secured_since.map(|_| AWAITS_TOKEN)
         };
+        let names = self.index.credentials.names.keys();
+        let bindings = names.filter(|(kind, _)| *kind == CredentialKind::Binding);
         Restored {
             closed,
             tokens_dropped,
+            bindings: bindings.map(|(_, name)| name.clone()).collect(),
         }
     }
 

@@ -308,3 +308,57 @@ fn access_control_stays_on_and_a_new_first_token_is_taken_unless_tokens_are_kept
     }
     assert_eq!(restored(filled(), 1).state.access_since(), None);
 }
+
+#[test]
+fn a_recovery_claim_brings_back_a_lease_that_was_extended_after_the_backup() {
+    let mut harness = restored(filled(), 1);
+    let mut extended = in_use("leased", "p", "10.0.0.2/32");
+    extended.lifecycle.ttl_seconds = Some(9_000);
+    harness.ok(Command::ClaimCreate(Box::new(extended)));
+    harness.ok(open("p"));
+    for _ in 0..2 {
+        harness.ok(Command::ClockAdvance { ms: HOUR_MS });
+        harness.ok(Command::Expire { holds_max: 100 });
+    }
+    harness.refuses(claim("other", "p", "10.0.0.2/32"), "address_taken");
+}
+
+#[test]
+fn history_names_no_unconfirmed_holder_for_the_time_in_which_a_pool_was_closed() {
+    let mut harness = filled();
+    let wall_ms = harness.state.clock().wall_ms();
+    harness.state.restore(RestoreOptions {
+        wall_ms,
+        ..options(1)
+    });
+    harness.ok(Command::Form { cluster_id: 2 });
+    let holder = |harness: &Harness, cidr: &str, ms: u64| {
+        let (tenant, space) = (name(TENANT), name("default"));
+        let past = harness.state.lookup_at(
+            &tenant,
+            &space,
+            block(cidr),
+            allocator::history::Moment::Time(ms),
+        );
+        past.ok().map(|past| past.lookup.allocation.is_some())
+    };
+    let later = |harness: &mut Harness| {
+        harness.ok(Command::ClockAdvance { ms: 1 });
+        harness.state.clock().wall_ms()
+    };
+    let while_closed = later(&mut harness);
+    assert_eq!(holder(&harness, "10.0.0.0/32", while_closed), None);
+    later(&mut harness);
+    harness.ok(Command::ClaimCreate(Box::new(in_use(
+        "a",
+        "p",
+        "10.0.0.0/32",
+    ))));
+    harness.claim(in_use("new", "p", "10.0.0.2/32"));
+    harness.ok(open("p"));
+    let when_open = later(&mut harness);
+    assert_eq!(holder(&harness, "10.0.0.0/32", while_closed), Some(true));
+    assert_eq!(holder(&harness, "10.0.0.2/32", while_closed), None);
+    assert_eq!(holder(&harness, "10.0.0.9/32", while_closed), None);
+    assert_eq!(holder(&harness, "10.0.0.9/32", when_open), Some(false));
+}

@@ -68,7 +68,8 @@ pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedR
         }
         fields.insert("ttlSeconds".to_owned(), left_ms.div_ceil(1_000).into());
     }
-    for ignored in ASSIGNED {
+    // The plan takes the generation out, for a recovery.
+    for ignored in ASSIGNED.iter().filter(|field| **field != "generation") {
         fields.remove(*ignored);
     }
     if let Some(claim) = fields.remove("claim") {

@@ -346,6 +346,9 @@ impl<'a> Plan<'a> {
         name_by_block(&mut fields);
         let mut place = described(place, &fields);
         fields.remove("formerly");
+        place.generation = fields
+            .remove("generation")
+            .and_then(|value| value.as_u64().or_else(|| value.as_str()?.parse().ok()));
         let found = self.spaces.place(&mut fields).await?;
         if let Some(remark) = found.remark {
             self.ready

@@ -97,6 +97,8 @@ pub(crate) struct RowRef {
     pub(crate) is_implied: bool,
     /// A space that would keep it apart from what it collides with.
     pub(super) apart: Option<Name>,
+    /// The claim's generation, if the row is from an export of ipamd.
+    pub(crate) generation: Option<u64>,
 }
 
 impl RowRef {
@@ -112,6 +114,7 @@ impl RowRef {
             is_of_sheet: false,
             is_implied: false,
             apart: None,
+            generation: None,
         }
     }
 

@@ -50,10 +50,14 @@ pub(super) async fn read_reached<T>(
     look: impl FnOnce(&State) -> Result<T, Rejection>,
 ) -> Result<(T, Stamp), Failure> {
     let granted = ready_reached(server, call, reading, reached).await?;
-    let (revision, seen) = server
+    let (revision, is_member, seen) = server
         .replica()
         .applied()
-        .read(|state| (state.revision(), look(state)));
+        .read(|state| (state.revision(), state.cluster_id().is_some(), look(state)));
+    if !is_member {
+        // A node that has not joined a cluster knows nothing, and must not answer that nothing exists.
+        return Err(Problem::no_leader().into());
+    }
     let stamp = Stamp {
         revision,
         leader: granted.leader,

@@ -181,7 +181,7 @@ impl State {
                 let wait_ms = ttl_ms.unwrap_or(0).max(POSTPONED_MS);
                 Some(self.meta.clock.now_ms().saturating_add(wait_ms))
             }
-            Closure::Reopened { at_ms } => {
+            Closure::Reopened { at_ms, .. } => {
                 let end_ms = at_ms.saturating_add(ttl_ms?);
                 (Some(end_ms) > allocation.end_ms()).then_some(end_ms)
             }

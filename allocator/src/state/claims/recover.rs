@@ -15,7 +15,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{AllocationId, Holder, PoolId, TenantId};
+use crate::record::{AllocationId, Holder, Lease, PoolId, TenantId};
 use crate::state::State;
 use crate::state::pools::closing::Origin;
 use crate::state::store::Actor;
@@ -92,8 +92,7 @@ impl State {
             match self.claim_difference(id, spec) {
                 None => {
                     if is_from_backup {
-                        // The holder keeps its generation; the new revision marks the claim as recovered.
-                        self.lifecycle_change(who, id, EventKind::ClaimChanged, |_, _| {});
+                        self.claim_confirm_recovered(who, id, spec);
                     }
                     return Ok(Outcome::ClaimRepeated(Box::new(self.claim_view_of(id))));
                 }
@@ -114,6 +113,20 @@ impl State {
             }
             None => self.claim_try(who, spec),
         }
+    }
+
+    /// Marks a claim from the backup as recovered, by a new revision. It keeps its generation. If the request states a longer
+    /// lease than the backup has, the lost cluster granted it, whatever the restored pool allows.
+    fn claim_confirm_recovered(&mut self, who: Actor<'_>, id: AllocationId, spec: &ClaimSpec) {
+        let now_ms = self.meta.clock.now_ms();
+        self.lifecycle_change(who, id, EventKind::ClaimChanged, |_, lifecycle| {
+            if let (Some(lease), Some(stated)) = (&mut lifecycle.lease, spec.lifecycle.ttl_seconds)
+                && stated > lease.ttl_seconds
+            {
+                *lease = Lease::new(stated, now_ms);
+                lifecycle.asked.ttl_seconds = Some(stated);
+            }
+        });
     }
 
     /// The innermost of the claim's pools that contains the block.

@@ -30,7 +30,7 @@ impl State {
                     None => self.meta.recovering,
                     Some(Closure::Never) => false,
                     Some(Closure::Closed { .. }) => true,
-                    Some(Closure::Reopened { at_ms }) => event.now_ms <= at_ms,
+                    Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,
                 }
         });
         FeedEvent {

@@ -3,12 +3,12 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::record::{AllocationId, Ended, EndedHolder, Holder};
+use crate::record::{AllocationId, Closure, Ended, EndedHolder, Holder};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
 use crate::types::{
     AllocationView, ClaimView, LookupView, Moment, Name, PastError, PastView, Phase, Prefix,
-    Purpose, Rejection, count,
+    Purpose, Rejection, Restore, count,
 };
 
 /// An allocation that contained the block at the requested time.
@@ -50,6 +50,11 @@ impl State {
         let innermost = chain
             .last()
             .filter(|then| !self.is_child(then) || self.block_then(then) == query);
+        if let Moment::Time(_) = moment
+            && let Some(restore) = self.restore_that_obscures(tenant, space, query, innermost, at)
+        {
+            return Err(PastError::Compacted(self.lost_with(restore)));
+        }
         let held_in_part = innermost.is_none()
             && !query.is_single()
             && self.was_held_inside(tenant, space, query, at)?;
@@ -83,6 +88,31 @@ impl State {
             .take(limit)
             .map(|space| self.text_name(space))
             .collect()
+    }
+
+    /// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
+    /// state then showed the backup's holder, who may have lost the block before.
+    fn restore_that_obscures(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        query: Prefix,
+        holder: Option<&Then<'_>>,
+        at: At,
+    ) -> Option<&Restore> {
+        let restore = self.meta.restores.last()?;
+        let (pools, _) = self.chain(self.tenant_find(tenant).ok()?, space, query);
+        let was_closed = at.revision >= restore.revision
+            && match self.tables.pool(*pools.last()?).closure {
+                Closure::Never => false,
+                Closure::Closed { .. } => true,
+                Closure::Reopened { revision, .. } => at.revision < revision,
+            };
+        let is_confirmed = holder.is_some_and(|then| {
+            self.generation_then(then) > restore.backup_generation
+                || matches!(then, Then::Held(id) if self.is_recovered(self.tables.allocation(*id)))
+        });
+        (was_closed && !is_confirmed).then_some(restore)
     }
 
     /// The allocations that contained a block at that time, outermost first.

@@ -64,7 +64,8 @@ impl State {
         let at_ms = self.meta.clock.now_ms();
         for id in pools {
             if self.tables.pool(id).is_closed() {
-                self.closure_set(who, id, Closure::Reopened { at_ms });
+                let revision = self.revision_open();
+                self.closure_set(who, id, Closure::Reopened { at_ms, revision });
             }
         }
     }

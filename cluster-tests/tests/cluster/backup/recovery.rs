@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
-use cluster_tests::{TestCluster, binary};
+use cluster_tests::{TestCluster, binary, wait};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -267,4 +268,85 @@ async fn a_file_wins_over_the_backup_and_a_bad_row_keeps_the_pool_closed() -> Re
     let (code, text) = recover(&cluster, "", &["--end"])?;
     ensure!(code == 0 && text.contains("has ended"), "{text}");
     Ok(())
+}
+
+/// A restored node whose pool `p` has the claim `web` at 10.0.0.0, and whose pool `nets` has `lan` at 10.4.0.0/24.
+async fn with_a_host_and_a_subnet() -> Result<(TestCluster, Tenant, u64)> {
+    let folder = TempDir::with_prefix("ipam-recover-")?;
+    let (cluster, tenant) = prepared(1).await?;
+    let mut to = cluster.connection(1);
+    let nets = json!({ "name": "nets", "cidrs": ["10.4.0.0/16"], "defaultPrefixLength": 24 });
+    to.post(&tenant.path("pools"), &nets).await?.expect(201)?;
+    let lan = json!({ "name": "lan", "pool": "nets" });
+    tenant.claim(&mut to, &lan).await?.expect(201)?;
+    let mut holders = Holders::default();
+    holders.claim(&tenant, &mut to, "web").await?;
+    let cluster = restored(&backup(&cluster, &folder).await?, 1).await?;
+    Ok((cluster, tenant, holders.0["web"].1))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_frees_no_address_that_it_says_nothing_about() -> Result<()> {
+    let (cluster, tenant, _) = with_a_host_and_a_subnet().await?;
+    let mut to = cluster.connection(1);
+    let before = tenant.claims(&mut to).await?;
+    let in_use = |name: &str, cidr: &str| json!({ "name": name, "pool": "p", "cidr": cidr, "recovery": true });
+    tenant
+        .claim(&mut to, &in_use("late", "10.0.0.7/32"))
+        .await?
+        .expect(201)?;
+    for (rows, exit_code, message) in [
+        (
+            "name,cidrs,exclude\np,10.0.0.0/26,10.0.0.20\n",
+            0,
+            "no file lists a claim in it",
+        ),
+        ("name,cidr\nlan,10.0.0.50\n", 5, "no file covers that pool"),
+        (
+            "name,cidr\nlate,10.0.0.8\n",
+            5,
+            "was recovered since the restore",
+        ),
+        ("name,cidr\nx,10.9.0.1\n", 5, "add the pool to the files"),
+        ("name,cidr\nprinter,10.4.0.7\n", 0, "1 unchanged"),
+    ] {
+        let (code, text) = recover(&cluster, rows, &[])?;
+        ensure!(code == exit_code && text.contains(message), "{rows}{text}");
+    }
+    let (code, text) = recover(&cluster, "name,cidr\nweb,10.0.0.0\n", &["--keep-closed"])?;
+    ensure!(code == 0, "{text}");
+    for cidr in ["10.0.0.0/32", "10.0.0.7/32", "10.0.0.20/32"] {
+        let reply = tenant.claim(&mut to, &in_use("other", cidr)).await?;
+        ensure!(reply.code() == "address_taken", "{cidr}: {reply:?}");
+    }
+    let mut after = tenant.claims(&mut to).await?;
+    after.remove("late");
+    ensure!(after == before, "{after:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_with_a_later_generation_fences_the_backups() -> Result<()> {
+    let (cluster, tenant, generation) = with_a_host_and_a_subnet().await?;
+    let export = format!(
+        "name,pool,cidr,owner,phase,generation\nweb,p,10.0.0.0/32,team/web,Allocated,{}\n",
+        generation + 1
+    );
+    for summary in ["1 replaced", "1 unchanged"] {
+        let (code, text) = recover(&cluster, &export, &[])?;
+        ensure!(code == 0 && text.contains(summary), "{text}");
+    }
+    let mut to = cluster.connection(1);
+    tenant.release(&mut to, "web", generation).await?;
+    ensure!(tenant.claims(&mut to).await?.contains_key("web"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_node_without_a_cluster_does_not_answer_that_nothing_exists() -> Result<()> {
+    let mut cluster = TestCluster::prepared(3, &["--insecure"], None)?;
+    cluster.start(1)?;
+    let ask = || async { cluster.connection(1).get("/v1/claims").await.ok() };
+    let reply = wait::until("the node answers", Duration::from_secs(30), ask).await?;
+    reply.expect(503).map(drop)
 }

@@ -107,8 +107,12 @@ async fn past(
                     Moment::Revision(revision) => format!("revision {revision}"),
                     Moment::Time(ms) => Time(ms).to_string(),
                 };
-                let mut problem = Problem::past_compacted(moment, compacted.oldest);
-                problem.detail = format!("{} The history reaches back to {since}.", problem.detail);
+                let mut problem = Problem::past_compacted(&moment, compacted.oldest);
+                problem.detail = if matches!(at, Moment::Time(ms) if ms > since.0) {
+                    format!("The holder at {moment} is unknown: the cluster was restored from an older backup, and had not recovered this address yet.")
+                } else {
+                    format!("{} The history reaches back to {since}.", problem.detail)
+                };
                 problem.with("historySince", since.to_string())
             }
             PastError::NotReached(present) => Problem::invalid_parameter(

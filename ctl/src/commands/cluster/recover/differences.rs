@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
-use api::fields::PoolRef;
+use api::fields::{Exclusion, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
+use api::views::Pool;
 use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use super::inventory::{Held, Inventory};
 use crate::import::{RowRef, is_name_of_row};
-use crate::output::{Column, Row, columns, shown};
+use crate::output::{Column, Row, columns, joined, shown};
 
 /// How the files differ from the restored state at one block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -71,6 +74,8 @@ pub(super) struct Wanted {
     pub(super) claim: ClaimCreate,
     /// The cluster has a claim of that name, whose other fields it keeps.
     pub(super) succeeds: bool,
+    /// The row is from an export, where no `ttlSeconds` means no lease.
+    pub(super) is_export: bool,
     /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
     pub(super) is_implied: bool,
 }
@@ -87,7 +92,15 @@ pub(super) struct Differences<'a> {
     /// Claims that the cluster does not replace by itself: reservations, and those of an earlier run.
     pub(super) blockers: Vec<&'a Held>,
     pub(super) claims: Vec<Wanted>,
-    /// The pools that the files speak of.
+    /// Recovery claims for the backup's claims that a row confirms, so that no later recovery claim replaces them.
+    pub(super) confirmations: Vec<ClaimCreate>,
+    /// Merge patches for closed pools, each with its line of the report.
+    pub(super) edits: Vec<(usize, Name, Value)>,
+    /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
+    moves: Vec<(usize, &'a Held)>,
+    /// Pools that a row describes. Such a row says nothing about the addresses in use.
+    pub(super) described: BTreeSet<String>,
+    /// The pools in which the files list a claim.
     pub(super) covered: BTreeSet<String>,
     /// Names of the cluster's claims that a row confirms or replaces.
     accounted: BTreeSet<&'a str>,
@@ -107,6 +120,10 @@ impl<'a> Differences<'a> {
             pools: Vec::new(),
             blockers: Vec::new(),
             claims: Vec::new(),
+            confirmations: Vec::new(),
+            edits: Vec::new(),
+            moves: Vec::new(),
+            described: BTreeSet::new(),
             covered: BTreeSet::new(),
             accounted: BTreeSet::new(),
             blocks: BTreeMap::new(),
@@ -128,7 +145,7 @@ impl<'a> Differences<'a> {
             self.merged.insert(pool.name, parent);
             return;
         }
-        self.covered.insert(pool.name.clone());
+        self.described.insert(pool.name.clone());
         let blocks = pool.cidrs.iter().map(|one| one.cidr.clone());
         let blocks: Vec<String> = blocks.chain(pool.cidr.clone()).collect();
         let known = self.inventory.pools.get(&pool.name);
@@ -137,9 +154,8 @@ impl<'a> Differences<'a> {
             let mut blocks = blocks.iter();
             blocks.all(|block| has.iter().any(|cidr| cidr.to_string() == *block))
         });
-        if has_all {
-            self.unchanged += 1;
-            return;
+        if let Some(known) = known.filter(|_| has_all) {
+            return self.existing_pool(known, &pool);
         }
         self.accounted
             .extend(in_the_way.iter().map(|held| held.name.as_str()));
@@ -152,6 +168,40 @@ impl<'a> Differences<'a> {
             detail: replaced(&in_the_way),
         });
         self.pools.push((self.lines.len() - 1, pool));
+    }
+
+    /// Adds to a closed pool the settings that keep addresses from being allocated: exclusions and draining.
+    fn existing_pool(&mut self, known: &Pool, row: &PoolCreate) {
+        let mut patch = Map::new();
+        let is_new = |one: &&Exclusion| {
+            known
+                .exclude
+                .iter()
+                .all(|has| has.addresses != one.addresses)
+        };
+        let added: Vec<&Exclusion> = row.exclude.iter().filter(is_new).collect();
+        if !added.is_empty() {
+            let all: Vec<&Exclusion> = known.exclude.iter().chain(added).collect();
+            patch.insert("exclude".to_owned(), json!(all));
+        }
+        if row.drain && !known.drain {
+            patch.insert("drain".to_owned(), true.into());
+        }
+        if patch.is_empty() || !known.is_closed() {
+            self.unchanged += 1;
+            return;
+        }
+        let fields: Vec<&str> = patch.keys().map(String::as_str).collect();
+        self.lines.push(Difference {
+            change: Change::Replace,
+            block: joined(&known.status.allocated_cidrs),
+            pool: shown(known.parent.as_ref()),
+            name: row.name.clone(),
+            owner: row.owner.clone(),
+            detail: format!("the backup's pool differs in {}", fields.join(" and ")),
+        });
+        self.edits
+            .push((self.lines.len() - 1, known.name.clone(), patch.into()));
     }
 
     /// Takes a row that describes a claim.
@@ -177,11 +227,7 @@ impl<'a> Differences<'a> {
         }
         // A row without a name of its own means the claim that has its block.
         let name = match in_the_way[..] {
-            [held] if held.block != block && held.block.contains(block) && place.is_unnamed() => {
-                self.accounted.insert(&held.name);
-                self.unchanged += 1;
-                return;
-            }
+            [held] if self.is_user_of(place, block, held) => return self.confirm(held, None),
             [held]
                 if held.block == block
                     && (place.is_unnamed() || is_name_of_row(place, &held.name)) =>
@@ -199,12 +245,17 @@ impl<'a> Differences<'a> {
             }
         }
         let namesake = self.inventory.claims.get(&name);
+        let mut is_superseded = false;
         if let Some(held) = namesake {
             let same_owner = claim.owner.is_none() || claim.owner == held.owner;
-            if held.pool == pool && held.block == block && same_owner {
-                self.accounted.insert(&held.name);
-                self.unchanged += 1;
-                return;
+            // An export shows that the claim was released and made again, or that its lease was removed.
+            is_superseded = held.is_from_backup
+                && self.is_closed(&held.pool)
+                && place.generation.is_some_and(|generation| {
+                    generation > held.generation || (held.has_lease && claim.ttl_seconds.is_none())
+                });
+            if held.pool == pool && held.block == block && same_owner && !is_superseded {
+                return self.confirm(held, claim.ttl_seconds);
             }
             in_the_way.retain(|other| other.name != name);
             in_the_way.insert(0, held);
@@ -212,12 +263,15 @@ impl<'a> Differences<'a> {
         }
         self.accounted
             .extend(in_the_way.iter().map(|held| held.name.as_str()));
-        if let Some(detail) = in_the_way.iter().find_map(|held| self.why_it_stays(held)) {
+        if let Some(detail) = in_the_way
+            .iter()
+            .find_map(|held| self.why_it_stays(held, block))
+        {
             return self.conflict(&claim, detail);
         }
         let blockers = in_the_way
             .iter()
-            .filter(|held| held.is_reservation || !held.is_from_backup);
+            .filter(|held| held.is_reservation || !held.is_from_backup || is_superseded);
         self.blockers.extend(blockers);
         let change = if in_the_way.is_empty() {
             Change::Add
@@ -229,8 +283,61 @@ impl<'a> Differences<'a> {
             line: self.lines.len() - 1,
             claim,
             succeeds: namesake.is_some(),
+            is_export: place.generation.is_some(),
             is_implied: place.is_implied,
         });
+        let moved = namesake.filter(|held| held.pool != pool && place.generation.is_none());
+        self.moves
+            .extend(moved.map(|held| (self.lines.len() - 1, held)));
+    }
+
+    /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
+    /// only if the files cover that pool, too.
+    pub(super) fn finish(&mut self) {
+        for (line, held) in std::mem::take(&mut self.moves) {
+            if self.covered.contains(&held.pool) {
+                continue;
+            }
+            self.claims.retain(|wanted| wanted.line != line);
+            self.blockers.retain(|blocker| blocker.name != held.name);
+            self.lines[line].change = Change::Conflict;
+            self.lines[line].detail = format!(
+                "pool {} has {}, and no file covers that pool; rename the row, or release that claim",
+                held.pool,
+                held.described()
+            );
+        }
+    }
+
+    /// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
+    fn is_user_of(&self, place: &RowRef, block: Prefix, held: &Held) -> bool {
+        let pool = self.inventory.pools.get(&held.pool);
+        let is_of_hosts =
+            pool.is_some_and(|pool| pool.status.default_prefix_length == Some(block.length()));
+        let is_host = block.is_single() && !is_of_hosts && place.generation.is_none();
+        held.block != block && held.block.contains(block) && (place.is_unnamed() || is_host)
+    }
+
+    /// Records that the cluster's claim is in use.
+    fn confirm(&mut self, held: &'a Held, ttl_seconds: Option<u32>) {
+        self.unchanged += 1;
+        let is_first = self.accounted.insert(&held.name);
+        if is_first && held.is_from_backup && !held.is_reservation && self.is_closed(&held.pool) {
+            self.confirmations.push(ClaimCreate {
+                name: Some(held.name.clone()),
+                pool: Some(held.pool_ref.clone()),
+                cidr: Some(held.block.to_string()),
+                owner: held.owner.clone(),
+                ttl_seconds,
+                recovery: true,
+                ..ClaimCreate::default()
+            });
+        }
+    }
+
+    /// Another tenant's pool is not in the inventory, and may be closed.
+    fn is_closed(&self, pool: &str) -> bool {
+        self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
     }
 
     /// The backup's claims in the files' pools that no row mentions. Reservations are not among them.
@@ -289,11 +396,16 @@ impl<'a> Differences<'a> {
     }
 
     /// Why a file does not win over this claim.
-    fn why_it_stays(&self, held: &Held) -> Option<String> {
-        let pool = self.inventory.pools.get(&held.pool);
-        if pool.is_some_and(|pool| !pool.is_closed()) {
+    fn why_it_stays(&self, held: &Held, block: Prefix) -> Option<String> {
+        if !self.is_closed(&held.pool) {
             return Some(format!(
                 "the pool is open and has {}; release that claim if the file is right",
+                held.described()
+            ));
+        }
+        if !held.is_from_backup && !block.contains(held.block) {
+            return Some(format!(
+                "{} was recovered since the restore; release that claim if the file is right",
                 held.described()
             ));
         }
@@ -301,7 +413,7 @@ impl<'a> Differences<'a> {
         Some(format!("a pod on {host} is using {}", held.block))
     }
 
-    fn conflict(&mut self, claim: &ClaimCreate, detail: String) {
+    pub(super) fn conflict(&mut self, claim: &ClaimCreate, detail: String) {
         self.lines.push(line(Change::Conflict, claim, detail));
     }
 }

@@ -21,9 +21,11 @@ pub(super) struct Held {
     pub(super) name: String,
     /// `NAME`, or `TENANT/NAME` for another tenant's pool.
     pub(super) pool: String,
+    pub(super) pool_ref: PoolRef,
     pub(super) block: Prefix,
     pub(super) owner: Option<String>,
     pub(super) generation: u64,
+    pub(super) has_lease: bool,
     pub(super) is_reservation: bool,
     /// Nobody has confirmed or changed it since the restore.
     pub(super) is_from_backup: bool,
@@ -95,9 +97,11 @@ impl Held {
         Self {
             name: claim.name.to_string(),
             pool: claim.status.pool.to_string(),
+            pool_ref: claim.status.pool.clone(),
             block: claim.status.allocated_cidr.0,
             owner: claim.owner.as_ref().map(ToString::to_string),
             generation: claim.status.generation,
+            has_lease: claim.status.expires_at.is_some(),
             is_reservation: claim.purpose == Some(ClaimPurpose::Reservation),
             is_from_backup: claim.status.revision < restore_revision,
             host: claim.labels.0.get("node").filter(|_| is_of_plugin).cloned(),

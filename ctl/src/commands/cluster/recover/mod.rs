@@ -53,6 +53,7 @@ pub(super) async fn run(context: &Context, recover: &Recover) -> Result<(), Fail
     let inventory = Inventory::load(&context.client, tenant, restore_revision).await?;
     let mut differences = Differences::new(&inventory);
     let unreadable = compare(context, recover, &mut differences).await?;
+    differences.finish();
     let is_dry = recover.import.dry_run.dry_run;
     if !is_dry {
         apply(&context.client, tenant, &mut differences).await?;
@@ -73,7 +74,7 @@ pub(super) async fn run(context: &Context, recover: &Recover) -> Result<(), Fail
     report(context, &differences, is_dry)?;
     if failed > 0 {
         return Err(Failure::InPart(format!(
-            "{} could not be applied, so no pool was opened; correct them and run the command again",
+            "{} could not be applied, so no pool was opened; correct the files, or resize or delete a pool that is in the way, and run the command again",
             counted(failed, "row")
         )));
     }
@@ -100,8 +101,17 @@ async fn compare(
             Step::Claim { place, claim, .. } => differences.claim(&place, *claim),
             Step::Exists(_) => differences.unchanged += 1,
             Step::Skipped { reason, .. } => *skipped.entry(reason).or_default() += 1,
-            Step::Refused { place, detail, .. } => {
+            Step::Refused {
+                place,
+                code,
+                mut detail,
+                ..
+            } => {
                 unreadable += 1;
+                if code == "pool_not_found" {
+                    // A pool from `pool create` would be open, and allocate the addresses that are in use.
+                    "no pool has this block; add the pool to the files, as a table with the columns name and cidrs".clone_into(&mut detail);
+                }
                 output::note(&format!("{}: {detail}", place.at()));
             }
             Step::Note(text) => output::note(&text),
@@ -130,17 +140,37 @@ async fn apply(
             Err(error) => return Err(error.into()),
         }
     }
+    for (line, pool, patch) in &differences.edits {
+        match client.pool_edit(tenant, pool, patch, None).await {
+            Ok(_) => {}
+            Err(client::Error::Refused(problem)) => refuse(&mut differences.lines[*line], &problem),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let confirmations = std::mem::take(&mut differences.confirmations);
+    let results = send(
+        client,
+        tenant,
+        confirmations.iter().cloned().map(creating).collect(),
+    )
+    .await?;
+    for (claim, result) in confirmations.iter().zip(results) {
+        if let Some(problem) = result.problem {
+            differences.unchanged -= 1;
+            differences.conflict(claim, problem.detail.clone());
+        }
+    }
     let mut operations = Vec::new();
     for wanted in &differences.claims {
         let mut claim = wanted.claim.clone();
         claim.recovery = true;
         if wanted.succeeds {
             inherit(client, tenant, &mut claim).await?;
+            if wanted.is_export {
+                claim.ttl_seconds = wanted.claim.ttl_seconds;
+            }
         }
-        operations.push(BatchOperation {
-            create_claim: Some(claim),
-            release_claim: None,
-        });
+        operations.push(creating(claim));
     }
     release(client, tenant, &differences.blockers).await?;
     let results = send(client, tenant, operations).await?;
@@ -161,6 +191,13 @@ async fn apply(
         }
     }
     Ok(())
+}
+
+fn creating(claim: ClaimCreate) -> BatchOperation {
+    BatchOperation {
+        create_claim: Some(claim),
+        release_claim: None,
+    }
 }
 
 /// Fills in what the row leaves open from the cluster's claim of the same name.
@@ -281,13 +318,15 @@ async fn open(
         inventory,
         &context.client.tenant_recovery_show(tenant).await?.body,
     );
-    for pool in &differences.covered {
+    for pool in differences.covered.union(&differences.described) {
         let known = inventory.pools.get(pool);
         if known.is_some_and(|known| !known.is_closed()) || pool.is_empty() {
             continue;
         }
         let reason = if recover.keep_closed {
             Some("--keep-closed was given".to_owned())
+        } else if !differences.covered.contains(pool) {
+            Some("no file lists a claim in it".to_owned())
         } else if pool.contains('/') {
             Some("it belongs to another tenant".to_owned())
         } else if known.is_some_and(|known| !known.shared_with.is_empty()) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use chaos::real::REQUIREMENTS;
 use cluster_tests::process::Process;
-use cluster_tests::requirements::skipped;
+use cluster_tests::requirements::require;
 use cluster_tests::wait;
 use tempfile::TempDir;
 
@@ -14,13 +14,9 @@ use tempfile::TempDir;
 const ROUND_WITHIN: Duration = Duration::from_mins(5);
 
 #[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
 async fn every_acknowledged_claim_survives_the_power_loss_of_all_disks() -> Result<()> {
-    if skipped(
-        "every_acknowledged_claim_survives_the_power_loss_of_all_disks",
-        REQUIREMENTS,
-    ) {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     let folder = TempDir::new()?;
     let mut run = Process::start(
         Command::new(env!("CARGO_BIN_EXE_ipam-chaos")).args(["power-loss", "--rounds", "2"]),

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use chaos::history::{self, Line, Stage, What};
 use chaos::real::REQUIREMENTS;
 use cluster_tests::process::Process;
-use cluster_tests::requirements::{say, skipped};
+use cluster_tests::requirements::{require, say};
 use cluster_tests::wait;
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -61,13 +61,9 @@ fn recorded(folder: &TempDir) -> Result<Vec<Line>> {
 }
 
 #[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
 async fn a_short_run_finds_nothing_and_leaves_a_history_of_all_that_happened() -> Result<()> {
-    if skipped(
-        "a_short_run_finds_nothing_and_leaves_a_history_of_all_that_happened",
-        REQUIREMENTS,
-    ) {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     let _turn = TURN.lock().await;
     let folder = TempDir::new()?;
     let mut run = run(&folder, "16s", "kill-leader,power-loss-all")?;
@@ -104,13 +100,9 @@ async fn a_short_run_finds_nothing_and_leaves_a_history_of_all_that_happened() -
 }
 
 #[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
 async fn a_run_that_is_told_to_end_heals_what_it_has_broken_first() -> Result<()> {
-    if skipped(
-        "a_run_that_is_told_to_end_heals_what_it_has_broken_first",
-        REQUIREMENTS,
-    ) {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     let _turn = TURN.lock().await;
     let folder = TempDir::new()?;
     let mut run = run(&folder, "1h", "pause-one,isolate-one")?;
@@ -129,10 +121,9 @@ async fn a_run_that_is_told_to_end_heals_what_it_has_broken_first() -> Result<()
 }
 
 #[tokio::test]
+#[ignore = "needs root, loop devices and network namespaces"]
 async fn nothing_is_left_of_a_run_that_is_killed() -> Result<()> {
-    if skipped("nothing_is_left_of_a_run_that_is_killed", REQUIREMENTS) {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     let _turn = TURN.lock().await;
     let folder = TempDir::new()?;
     let mut run = run(&folder, "1h", "isolate-one")?;

@@ -6,8 +6,6 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde::de::DeserializeOwned;
 
-use crate::requirements::{MUST_RUN, say};
-
 /// The version of the previous release.
 pub const PREVIOUS: &str = "0.2.0";
 /// Names a directory with the previous release's binaries.
@@ -22,11 +20,8 @@ pub struct Released {
 }
 
 impl Released {
-    /// Finds the binaries. If they are missing, reports the test as skipped and returns `None`.
-    ///
-    /// # Panics
-    /// They are missing, and [`MUST_RUN`] is set.
-    pub fn find(test: &str) -> Option<Self> {
+    /// Finds the binaries.
+    pub fn find() -> Result<Self> {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let named = std::env::var_os(DIRECTORY).map(PathBuf::from);
         let defaults = DEFAULT_DIRECTORIES.map(|directory| workspace.join(directory));
@@ -36,17 +31,9 @@ impl Released {
             let binaries = [released.ipamd(), released.ipamctl(), released.ipam_cni()];
             binaries.iter().all(|binary| binary.is_file())
         });
-        if found.is_none() {
-            let reason = format!(
-                "needs the binaries of {PREVIOUS}: build them with .ci/released, or set {DIRECTORY} to their directory"
-            );
-            assert!(
-                std::env::var_os(MUST_RUN).is_none(),
-                "{test} must run here, but it {reason}"
-            );
-            say(&format!("skipped: {test}: {reason}"));
-        }
-        found
+        found.with_context(|| {
+            format!("this test needs the binaries of {PREVIOUS}: build them with .ci/released, or set {DIRECTORY} to their directory")
+        })
     }
 
     /// Its daemon.

@@ -1,10 +1,11 @@
-//! Tests that need root or a tool say so and pass where it is missing, unless [`MUST_RUN`] is set.
+//! Requirements of tests: root, programs and kernel features.
+//!
+//! A test that has one is `#[ignore]`d with the reason, and calls [`require`], which fails if it is not met.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Set by CI: a test that would skip fails instead.
-pub const MUST_RUN: &str = "IPAM_TESTS_MUST_RUN";
+use anyhow::{Result, bail};
 
 /// What is tried in namespaces; it goes with them.
 const NAMESPACES: &str = "ip link add one type bridge && ip link add two type veth peer name three \
@@ -58,23 +59,12 @@ impl Requirement {
     }
 }
 
-/// Whether the test is to be left out for lack of one of `requirements`; says which.
-///
-/// # Panics
-/// Where [`MUST_RUN`] is set and something is missing.
-pub fn skipped(test: &str, requirements: &[Requirement]) -> bool {
-    let Some(reason) = requirements
-        .iter()
-        .find_map(|requirement| requirement.missing())
-    else {
-        return false;
-    };
-    assert!(
-        std::env::var_os(MUST_RUN).is_none(),
-        "{test} must run here, but it {reason}"
-    );
-    say(&format!("skipped: {test}: {reason}"));
-    true
+/// Fails with the first requirement that this machine does not meet.
+pub fn require(requirements: &[Requirement]) -> Result<()> {
+    match requirements.iter().find_map(|one| one.missing()) {
+        Some(reason) => bail!("this test {reason}"),
+        None => Ok(()),
+    }
 }
 
 /// A line for whoever watches the tests, past the capture of the test runner.

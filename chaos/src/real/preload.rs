@@ -87,7 +87,7 @@ impl Control {
 
 #[cfg(test)]
 mod tests {
-    use cluster_tests::requirements::{Requirement, skipped};
+    use cluster_tests::requirements::{Requirement, require};
 
     use super::*;
 
@@ -125,13 +125,9 @@ print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 100
     }
 
     #[test]
+    #[ignore = "needs cc and python3"]
     fn a_process_sees_the_clock_and_the_syncs_that_it_is_told() -> Result<()> {
-        if skipped(
-            "a_process_sees_the_clock_and_the_syncs_that_it_is_told",
-            &[Requirement::Program("cc"), Requirement::Program("python3")],
-        ) {
-            return Ok(());
-        }
+        require(&[Requirement::Program("cc"), Requirement::Program("python3")])?;
         let folder = tempfile::tempdir()?;
         let library = compile(folder.path())?;
         let control = Control::new(&library, folder.path().join("control"))?;

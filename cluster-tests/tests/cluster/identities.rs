@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed};
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use raft_store::env::{Env, RealEnv};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -125,11 +125,9 @@ async fn issuer(keys: Arc<Mutex<String>>) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn a_service_account_is_known_by_its_token() -> Result<()> {
-    let test = "a_service_account_is_known_by_its_token";
-    if skipped(test, &[Requirement::Program("openssl")]) {
-        return Ok(());
-    }
+    require(&[Requirement::Program("openssl")])?;
     let folder = TempDir::with_prefix("ipam-identities-")?;
     let (old, new) = (
         Key::new(folder.path(), "old")?,

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed};
 use cluster_tests::cluster::READY_WITHIN;
 use cluster_tests::http::Reply;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -98,15 +98,13 @@ impl Served {
 }
 
 /// A signing key, its key set, and a directory with the file `token`.
-fn prepared(test: &str) -> Result<Option<(Key, Value, TempDir)>> {
-    if skipped(test, &[Requirement::Program("openssl")]) {
-        return Ok(None);
-    }
+fn prepared() -> Result<(Key, Value, TempDir)> {
+    require(&[Requirement::Program("openssl")])?;
     let directory = TempDir::with_prefix("ipam-issuers-")?;
     fs::write(directory.path().join("token"), OUR_TOKEN)?;
     let key = Key::new(directory.path(), "key")?;
     let set = json!({ "keys": [{ "kty": "of the future" }, key.public()?] });
-    Ok(Some((key, set, directory)))
+    Ok((key, set, directory))
 }
 
 async fn bind(cluster: &TestCluster, name: &str, issuer: &str, to: [&str; 2]) -> Result<Value> {
@@ -140,10 +138,9 @@ async fn warns(cluster: &TestCluster, issuer: &str, cause: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn keys_survive_a_restart_and_without_any_the_answer_is_503() -> Result<()> {
-    let Some((key, set, directory)) = prepared("keys_survive_a_restart")? else {
-        return Ok(());
-    };
+    let (key, set, directory) = prepared()?;
     let site = Site::start().await?;
     let issuer = site.issuer("", &format!("{}/keys", site.url));
     let flag = format!("{issuer},audience=ipamd");
@@ -179,10 +176,9 @@ async fn keys_survive_a_restart_and_without_any_the_answer_is_503() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn discovery_is_checked_and_our_token_stays_with_named_hosts() -> Result<()> {
-    let Some((key, set, directory)) = prepared("discovery_is_checked")? else {
-        return Ok(());
-    };
+    let (key, set, directory) = prepared()?;
     let (own, other) = (Site::start().await?, Site::start().await?);
     let at = |site: &Site, path: &str| format!("{}{path}", site.url);
     own.put("/openid/v1/jwks", Page::Private(set.clone()));
@@ -270,10 +266,9 @@ async fn discovery_is_checked_and_our_token_stays_with_named_hosts() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn groups_are_found_in_nested_claims_however_many_there_are() -> Result<()> {
-    let Some((key, set, directory)) = prepared("groups_are_found")? else {
-        return Ok(());
-    };
+    let (key, set, directory) = prepared()?;
     let keys = directory.path().join("keys.json");
     fs::write(&keys, format!("\u{feff}{set}"))?;
     let flag = format!(

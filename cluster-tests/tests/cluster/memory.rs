@@ -56,10 +56,9 @@ async fn nodes_with_256_mib_of_data_survive_large_claims() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn a_node_refuses_by_itself_until_the_cluster_is_upgraded() -> Result<()> {
-    let Some(released) = Released::find("a_node_refuses_by_itself") else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let mut cluster = TestCluster::prepared(3, &[], None)?;
     cluster.run_under(1, flag(128));
     cluster.run_by(3, Some(released.ipamd()));

@@ -10,7 +10,7 @@ use cluster_tests::access::Certificates;
 use cluster_tests::ports::PortBlock;
 use cluster_tests::process::Process;
 use cluster_tests::released::ReleasedData;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary, wait};
 use raft_store::backup::Backup;
@@ -278,10 +278,9 @@ async fn adding_a_member_whose_name_does_not_resolve_names_the_cause() -> Result
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn an_upgrade_asks_on_a_terminal_and_not_in_a_script() -> Result<()> {
-    if skipped("an upgrade asks", &[Requirement::Program("script")]) {
-        return Ok(());
-    }
+    require(&[Requirement::Program("script")])?;
     let newest = allocator::rules::NEWEST;
     for (typed, version) in [
         (Some("no".to_owned()), 1),

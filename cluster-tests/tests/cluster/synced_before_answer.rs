@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::requirements::{Requirement, say, skipped};
+use cluster_tests::requirements::{Requirement, require, say};
 use cluster_tests::syscalls::{answered_at, durable_at, read};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
@@ -18,11 +18,9 @@ const WITHIN: Duration = Duration::from_secs(20);
 const CALLS: &str = "trace=write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg,fsync,fdatasync";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs strace"]
 async fn the_log_is_synced_on_a_quorum_before_the_answer() -> Result<()> {
-    let test = "the_log_is_synced_on_a_quorum_before_the_answer";
-    if skipped(test, &[Requirement::Program("strace"), Requirement::Ptrace]) {
-        return Ok(());
-    }
+    require(&[Requirement::Program("strace"), Requirement::Ptrace])?;
     let cluster = TestCluster::three().await?;
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/24"] });

@@ -20,6 +20,7 @@ const CLAIMS_A_SECOND: u32 = 200;
 const CURRENT: &str = env!("CARGO_PKG_VERSION");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn a_cluster_is_upgraded_node_by_node_and_back_and_forward_while_claims_go_on() -> Result<()>
 {
     let cluster = TestCluster::prepared(3, &[], None)?;
@@ -27,6 +28,7 @@ async fn a_cluster_is_upgraded_node_by_node_and_back_and_forward_while_claims_go
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn a_cluster_with_access_control_is_upgraded_and_back_and_forward_while_claims_go_on()
 -> Result<()> {
     let directory = TempDir::with_prefix("ipam-upgrade-")?;
@@ -43,9 +45,7 @@ async fn upgrade_under_load(
     token: Option<&str>,
     orders: &[[u64; 3]],
 ) -> Result<()> {
-    let Some(released) = Released::find("an upgrade node by node") else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let old = Some(released.ipamd());
     for id in cluster.ids() {
         cluster.run_by(id, old.clone());

@@ -160,11 +160,10 @@ async fn an_operator_corrects_a_cluster_that_was_formed_with_the_wrong_date() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn time_that_ran_ahead_in_the_previous_release_returns_after_an_upgrade_or_a_restore()
 -> Result<()> {
-    let Some(released) = Released::find("time that ran ahead in the previous release") else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let clocks = Clocks::new()?;
     let mut cluster = clocks.cluster(1, &released.ipamd()).await?;
     let mut operator = Operator::of(&cluster, None)?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::process::Process;
 use cluster_tests::released::Released;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
@@ -180,12 +180,9 @@ async fn after_a_loss_of_power_the_old_pods_addresses_are_free_at_once() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks() -> Result<()> {
-    let Some(released) =
-        Released::find("gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks")
-    else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let cluster = one_node().await?;
     let mut connection = cluster.connection(1);
     let mut machine = AgentHost::new(&cluster, "worker-1")?;
@@ -219,13 +216,9 @@ async fn gc_and_the_agent_free_a_migrated_claim_that_the_previous_plugin_leaks()
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_plugin_is_installed_into_a_configuration_that_is_there() -> Result<()> {
-    if skipped(
-        "the_plugin_is_installed_into_a_configuration_that_is_there",
-        &[Requirement::Root],
-    ) {
-        return Ok(());
-    }
+    require(&[Requirement::Root])?;
     let folder = tempfile::tempdir()?;
     let at = |name: &str| folder.path().join(name);
     let before = json!({ "cniVersion": "1.0.0", "name": "podnet", "plugins": [

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use serde_json::{Value, json};
 
 use crate::harness::{Container, Host, Outcome, PLUGINS, addresses, call, holders, ipam};
@@ -71,22 +71,16 @@ impl Pod {
     }
 }
 
-fn is_skipped(test: &str) -> bool {
-    skipped(
-        test,
-        &[
-            Requirement::Root,
-            Requirement::Namespaces,
-            Requirement::CniPlugins,
-        ],
-    )
-}
+const REQUIREMENTS: &[Requirement] = &[
+    Requirement::Root,
+    Requirement::Namespaces,
+    Requirement::CniPlugins,
+];
 
 #[test]
+#[ignore = "needs root and Debian's containernetworking-plugins"]
 fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
-    if is_skipped("containers_of_a_bridge_get_addresses_while_the_leader_dies") {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     in_host_namespace(async |mut cluster| {
         let host = Host::new(&cluster, "worker-1")?;
         let ranges = json!({ "ranges": [[{ "subnet": "10.22.0.0/24" }]], "routes": [{ "dst": "0.0.0.0/0" }] });
@@ -140,10 +134,9 @@ fn containers_of_a_bridge_get_addresses_while_the_leader_dies() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root and Debian's containernetworking-plugins"]
 fn a_ptp_container_gets_an_address_of_each_family() -> Result<()> {
-    if is_skipped("a_ptp_container_gets_an_address_of_each_family") {
-        return Ok(());
-    }
+    require(REQUIREMENTS)?;
     in_host_namespace(async |cluster| {
         let mut connection = cluster.connection(1);
         let post =

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use serde_json::{Value, json};
 
 use crate::harness::{Container, Host, PLUGINS, call, ipam};
@@ -202,13 +202,9 @@ fn answers(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs Debian's containernetworking-plugins"]
 async fn host_local_and_ipam_cni_answer_the_same() -> Result<()> {
-    if skipped(
-        "host_local_and_ipam_cni_answer_the_same",
-        &[Requirement::CniPlugins],
-    ) {
-        return Ok(());
-    }
+    require(&[Requirement::CniPlugins])?;
     let cluster = TestCluster::three().await?;
     let host = Host::new(&cluster, "worker-1")?;
     let host_local = Path::new(PLUGINS).join("host-local");
@@ -249,10 +245,9 @@ async fn host_local_and_ipam_cni_answer_the_same() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs Debian's containernetworking-plugins"]
 async fn every_version_has_its_result_format() -> Result<()> {
-    if skipped("every_version_has_its_form", &[Requirement::CniPlugins]) {
-        return Ok(());
-    }
+    require(&[Requirement::CniPlugins])?;
     let cluster = TestCluster::three().await?;
     let host = Host::new(&cluster, "worker-1")?;
     let host_local = Path::new(PLUGINS).join("host-local");

@@ -94,12 +94,9 @@ async fn networks_with_one_network_name_share_their_addresses() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated() -> Result<()> {
-    let Some(released) =
-        Released::find("a_network_of_the_previous_plugin_keeps_its_space_until_it_is_migrated")
-    else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let (old, new) = (released.ipam_cni(), binary::ipam_cni()?);
     let cluster = one_node().await?;
     let mut connection = cluster.connection(1);

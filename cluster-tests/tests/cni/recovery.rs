@@ -339,11 +339,9 @@ async fn hosts_recover_their_pods_and_blocks_with_the_role_node() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
 async fn hosts_recover_from_the_records_of_the_previous_plugin() -> Result<()> {
-    let Some(released) = Released::find("hosts_recover_from_the_records_of_the_previous_plugin")
-    else {
-        return Ok(());
-    };
+    let released = Released::find()?;
     let mut fixture = Fixture::new(3, "node").await?;
     fixture.plugin = released.ipam_cni();
     hosts_recover(&mut fixture, &["named", "blocks", "range"]).await

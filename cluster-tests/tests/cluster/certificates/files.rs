@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{FIRST_TOKEN, closed};
 use cluster_tests::cluster::READY_WITHIN;
 use cluster_tests::process::Process;
-use cluster_tests::requirements::{Requirement, skipped};
+use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
 use rustix::process::Signal;
 use rustls::pki_types::pem::PemObject;
@@ -41,13 +41,11 @@ issue() {
 struct Pki(TempDir);
 
 impl Pki {
-    fn new(test: &str) -> Result<Option<Self>> {
-        if skipped(test, &[Requirement::Program("openssl")]) {
-            return Ok(None);
-        }
+    fn new() -> Result<Self> {
+        require(&[Requirement::Program("openssl")])?;
         let pki = Self(TempDir::with_prefix("ipam-openssl-")?);
         pki.run("root ca; issue good ca '1 year' $HOST $BOTH")?;
-        Ok(Some(pki))
+        Ok(pki)
     }
 
     fn run(&self, script: &str) -> Result<String> {
@@ -119,10 +117,9 @@ const VERSION_1: &str = "openssl req -new -x509v1 -in good/csr -CA ca/tls.crt -C
     openssl x509 -req -in good/csr -CA ca/tls.crt -CAkey ca/tls.key -out x/tls.crt";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn an_unusable_key_or_certificate_is_refused_with_its_cause() -> Result<()> {
-    let Some(pki) = Pki::new("an_unusable_key_or_certificate")? else {
-        return Ok(());
-    };
+    let pki = Pki::new()?;
     let cluster = TestCluster::prepared(1, &[&pki.flag("tls-cert", "x")], None)?;
     for (script, cause) in UNUSABLE.into_iter().chain([(VERSION_1, "X.509 v1")]) {
         pki.run(&format!("{FRESH_COPY} rm -f log; {script}"))?;
@@ -140,10 +137,9 @@ async fn an_unusable_key_or_certificate_is_refused_with_its_cause() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn files_with_a_byte_order_mark_are_read_and_health_finds_tls() -> Result<()> {
-    let Some(pki) = Pki::new("files_with_a_byte_order_mark")? else {
-        return Ok(());
-    };
+    let pki = Pki::new()?;
     pki.run(FRESH_COPY)?;
     for file in ["x/tls.crt", "x/tls.key", "x/ca.crt"] {
         let text = fs::read_to_string(pki.path(file))?.replace('\n', "\r\n");
@@ -174,10 +170,9 @@ async fn files_with_a_byte_order_mark_are_read_and_health_finds_tls() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn a_self_signed_ca_certificate_is_refused_with_a_command_that_works() -> Result<()> {
-    let Some(pki) = Pki::new("a_self_signed_ca_certificate")? else {
-        return Ok(());
-    };
+    let pki = Pki::new()?;
     pki.run(
         "cp -r good x; openssl req -x509 -key x/tls.key -subj /CN=x -addext $HOST -out x/tls.crt",
     )?;
@@ -213,12 +208,11 @@ async fn metric(cluster: &TestCluster, name: &str, port: &str) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn sighup_reloads_certificates_and_a_worse_one_replaces_nothing() -> Result<()> {
     const ENDS: &str = "ipam_certificate_end_timestamp_seconds";
     const FAILED: &str = "ipam_certificate_reload_failed";
-    let Some(pki) = Pki::new("sighup_reloads_certificates")? else {
-        return Ok(());
-    };
+    let pki = Pki::new()?;
     pki.run("root other; ln -s good live")?;
     let flags = [
         &pki.flag("tls-cert", "live"),
@@ -318,10 +312,9 @@ fn get(stream: &mut Tls, path: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs openssl"]
 async fn access_ends_when_the_client_certificate_expires() -> Result<()> {
-    let Some(pki) = Pki::new("access_ends_when_the_client_certificate_expires")? else {
-        return Ok(());
-    };
+    let pki = Pki::new()?;
     let flags = [
         &pki.flag("tls-cert", "good"),
         &pki.flag("client-ca", "good"),

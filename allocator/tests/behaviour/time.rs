@@ -12,7 +12,7 @@ const YEARS_MS: i64 = 10 * 365 * 86_400_000;
 #[derive(Debug, Clone)]
 enum Turn {
     /// Real time passes, while the leader leads.
-    Credential { ms: u64 },
+    Wait { ms: u64 },
     /// Real time passes while nobody leads, and another node does then.
     Elect { node: u64, ms: u64 },
     /// A command that was stamped before is appended now, perhaps in another term.
@@ -25,7 +25,7 @@ enum Turn {
 
 fn turns() -> impl Strategy<Value = Vec<Turn>> {
     let one = prop_oneof![
-        6 => (0_u64..4_000).prop_map(|ms| Turn::Credential { ms }),
+        6 => (0_u64..4_000).prop_map(|ms| Turn::Wait { ms }),
         2 => (1_u64..4, 0_u64..9_000).prop_map(|(node, ms)| Turn::Elect { node, ms }),
         2 => Just(Turn::Late),
         2 => (-YEARS_MS..YEARS_MS).prop_map(|by_ms| Turn::Wall { by_ms }),
@@ -85,7 +85,7 @@ impl Cluster {
 
     fn turn(&mut self, turn: &Turn) {
         match turn {
-            Turn::Credential { ms } => {
+            Turn::Wait { ms } => {
                 self.real_ms += ms;
                 self.wall_ms += i64::try_from(*ms).unwrap();
                 self.late = self.stamp();
@@ -166,7 +166,7 @@ fn time_that_one_leader_measured_ends_what_is_due_and_no_other_time_does() {
     cluster.append(cluster.stamp(), setup);
     let held = |cluster: &Cluster| cluster.state.claim(&name(TENANT), &name("leased")).is_ok();
     cluster.turn(&Turn::Wall { by_ms: YEARS_MS });
-    cluster.turn(&Turn::Credential { ms: 29_000 });
+    cluster.turn(&Turn::Wait { ms: 29_000 });
     // Stamped at 29 s in term 1, appended in term 2, and again: no time.
     cluster.turn(&Turn::Elect {
         node: 1,
@@ -178,10 +178,10 @@ fn time_that_one_leader_measured_ends_what_is_due_and_no_other_time_does() {
     cluster.turn(&Turn::Wall {
         by_ms: -2 * YEARS_MS,
     });
-    cluster.turn(&Turn::Credential { ms: 1_000 });
+    cluster.turn(&Turn::Wait { ms: 1_000 });
     // Stamps are whole milliseconds: it may have been given at the end of one, so its last one has to pass, too.
     assert!(held(&cluster));
-    cluster.turn(&Turn::Credential { ms: 1 });
+    cluster.turn(&Turn::Wait { ms: 1 });
     assert!(!held(&cluster));
 }
 
@@ -198,8 +198,8 @@ fn what_is_due_at_the_very_beginning_is_found() {
     cluster.append(cluster.stamp(), setup);
     // Its end is told a second before, which is at once.
     assert_eq!(cluster.state.next_due_ms(), Some(0));
-    cluster.turn(&Turn::Credential { ms: 1_000 });
+    cluster.turn(&Turn::Wait { ms: 1_000 });
     assert_eq!(cluster.state.next_due_ms(), Some(1_000));
-    cluster.turn(&Turn::Credential { ms: 1 });
+    cluster.turn(&Turn::Wait { ms: 1 });
     assert_eq!(cluster.state.next_due_ms(), None);
 }

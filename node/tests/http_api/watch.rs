@@ -250,7 +250,11 @@ async fn a_revision_that_has_not_come_is_waited_for() {
         claim(&node, name).await;
     }
     // The first claim has that revision; no bookmark says that what has not come was told.
-    let told = events.next().await.unwrap();
+    let mut told = events.next().await.unwrap();
+    while line(&told) == "bookmark - -" {
+        assert_eq!(told.data["revision"], first);
+        told = events.next().await.unwrap();
+    }
     assert_eq!(line(&told), "allocated b Allocated");
     assert_eq!(told.data["revision"], first + 1);
 }

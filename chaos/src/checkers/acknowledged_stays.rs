@@ -29,7 +29,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     }
     let groups = case.groups();
     notes.looked_at("lookups that showed nothing", case.observations.free.len());
-    // One finding for a holding, however often it was missed.
+    // One finding per allocation, however often it was missed.
     let mut missed: BTreeMap<u64, &Observation> = BTreeMap::new();
     for (block, seen) in &case.observations.free {
         let group = groups.get(&case.overlaps.group(*block));

@@ -157,7 +157,7 @@ mod tests {
                 "its release was acknowledged at revision 5, and it was seen at revision 6",
                 "5-6 release a 7 => released 7 @5\n20 claims 1 @4 a=10.0.0.1/32#7",
             ),
-            // Two holdings of one name at a time, and in the wrong order.
+            // Two allocations of one name at a time, and in the wrong order.
             (
                 "5-6 claim a p => holds 10.0.0.2/32 8 new @4\n7-8 get a local=0 => found 10.0.0.1/32 7 @4",
                 "up to revision 4",

@@ -47,7 +47,7 @@ impl<'a> Holdings<'a> {
             {
                 let claims = unknown.get(holding.name).map_or(&[][..], Vec::as_slice);
                 let sources = claims.iter().filter(|term| term.invoked < first.shown);
-                // Which of them it was cannot be told: the one whose lease ends first allows most.
+                // It is unknown which of them it was, so assume the one whose lease ends first, which allows the most.
                 let term = sources.min_by_key(|term| term.ends_us);
                 holding.given_with(term.map(|term| Term {
                     answered: Some(first.shown),

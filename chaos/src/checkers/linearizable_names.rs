@@ -370,7 +370,7 @@ mod tests {
                 "55-61 get a => nothing @4\n62-63 get a => found 10.0.0.1/32 7 @3",
                 "55-64 get a => nothing @4\n62-63 get a => found 10.0.0.1/32 7 @3",
             ),
-            // The new holding began behind the end of the old one, so it is not seen before that.
+            // The new allocation began after the end of the old one, so it cannot be seen before that.
             (
                 "55-65 claim a p => holds 10.0.0.1/32 9 new @5\n56-57 get a => found 10.0.0.1/32 9 @5",
                 "55-65 claim a p => holds 10.0.0.1/32 9 new @5\n56-60 get a => found 10.0.0.1/32 9 @5",

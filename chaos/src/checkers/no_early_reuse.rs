@@ -15,7 +15,7 @@ pub(super) fn check(case: &Case<'_>) -> Notes {
     let promise = "a released block goes to nobody else before the grace of its pool is over";
     let mut notes = Notes::new(NAME, promise);
     for held in case.groups().into_values() {
-        // The last holding of each block; those that overlap a later one are done with.
+        // The last allocation of each block. Those that overlap a later one are already checked.
         let mut last: Vec<&Holding<'_>> = Vec::new();
         for holding in held {
             last.retain(|before| {

@@ -121,7 +121,7 @@ impl<'a> Orphans<'a> {
 
     /// Matches orphans (`nobodys`, sorted by generation) with `claims` (sorted by invocation).
     fn assign(&mut self, nobodys: &[&Holding<'_>], claims: &[Unknown<'_>], bounds: &Bounds) {
-        // What was given before another holding of the name was given before that one was shown.
+        // An allocation that precedes another of the same name was made before that one was seen.
         let mut shown_by: Vec<At> = nobodys.iter().map(|one| one.first_shown()).collect();
         for place in (1..shown_by.len()).rev() {
             shown_by[place - 1] = shown_by[place - 1].min(shown_by[place]);
@@ -234,7 +234,7 @@ mod tests {
                 "30-35 get a => found 10.0.0.1/32 7 @3\n40- claim a p",
                 vec![(7, None)],
             ),
-            // Two holdings cannot come of one claim; of two, the first comes of the first.
+            // One claim cannot explain two allocations. With two claims, the first explains the first.
             (
                 "10- claim a p\n30-35 get a => found 10.0.0.1/32 7 @3\n\
                  40-45 get a => found 10.0.0.1/32 8 @5",

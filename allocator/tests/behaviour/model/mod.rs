@@ -170,7 +170,8 @@ impl Run {
                 assert_eq!(result.as_ref().map(block_of).map_err(word), expected);
             }
             Command::AllocationReclaim(reclaim) => {
-                // The same block may be kept again, as another holding: by the generation it is told.
+                // The same block may be in a grace period again, as another allocation; the generation distinguishes
+                // them.
                 let view = self.harness.state.events(None, 10_000).unwrap();
                 let last = view.items.last().unwrap();
                 let kept = self

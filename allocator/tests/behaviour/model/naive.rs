@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::prelude::*;
 
-/// Holdings that have ended: name and generation, and the block.
+/// Ended allocations: name and generation, and the block.
 pub(super) type EndedBlocks = BTreeMap<(String, u64), Prefix>;
 
 /// Pools, claims and what is kept as lists.
@@ -27,7 +27,7 @@ pub(super) struct ModelPool {
     pub(super) blocks: Vec<Prefix>,
     pub(super) parent: Option<String>,
     pub(super) default: u8,
-    /// Single addresses that it withholds, held or not.
+    /// Single addresses that it excludes, allocated or not.
     pub(super) withheld: Vec<Prefix>,
     pub(super) drain: bool,
     pub(super) min: Option<u8>,
@@ -111,14 +111,14 @@ impl Model {
         self.claims.iter().find(|claim| claim.name == text)
     }
 
-    /// All that is held or withheld of a pool.
+    /// All allocated or reserved blocks of a pool.
     fn held(&self, pool: &ModelPool) -> Vec<Prefix> {
         let mut held = self.holders(pool);
         held.extend(&pool.withheld);
         held
     }
 
-    /// How many addresses of a block are held or withheld, one by one.
+    /// How many addresses of a block are allocated or reserved, counted one by one.
     pub(super) fn used(&self, pool: &ModelPool, block: Prefix) -> u128 {
         let held = self.held(pool);
         let (first, last) = (address_number(block.first()), address_number(block.last()));

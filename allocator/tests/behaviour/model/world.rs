@@ -405,7 +405,7 @@ impl World {
         })
     }
 
-    /// A generation of a claim: one in four is of another holding.
+    /// A generation of a claim: one in four is that of another allocation.
     fn generation(&self, text: &str, given: Option<u8>) -> Option<u64> {
         let known = self.generations.get(text).copied().unwrap_or(0);
         given.map(|number| {

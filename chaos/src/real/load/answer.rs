@@ -62,7 +62,7 @@ fn done(op: &Op, status: u16, body: &Value, revision: u64) -> Option<Reply> {
                 revision,
             }
         }
-        // The view shows the holding that is over, or the one whose lease began anew: the one that was named.
+        // The response shows the released or renewed allocation, which must be the requested one.
         Op::Release { name, generation } => {
             let (_, shown) = holding(name, body)?;
             (shown == *generation).then_some(Reply::Released {

@@ -43,7 +43,7 @@ pub(crate) struct Shown {
     pub(crate) tls: Option<Arc<ClientConfig>>,
 }
 
-/// Trusts nodes whose certificates are from an authority.
+/// Trusts nodes whose certificates are signed by this CA.
 #[expect(deprecated, reason = "what calculates here is what does in the nodes")]
 pub(crate) fn trusting(authority: &Path) -> Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();

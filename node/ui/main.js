@@ -70,6 +70,8 @@ async function navigate() {
     clearPools();
     follow(route.tenant);
   }
+  // The cluster page must work while pools cannot be read, so it does not keep them up to date.
+  if (route.page === "cluster") clearPools();
   const key = href({ ...route, params: {} });
   if (current?.key !== key) {
     const hadFocus = byId("main").contains(document.activeElement);
@@ -148,6 +150,10 @@ monitorHealth(() => {
   renderHeader(route);
   renderFeed();
   if (route.page === "cluster" || (needsRetry && health.state === "ready")) refresh();
-  if (health.revision !== knownRevision) refreshTenants();
+  if (health.revision !== knownRevision) {
+    refreshTenants();
+    // A tenant's watch leaves out what other tenants claim in its shared pools.
+    if ([...pools.byName.values()].some((pool) => pool.sharedWith?.length)) refresh();
+  }
   knownRevision = health.revision;
 });

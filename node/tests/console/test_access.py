@@ -71,6 +71,8 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
             assert set(buttons) <= {"Download CSV", "×"}, route
     page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/lan")
     expect_cell(page, "10.0.1.0/24", "allocated to another tenant")
+    cluster.request("POST", "tenants/secret-tenant/claims", {"name": "secret-later", "pool": shared})
+    expect_cell(page, "10.0.3.0/24", "allocated to another tenant")
     cell(page, "10.0.9.0/24").click()
     expect(selection(page)).to_contain_text("Free")
     expect(selection(page).locator("form")).to_have_count(0)

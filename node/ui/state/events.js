@@ -36,13 +36,16 @@ export async function* watch(tenant, fromRevision, signal, silenceMs = STREAM_SI
   let timer = setTimeout(() => done.abort(), STREAM_SILENCE_MS);
   try {
     const path = tenantPath(tenant, "watch");
+    const started = performance.now();
     const response = await open({ path, query: { fromRevision }, signal: AbortSignal.any([signal, done.signal]) });
     if (!response.ok || !response.body) return await decode(response);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    // A slow node or network gets more time.
+    const patienceMs = silenceMs + 2 * (performance.now() - started);
     let rest = "";
     for (;;) {
       clearTimeout(timer);
-      timer = setTimeout(() => done.abort(), silenceMs);
+      timer = setTimeout(() => done.abort(), patienceMs);
       const chunk = await reader.read().catch(() => undefined);
       if (!chunk || chunk.done) return;
       const messages = (rest + chunk.value).split("\n\n");

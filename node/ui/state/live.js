@@ -7,7 +7,7 @@
 /** @import {Change, RawEvent} from "./events.js" */
 
 import { sleep, throttle } from "../lib/tasks.js";
-import { problemOf } from "./api.js";
+import { isTemporary, problemOf } from "./api.js";
 import { order, parseEvent, replay, watch } from "./events.js";
 import { health } from "./health.js";
 
@@ -60,8 +60,8 @@ export async function follow(tenant) {
       }
       await withWatchSlot(() => stream(tenant, seen, signal));
     } catch (error) {
-      // The health check reports connection problems. This only reports bugs.
-      problemOf(error);
+      // The page and the banner show the cause. A refusal, such as an unknown tenant, is retried less often.
+      if (!isTemporary(problemOf(error))) await sleep(10_000);
     }
     await sleep(1000);
   }

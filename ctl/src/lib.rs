@@ -21,6 +21,7 @@ mod manifest;
 mod output;
 mod progress;
 pub mod reading;
+mod runbook;
 mod settings;
 
 use std::io;

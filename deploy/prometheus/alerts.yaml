@@ -1,14 +1,14 @@
-# Alerts for ipamd. Each has its entry in docs/monitoring.md, and its test in tests.yaml.
+# Alerts for ipamd. Each has a runbook in docs/monitoring.md, which `ipamctl runbook ALERT` prints, and a test in tests.yaml.
 #
-# - The job of the nodes is called `ipamd`, or `ipamd-…` if there are several clusters: a job is a cluster.
-# - Every node reports the same pools. An alert takes the middle value of a pool (the median), so that it fires once,
-#   and so that a node that is cut off neither raises nor hides it.
-# - `critical`: clients are refused, or soon will be. `warning`: look at it today.
+# - Each scrape job whose name starts with `ipamd` is one cluster.
+# - Every node reports the same pools. Pool alerts use the median of the nodes, so that they fire once, and a partitioned
+#   node neither triggers nor hides them.
+# - `critical`: requests fail, or soon will. `warning`: needs attention the same day.
 groups:
   - name: ipamd-pools
     rules:
       - alert: HighIPAMUtilization
-        # Not for a pool that is drained, or that has a single block: it is full or empty on purpose.
+        # Draining pools and pools with a single block are meant to be full.
         expr: |
           quantile by (job, tenant, pool, family) (0.5, ipam_utilization_ratio) > 0.8
           unless on (job, tenant, pool) (quantile by (job, tenant, pool) (0.5, ipam_draining) == 1)
@@ -18,11 +18,10 @@ groups:
           severity: warning
         annotations:
           summary: "Pool {{ $labels.pool }} of tenant {{ $labels.tenant }} is {{ $value | humanizePercentage }} full"
-          description: "Add a CIDR to pool {{ $labels.pool }} of tenant {{ $labels.tenant }}, or free blocks that nobody needs. If it is full on purpose, drain it."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#highipamutilization
+          description: "Add a CIDR to pool {{ $labels.pool }} of tenant {{ $labels.tenant }}, or release unused claims. If it is meant to be full, drain it. Runbook: `ipamctl runbook HighIPAMUtilization`"
 
       - alert: IPAMExhausted
-        # A pool without a default length has no count of blocks, but a utilization.
+        # A pool without a default length reports no block count, only its utilization.
         expr: |
           (
             quantile by (job, tenant, pool, family) (0.5, ipam_available_blocks) == 0
@@ -36,11 +35,10 @@ groups:
           severity: critical
         annotations:
           summary: "Pool {{ $labels.pool }} of tenant {{ $labels.tenant }} has no free block"
-          description: "New claims from pool {{ $labels.pool }} of tenant {{ $labels.tenant }} are refused. Add a CIDR to it, or reclaim kept blocks. If it is full on purpose, drain it."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamexhausted
+          description: "New claims on pool {{ $labels.pool }} of tenant {{ $labels.tenant }} fail. Add a CIDR, or reclaim blocks in their grace period. If it is meant to be full, drain it. Runbook: `ipamctl runbook IPAMExhausted`"
 
       - alert: HighAllocationFailureRate
-        # At least one a minute: a few mistakes at a quiet time are no fault of the service.
+        # At least one a minute: a few client errors in a quiet period must not fire it.
         expr: |
           sum by (job, tenant, pool) (rate(ipam_allocations_total{status="failure"}[5m]))
             / sum by (job, tenant, pool) (rate(ipam_allocations_total[5m])) > 0.1
@@ -50,12 +48,11 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the claims from pool {{ $labels.pool }} of tenant {{ $labels.tenant }} fail"
+          summary: "{{ $value | humanizePercentage }} of the claims on pool {{ $labels.pool }} of tenant {{ $labels.tenant }} fail"
           description: >-
-            The most frequent reason in pool {{ $labels.pool }} of tenant {{ $labels.tenant }} is
+            The most frequent error in pool {{ $labels.pool }} of tenant {{ $labels.tenant }} is
             {{ with printf "topk(1, sum by (reason) (rate(ipam_allocations_total{status='failure',job='%s',tenant='%s',pool='%s'}[5m])))" $labels.job $labels.tenant $labels.pool | query }}{{ . | first | label "reason" }}{{ end }}.
-            docs/errors.md says what to do about it.
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#highallocationfailurerate
+            Runbook: `ipamctl runbook HighAllocationFailureRate`
 
       - alert: FrequentConflicts
         expr: sum by (job) (rate(ipam_conflicts_total[5m])) > 1
@@ -63,9 +60,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value | humanize }} requests a second to {{ $labels.job }} are refused as conflicts"
-          description: "Clients of {{ $labels.job }} ask for what others hold, or repeat stale requests. The nodes' logs name the clients."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#frequentconflicts
+          summary: "{{ $value | humanize }} requests a second to {{ $labels.job }} fail with a conflict"
+          description: "Clients of {{ $labels.job }} ask for blocks that are taken, or retry with a stale revision. The nodes' logs name the clients. Runbook: `ipamctl runbook FrequentConflicts`"
 
   - name: ipamd-cluster
     rules:
@@ -75,13 +71,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Node {{ $labels.instance }} of {{ $labels.job }} does not answer"
-          description: "Prometheus cannot read /metrics of {{ $labels.instance }}. Start the node again, or give Prometheus a valid token. Three nodes survive the loss of one."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnodedown
+          summary: "Node {{ $labels.instance }} of {{ $labels.job }} is down"
+          description: "Prometheus cannot scrape {{ $labels.instance }}. Restart the node, or give Prometheus a valid token. A three-node cluster tolerates one failed node. Runbook: `ipamctl runbook IPAMNodeDown`"
 
       - alert: IPAMNoLeader
-        # A leader that has lost its majority goes on saying that it leads; its distance from the majority's clock is then
-        # not a number, which no comparison lets through. Neither it nor a node that does not answer counts as a leader.
+        # A leader that has lost its quorum still reports itself as leader, but its clock offset is NaN, which fails every
+        # comparison. Neither it nor an unreachable node counts as a leader.
         expr: |
           max by (job) (
             ipam_raft_is_leader and ipam_raft_clock_apart_seconds > -Inf
@@ -92,8 +87,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has no leader"
-          description: "No claim to {{ $labels.job }} succeeds. Start nodes that are down, until a majority is up, and look at the network between the nodes."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoleader
+          description: "All writes to {{ $labels.job }} fail. Start nodes until a majority is up, and check the network between them. Runbook: `ipamctl runbook IPAMNoLeader`"
 
       - alert: IPAMClaimLatencyHigh
         expr: histogram_quantile(0.95, sum by (job, le) (rate(ipam_allocation_latency_seconds_bucket[5m]))) > 0.5
@@ -101,9 +95,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One claim in twenty to {{ $labels.job }} takes longer than {{ $value | humanizeDuration }}"
-          description: "Look at the disks of {{ $labels.job }} first, then at the network between its nodes and at their processors."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamclaimlatencyhigh
+          summary: "The p95 claim latency of {{ $labels.job }} is {{ $value | humanizeDuration }}"
+          description: "Check the disks of {{ $labels.job }} first, then the network between its nodes and their CPU usage. Runbook: `ipamctl runbook IPAMClaimLatencyHigh`"
 
       - alert: IPAMReadLatencyHigh
         expr: |
@@ -113,9 +106,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One read in twenty from {{ $labels.job }} takes longer than {{ $value | humanizeDuration }}"
-          description: "Find the slow route of {{ $labels.job }} on the dashboard. Usually the processors are busy, or clients wait for a node that is behind."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamreadlatencyhigh
+          summary: "The p95 read latency of {{ $labels.job }} is {{ $value | humanizeDuration }}"
+          description: "Find the slow node or route of {{ $labels.job }}. Usually the CPUs are busy, or clients wait for a lagging node. Runbook: `ipamctl runbook IPAMReadLatencyHigh`"
 
       - alert: IPAMWatchLagHigh
         expr: ipam_watch_lag_revisions > 10000
@@ -124,8 +116,7 @@ groups:
           severity: warning
         annotations:
           summary: "A watch on {{ $labels.instance }} is {{ $value | humanize }} revisions behind"
-          description: "A client that watches {{ $labels.instance }} reads too slowly. It loses events if it does not catch up."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamwatchlaghigh
+          description: "A watch client of {{ $labels.instance }} reads too slowly. It will miss events unless it catches up. Runbook: `ipamctl runbook IPAMWatchLagHigh`"
 
       - alert: IPAMMemberLag
         expr: max by (job, peer) (ipam_raft_peer_lag) > 1000
@@ -134,8 +125,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.peer }} of {{ $labels.job }} is {{ $value | humanize }} entries behind the leader"
-          description: "Member {{ $labels.peer }} of {{ $labels.job }} is down or cut off, or its disk is too slow. Until it has caught up, it is no help if another node fails."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemberlag
+          description: "Member {{ $labels.peer }} of {{ $labels.job }} is down or partitioned, or its disk is too slow. Until it catches up, the cluster may stall if another node fails. Runbook: `ipamctl runbook IPAMMemberLag`"
 
       - alert: IPAMFsyncSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(ipam_raft_fsync_seconds_bucket[5m]))) > 0.1
@@ -143,9 +133,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync"
-          description: "Find out what else uses the disk of {{ $labels.instance }}. A leader whose syncs take longer than 200 ms loses the lead."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamfsyncslow
+          summary: "The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "Check what else uses the disk of {{ $labels.instance }}. A leader whose fsync takes longer than 200 ms loses leadership. Runbook: `ipamctl runbook IPAMFsyncSlow`"
 
       - alert: IPAMClockApart
         expr: abs(ipam_raft_clock_apart_seconds) > 10
@@ -153,9 +142,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} away from the others"
-          description: "Correct the clock of the machine of {{ $labels.instance }}, and see why its time service does not."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamclockapart
+          summary: "The clock of {{ $labels.instance }} differs from the majority's by {{ $value | humanizeDuration }}"
+          description: "Correct the clock on the host of {{ $labels.instance }}, and check its NTP service. Runbook: `ipamctl runbook IPAMClockApart`"
 
       - alert: IPAMTimeAhead
         expr: max by (job) (ipam_time_ahead_seconds) > 60
@@ -164,8 +152,7 @@ groups:
           severity: warning
         annotations:
           summary: "The time of {{ $labels.job }} is ahead of its hosts' clocks"
-          description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamtimeahead
+          description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`. Runbook: `ipamctl runbook IPAMTimeAhead`"
 
       - alert: IPAMHistoryCutShort
         expr: max by (job) (ipam_history_shortfall_seconds) > 60
@@ -174,8 +161,7 @@ groups:
           severity: warning
         annotations:
           summary: "The history of {{ $labels.job }} is shorter than its configured age"
-          description: "Events are dropped for their number or size. Raise those limits with `ipamctl cluster settings`, or keep them with `ipamctl archive`."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamhistorycutshort
+          description: "Events are dropped early because the history has hit its count or size limit. Raise the limits with `ipamctl cluster settings`, or export the events with `ipamctl archive`. Runbook: `ipamctl runbook IPAMHistoryCutShort`"
 
       - alert: IPAMStateDamaged
         expr: ipam_state_damaged == 1
@@ -183,8 +169,7 @@ groups:
           severity: critical
         annotations:
           summary: "The state of {{ $labels.instance }} is damaged"
-          description: "{{ $labels.instance }} serves nobody until you rebuild it with `ipamctl cluster rebuild`. Suspect the memory of its machine."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamstatedamaged
+          description: "{{ $labels.instance }} refuses requests until you rebuild it with `ipamctl cluster rebuild`. Test the RAM of its host. Runbook: `ipamctl runbook IPAMStateDamaged`"
 
       - alert: IPAMMemoryNearlyFull
         expr: max by (job) (ipam_memory_utilization_ratio) >= 0.8 unless max by (job) (ipam_memory_alarm) == 1
@@ -192,9 +177,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The state takes {{ $value | humanizePercentage }} of the memory that the cluster has for it"
-          description: "Give the nodes more memory, or release claims. At 100% new claims are refused."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemorynearlyfull
+          summary: "The state uses {{ $value | humanizePercentage }} of the memory available for it"
+          description: "Give the nodes more memory, or release claims. At 100% new claims are refused. Runbook: `ipamctl runbook IPAMMemoryNearlyFull`"
 
       - alert: IPAMMemoryAlarm
         expr: max by (job) (ipam_memory_alarm) == 1
@@ -203,8 +187,7 @@ groups:
           severity: critical
         annotations:
           summary: "The cluster's memory is full"
-          description: "New claims are refused with memory_full. Give the nodes more memory, or release claims."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemoryalarm
+          description: "New claims are refused with memory_full. Give the nodes more memory, or release claims. Runbook: `ipamctl runbook IPAMMemoryAlarm`"
 
       - alert: IPAMProcessMemoryHigh
         expr: ipam_memory_resident_bytes / ipam_memory_limit_bytes >= 0.8
@@ -213,8 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"
-          description: "Give {{ $labels.instance }} more memory, or lower its --connections-max and --watches-max."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamprocessmemoryhigh
+          description: "Give {{ $labels.instance }} more memory, or lower its --connections-max and --watches-max. Runbook: `ipamctl runbook IPAMProcessMemoryHigh`"
 
       - alert: IPAMNoRoomForCheckpoints
         expr: ipam_raft_checkpoints_wait_for_room == 1
@@ -223,8 +205,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full"
-          description: "Make room on the disk with the data directory of {{ $labels.instance }}. The node ends when its log finds no room."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoroomforcheckpoints
+          description: "Free some space on the disk with the data directory of {{ $labels.instance }}. The node exits when it cannot write its log. Runbook: `ipamctl runbook IPAMNoRoomForCheckpoints`"
 
       - alert: IPAMCertificateRefused
         expr: ipam_certificate_reload_failed == 1
@@ -232,9 +213,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} refuses its new certificate (port: {{ $labels.port }})"
-          description: "The previous certificate stays in use until {{ $labels.instance }} restarts. Its /readyz names the fault; correct the files."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificaterefused
+          summary: "{{ $labels.instance }} rejected its new certificate (port: {{ $labels.port }})"
+          description: "The previous certificate stays in use until {{ $labels.instance }} restarts. Its /readyz gives the reason; fix the files. Runbook: `ipamctl runbook IPAMCertificateRefused`"
 
       - alert: IPAMIssuerKeysFailing
         expr: ipam_jwt_issuer_up == 0
@@ -243,8 +223,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot load the keys of {{ $labels.issuer }}"
-          description: "Tokens that are signed with a key that {{ $labels.instance }} lacks are answered with 503. Its /readyz names the cause."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamissuerkeysfailing
+          description: "{{ $labels.instance }} answers 503 to tokens signed with a key that it has not cached. Its /readyz gives the cause. Runbook: `ipamctl runbook IPAMIssuerKeysFailing`"
 
       - alert: IPAMCertificateEnds
         expr: ipam_certificate_end_timestamp_seconds - time() < 14 * 86400
@@ -252,6 +231,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The certificate of {{ $labels.instance }} (port: {{ $labels.port }}) ends in {{ $value | humanizeDuration }}"
-          description: "Replace the certificate files of {{ $labels.instance }}. The node reads them within five seconds."
-          runbook_url: https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificateends
+          summary: "The certificate of {{ $labels.instance }} (port: {{ $labels.port }}) expires in {{ $value | humanizeDuration }}"
+          description: "Replace the certificate files of {{ $labels.instance }}. The node reloads them within five seconds. Runbook: `ipamctl runbook IPAMCertificateEnds`"

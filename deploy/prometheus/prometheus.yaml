@@ -1,4 +1,4 @@
-# Prometheus for a cluster of three nodes without access control. docs/monitoring.md shows what else a protected one needs.
+# Prometheus for a cluster of three nodes without access control. docs/monitoring.md covers secured clusters.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -8,7 +8,7 @@ rule_files:
   - recording.yaml
 
 scrape_configs:
-  # The rules and the dashboard take each job whose name begins with `ipamd` for a cluster.
+  # The rules and the dashboard treat each job whose name starts with `ipamd` as one cluster.
   - job_name: ipamd
     static_configs:
       - targets: ["ipamd-1:7400", "ipamd-2:7400", "ipamd-3:7400"]

@@ -1,4 +1,4 @@
-# What is asked often, or by other names. Every node reports the same pools: the middle value of the nodes counts.
+# Recording rules. Every node reports the same pools, so each rule takes the median of the nodes.
 groups:
   - name: ipamd-dashboard
     interval: 1m

@@ -32,8 +32,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Pool web of tenant demo is 81% full"
-              description: "Add a CIDR to pool web of tenant demo, or free blocks that nobody needs. If it is full on purpose, drain it."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#highipamutilization"
+              description: "Add a CIDR to pool web of tenant demo, or release unused claims. If it is meant to be full, drain it. Runbook: `ipamctl runbook HighIPAMUtilization`"
       - eval_time: 22m
         alertname: HighIPAMUtilization
 
@@ -68,8 +67,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "Pool web of tenant demo has no free block"
-              description: "New claims from pool web of tenant demo are refused. Add a CIDR to it, or reclaim kept blocks. If it is full on purpose, drain it."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamexhausted"
+              description: "New claims on pool web of tenant demo fail. Add a CIDR, or reclaim blocks in their grace period. If it is meant to be full, drain it. Runbook: `ipamctl runbook IPAMExhausted`"
       - eval_time: 22m
         alertname: IPAMExhausted
 
@@ -98,8 +96,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "Pool any of tenant demo has no free block"
-              description: "New claims from pool any of tenant demo are refused. Add a CIDR to it, or reclaim kept blocks. If it is full on purpose, drain it."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamexhausted"
+              description: "New claims on pool any of tenant demo fail. Add a CIDR, or reclaim blocks in their grace period. If it is meant to be full, drain it. Runbook: `ipamctl runbook IPAMExhausted`"
       - eval_time: 22m
         alertname: IPAMExhausted
 
@@ -132,9 +129,8 @@ tests:
               pool: web
               severity: warning
             exp_annotations:
-              summary: "20% of the claims from pool web of tenant demo fail"
-              description: "The most frequent reason in pool web of tenant demo is pool_exhausted. docs/errors.md says what to do about it."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#highallocationfailurerate"
+              summary: "20% of the claims on pool web of tenant demo fail"
+              description: "The most frequent error in pool web of tenant demo is pool_exhausted. Runbook: `ipamctl runbook HighAllocationFailureRate`"
       - eval_time: 50m
         alertname: HighAllocationFailureRate
 
@@ -159,9 +155,8 @@ tests:
               job: ipamd
               severity: warning
             exp_annotations:
-              summary: "1.05 requests a second to ipamd are refused as conflicts"
-              description: "Clients of ipamd ask for what others hold, or repeat stale requests. The nodes' logs name the clients."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#frequentconflicts"
+              summary: "1.05 requests a second to ipamd fail with a conflict"
+              description: "Clients of ipamd ask for blocks that are taken, or retry with a stale revision. The nodes' logs name the clients. Runbook: `ipamctl runbook FrequentConflicts`"
       - eval_time: 50m
         alertname: FrequentConflicts
 
@@ -187,9 +182,8 @@ tests:
               instance: ipamd-2:7400
               severity: warning
             exp_annotations:
-              summary: "Node ipamd-2:7400 of ipamd does not answer"
-              description: "Prometheus cannot read /metrics of ipamd-2:7400. Start the node again, or give Prometheus a valid token. Three nodes survive the loss of one."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnodedown"
+              summary: "Node ipamd-2:7400 of ipamd is down"
+              description: "Prometheus cannot scrape ipamd-2:7400. Restart the node, or give Prometheus a valid token. A three-node cluster tolerates one failed node. Runbook: `ipamctl runbook IPAMNodeDown`"
       - eval_time: 22m
         alertname: IPAMNodeDown
 
@@ -229,8 +223,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "ipamd has no leader"
-              description: "No claim to ipamd succeeds. Start nodes that are down, until a majority is up, and look at the network between the nodes."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoleader"
+              description: "All writes to ipamd fail. Start nodes until a majority is up, and check the network between them. Runbook: `ipamctl runbook IPAMNoLeader`"
       - eval_time: 11m15s
         alertname: IPAMNoLeader
 
@@ -268,8 +261,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "ipamd has no leader"
-              description: "No claim to ipamd succeeds. Start nodes that are down, until a majority is up, and look at the network between the nodes."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoleader"
+              description: "All writes to ipamd fail. Start nodes until a majority is up, and check the network between them. Runbook: `ipamctl runbook IPAMNoLeader`"
       - eval_time: 11m
         alertname: IPAMNoLeader
 
@@ -307,8 +299,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "ipamd has no leader"
-              description: "No claim to ipamd succeeds. Start nodes that are down, until a majority is up, and look at the network between the nodes."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoleader"
+              description: "All writes to ipamd fail. Start nodes until a majority is up, and check the network between them. Runbook: `ipamctl runbook IPAMNoLeader`"
       - eval_time: 11m
         alertname: IPAMNoLeader
 
@@ -345,9 +336,8 @@ tests:
               job: ipamd
               severity: warning
             exp_annotations:
-              summary: "One claim in twenty to ipamd takes longer than 583.3ms"
-              description: "Look at the disks of ipamd first, then at the network between its nodes and at their processors."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamclaimlatencyhigh"
+              summary: "The p95 claim latency of ipamd is 583.3ms"
+              description: "Check the disks of ipamd first, then the network between its nodes and their CPU usage. Runbook: `ipamctl runbook IPAMClaimLatencyHigh`"
       - eval_time: 50m
         alertname: IPAMClaimLatencyHigh
 
@@ -408,9 +398,8 @@ tests:
               job: ipamd
               severity: warning
             exp_annotations:
-              summary: "One read in twenty from ipamd takes longer than 583.3ms"
-              description: "Find the slow route of ipamd on the dashboard. Usually the processors are busy, or clients wait for a node that is behind."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamreadlatencyhigh"
+              summary: "The p95 read latency of ipamd is 583.3ms"
+              description: "Find the slow node or route of ipamd. Usually the CPUs are busy, or clients wait for a lagging node. Runbook: `ipamctl runbook IPAMReadLatencyHigh`"
       - eval_time: 50m
         alertname: IPAMReadLatencyHigh
 
@@ -437,8 +426,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "A watch on ipamd-2:7400 is 10k revisions behind"
-              description: "A client that watches ipamd-2:7400 reads too slowly. It loses events if it does not catch up."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamwatchlaghigh"
+              description: "A watch client of ipamd-2:7400 reads too slowly. It will miss events unless it catches up. Runbook: `ipamctl runbook IPAMWatchLagHigh`"
       - eval_time: 22m
         alertname: IPAMWatchLagHigh
 
@@ -463,8 +451,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Member 3 of ipamd is 1.001k entries behind the leader"
-              description: "Member 3 of ipamd is down or cut off, or its disk is too slow. Until it has caught up, it is no help if another node fails."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemberlag"
+              description: "Member 3 of ipamd is down or partitioned, or its disk is too slow. Until it catches up, the cluster may stall if another node fails. Runbook: `ipamctl runbook IPAMMemberLag`"
       - eval_time: 22m
         alertname: IPAMMemberLag
 
@@ -502,9 +489,8 @@ tests:
               instance: ipamd-3:7400
               severity: warning
             exp_annotations:
-              summary: "The disk of ipamd-3:7400 takes 150ms for a sync"
-              description: "Find out what else uses the disk of ipamd-3:7400. A leader whose syncs take longer than 200 ms loses the lead."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamfsyncslow"
+              summary: "The p99 fsync latency of ipamd-3:7400 is 150ms"
+              description: "Check what else uses the disk of ipamd-3:7400. A leader whose fsync takes longer than 200 ms loses leadership. Runbook: `ipamctl runbook IPAMFsyncSlow`"
       - eval_time: 50m
         alertname: IPAMFsyncSlow
 
@@ -530,9 +516,8 @@ tests:
               instance: ipamd-3:7400
               severity: warning
             exp_annotations:
-              summary: "The clock of ipamd-3:7400 is 11s away from the others"
-              description: "Correct the clock of the machine of ipamd-3:7400, and see why its time service does not."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamclockapart"
+              summary: "The clock of ipamd-3:7400 differs from the majority's by 11s"
+              description: "Correct the clock on the host of ipamd-3:7400, and check its NTP service. Runbook: `ipamctl runbook IPAMClockApart`"
       - eval_time: 22m
         alertname: IPAMClockApart
 
@@ -552,8 +537,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "The time of ipamd is ahead of its hosts' clocks"
-              description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamtimeahead"
+              description: "Check the hosts' clocks. If they are right, events carry the wrong date: run `ipamctl cluster correct-time`. Runbook: `ipamctl runbook IPAMTimeAhead`"
       - eval_time: 22m
         alertname: IPAMTimeAhead
 
@@ -573,8 +557,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "The history of ipamd is shorter than its configured age"
-              description: "Events are dropped for their number or size. Raise those limits with `ipamctl cluster settings`, or keep them with `ipamctl archive`."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamhistorycutshort"
+              description: "Events are dropped early because the history has hit its count or size limit. Raise the limits with `ipamctl cluster settings`, or export the events with `ipamctl archive`. Runbook: `ipamctl runbook IPAMHistoryCutShort`"
       - eval_time: 22m
         alertname: IPAMHistoryCutShort
 
@@ -599,8 +582,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "The state of ipamd-2:7400 is damaged"
-              description: "ipamd-2:7400 serves nobody until you rebuild it with `ipamctl cluster rebuild`. Suspect the memory of its machine."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamstatedamaged"
+              description: "ipamd-2:7400 refuses requests until you rebuild it with `ipamctl cluster rebuild`. Test the RAM of its host. Runbook: `ipamctl runbook IPAMStateDamaged`"
       - eval_time: 22m
         alertname: IPAMStateDamaged
 
@@ -625,9 +607,8 @@ tests:
               job: ipamd
               severity: warning
             exp_annotations:
-              summary: "The state takes 85% of the memory that the cluster has for it"
-              description: "Give the nodes more memory, or release claims. At 100% new claims are refused."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemorynearlyfull"
+              summary: "The state uses 85% of the memory available for it"
+              description: "Give the nodes more memory, or release claims. At 100% new claims are refused. Runbook: `ipamctl runbook IPAMMemoryNearlyFull`"
       - eval_time: 12m
         alertname: IPAMMemoryAlarm
       - eval_time: 22m
@@ -640,8 +621,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "The cluster's memory is full"
-              description: "New claims are refused with memory_full. Give the nodes more memory, or release claims."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipammemoryalarm"
+              description: "New claims are refused with memory_full. Give the nodes more memory, or release claims. Runbook: `ipamctl runbook IPAMMemoryAlarm`"
       - eval_time: 22m
         alertname: IPAMProcessMemoryHigh
       - eval_time: 26m
@@ -653,8 +633,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "ipamd-1:7400 uses 85% of its memory limit"
-              description: "Give ipamd-1:7400 more memory, or lower its --connections-max and --watches-max."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamprocessmemoryhigh"
+              description: "Give ipamd-1:7400 more memory, or lower its --connections-max and --watches-max. Runbook: `ipamctl runbook IPAMProcessMemoryHigh`"
       - eval_time: 32m
         alertname: IPAMMemoryAlarm
       - eval_time: 32m
@@ -683,8 +662,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: "The disk of ipamd-2:7400 is almost full"
-              description: "Make room on the disk with the data directory of ipamd-2:7400. The node ends when its log finds no room."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamnoroomforcheckpoints"
+              description: "Free some space on the disk with the data directory of ipamd-2:7400. The node exits when it cannot write its log. Runbook: `ipamctl runbook IPAMNoRoomForCheckpoints`"
       - eval_time: 22m
         alertname: IPAMNoRoomForCheckpoints
 
@@ -707,9 +685,8 @@ tests:
               port: peers
               severity: warning
             exp_annotations:
-              summary: "ipamd-1:7400 refuses its new certificate (port: peers)"
-              description: "The previous certificate stays in use until ipamd-1:7400 restarts. Its /readyz names the fault; correct the files."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificaterefused"
+              summary: "ipamd-1:7400 rejected its new certificate (port: peers)"
+              description: "The previous certificate stays in use until ipamd-1:7400 restarts. Its /readyz gives the reason; fix the files. Runbook: `ipamctl runbook IPAMCertificateRefused`"
       - eval_time: 33m
         alertname: IPAMCertificateRefused
 
@@ -733,8 +710,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "ipamd-1:7400 cannot load the keys of https://login.example"
-              description: "Tokens that are signed with a key that ipamd-1:7400 lacks are answered with 503. Its /readyz names the cause."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamissuerkeysfailing"
+              description: "ipamd-1:7400 answers 503 to tokens signed with a key that it has not cached. Its /readyz gives the cause. Runbook: `ipamctl runbook IPAMIssuerKeysFailing`"
       - eval_time: 33m
         alertname: IPAMIssuerKeysFailing
 
@@ -761,9 +737,8 @@ tests:
               port: http
               severity: warning
             exp_annotations:
-              summary: "The certificate of ipamd-1:7400 (port: http) ends in 13d 23h 49m 0s"
-              description: "Replace the certificate files of ipamd-1:7400. The node reads them within five seconds."
-              runbook_url: "https://github.com/ipamd/ipamd/blob/main/docs/monitoring.md#ipamcertificateends"
+              summary: "The certificate of ipamd-1:7400 (port: http) expires in 13d 23h 49m 0s"
+              description: "Replace the certificate files of ipamd-1:7400. The node reloads them within five seconds. Runbook: `ipamctl runbook IPAMCertificateEnds`"
       - eval_time: 62m
         alertname: IPAMCertificateEnds
 

@@ -202,6 +202,12 @@ pub(crate) enum Command {
     /// Manage the nodes of the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Print the runbook of a Prometheus alert
+    Runbook {
+        /// The name of the alert
+        #[arg(ignore_case = true, value_parser = crate::runbook::alerts())]
+        alert: String,
+    },
     /// Print a shell completion script
     Completion {
         /// The shell

@@ -38,6 +38,10 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         clap_complete::generate(shell, &mut Cli::command(), "ipamctl", &mut script);
         return output::write(&String::from_utf8_lossy(&script));
     }
+    if let Command::Runbook { alert } = &cli.command {
+        let missing = || Failure::NotThere(format!("alert {alert} has no runbook"));
+        return output::write(&crate::runbook::text(alert).ok_or_else(missing)?);
+    }
     if let Command::Config(command) = cli.command {
         return config::run(&cli.global, command);
     }
@@ -98,6 +102,8 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Binding(command) => access::binding(&context, command).await,
         Command::Whoami => access::whoami(&context).await,
         Command::Audit(command) => access::audit(&context, command).await,
-        Command::Completion { .. } | Command::Config(_) => unreachable!("it was done above"),
+        Command::Completion { .. } | Command::Runbook { .. } | Command::Config(_) => {
+            unreachable!("it was done above")
+        }
     }
 }

@@ -11,6 +11,7 @@ mod mock_node;
 mod outages;
 mod owners;
 mod retries;
+mod runbooks;
 
 use std::process::Stdio;
 

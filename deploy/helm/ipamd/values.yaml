@@ -48,6 +48,7 @@ monitoring:
 # A CronJob that writes backups to a volume.
 backup:
   enabled: false
+  # In cron format.
   schedule: "30 2 * * *"
   # Number of backups to keep.
   keep: 14

@@ -17,6 +17,7 @@ POD_NETWORK = f"podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16,{HOSTS}"
 BAD_VALUES = {
     "replicas=2": "replicas is 2: an even number",
     "replica=3": "replica",
+    "backup.schedule=nightly": "schedule",
     "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
     "podNetwork.cidr=10.244.0.0/16": "podNetwork.enabled is false",
     f"podNetwork.enabled=true,{HOSTS}": "must be an IPv4 CIDR",

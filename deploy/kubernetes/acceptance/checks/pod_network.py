@@ -185,6 +185,10 @@ class PodNetwork:
         reader.run("head -c -9 ipamd.backup >damaged.backup")
         script = reader.folder / "deploy/kubernetes/restore-backup"
         refused("nothing was changed", script, "--yes", "--from", reader.folder / "damaged.backup")
+        # The nightly backup is read and verified before the question is declined.
+        declined = reader.run(f"{script} <<<no || true")
+        if "A copy of it is kept" not in declined or "cannot be used" in declined:
+            raise Failed(f"the nightly backup cannot be restored: {declined}")
         check_addresses(self._ipamd)
 
         routes = [_routes(node) for node in NODES]

@@ -69,7 +69,7 @@ podNetwork:
   routes: true
   # Masquerade traffic that leaves the pod network.
   masquerade: true
-  # Where ipamd keeps its data on the hosts.
+  # Where ipamd keeps its data on the hosts. It cannot be changed later.
   dataDir: /var/lib/ipamd
 
 # Install the CNI plugin for networks that Multus attaches. The cluster's own network is not touched.

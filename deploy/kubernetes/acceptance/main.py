@@ -44,7 +44,7 @@ SUITES = {
         ["--no-pod-network"],
         PodNetwork,
         ["installing"],
-        ["losing_power", "churning", "routing", "deleting_a_node", "renewing", "restoring"],
+        ["refusing_changes", "losing_power", "churning", "routing", "deleting_a_node", "renewing", "restoring"],
     ),
     "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing"]),
     "manifests": (

@@ -53,6 +53,10 @@ metadata:
   name: ipamd-members
   labels:
     app.kubernetes.io/name: ipamd
+  # For validation.yaml, which refuses to change them.
+  annotations:
+    ipamd/pod-cidr: {{ quote $pods.cidr }}
+    ipamd/data-dir: {{ quote $pods.dataDir }}
 data:
   {{- range $index, $host := $pods.hosts }}
   {{ $host }}.toml: node-id = {{ add1 $index }}

@@ -82,7 +82,31 @@
   {{- fail "podNetwork.enabled cannot be changed in an existing installation: ipamd would start again without its data. Did you forget --reuse-values?" }}
 {{- end }}
 
+{{- /* The setup hook runs only after the rollout, when a changed value has already reached the hosts. */ -}}
+{{- if $pods.enabled }}
+  {{- $members := lookup "v1" "ConfigMap" .Release.Namespace "ipamd-members" }}
+  {{- $cidr := dig "metadata" "annotations" "ipamd/pod-cidr" $pods.cidr $members }}
+  {{- if ne $cidr $pods.cidr }}
+    {{- fail (printf "podNetwork.cidr is %s, but this installation uses %s; the CIDR of a pod network cannot be changed" $pods.cidr $cidr) }}
+  {{- end }}
+  {{- $dataDir := dig "metadata" "annotations" "ipamd/data-dir" $pods.dataDir $members }}
+  {{- if ne $dataDir $pods.dataDir }}
+    {{- fail (printf "podNetwork.dataDir cannot be changed from %s: ipamd would start again without its data" $dataDir) }}
+  {{- end }}
+  {{- range $index, $host := $pods.hosts }}
+    {{- $id := printf "node-id = %d" (add1 $index) }}
+    {{- $before := dig "data" (printf "%s.toml" $host) $id $members }}
+    {{- if ne $before $id }}
+      {{- fail (printf "podNetwork.hosts cannot be reordered: the position of a host is its node ID, and %s has %s" $host $before) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- if include "ipamd.hasCni" . }}
+  {{- $tenant := lookup "v1" "ConfigMap" .Release.Namespace "ipamd-tenant" | dig "data" "tenant" .Values.cni.tenant }}
+  {{- if ne $tenant .Values.cni.tenant }}
+    {{- fail (printf "cni.tenant is %s, but this cluster uses the tenant %s. If no pod uses its addresses, delete ConfigMap ipamd-tenant" .Values.cni.tenant $tenant) }}
+  {{- end }}
   {{- $level := lookup "v1" "Namespace" "" .Release.Namespace | dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" }}
   {{- if ne $level "privileged" }}
     {{- fail (printf "the agent needs the host's network and directories, which the Pod Security level %s forbids: kubectl label namespace %s --overwrite pod-security.kubernetes.io/enforce=privileged" $level .Release.Namespace) }}

@@ -65,6 +65,19 @@ class PodNetwork:
         check_addresses(self._ipamd)
         return f"Ready after {seconds:.0f} s"
 
+    def refusing_changes(self) -> None:
+        """An upgrade that changes an immutable value is refused before anything is rolled out"""
+        refused("cannot be changed in an existing", *helm_upgrade(), "--set-json", json.dumps(_NO_POD_NETWORK))
+        for value, reason in {
+            "podNetwork.cidr=10.245.0.0/16": "CIDR of a pod network cannot be changed",
+            "podNetwork.dataDir=/var/lib/other": "dataDir cannot be changed",
+            "podNetwork.hosts={10.99.0.12,10.99.0.11,10.99.0.13}": "cannot be reordered",
+            "cni.tenant=other": "this cluster uses the tenant default",
+        }.items():
+            refused(reason, *helm_upgrade(value))
+        history = json.loads(run("helm", "history", "ipamd", "--namespace", NAMESPACE, "--output=json"))
+        expect(len(history), 1, "revisions of the release")
+
     def losing_power(self) -> str:
         """All machines are powered off and on: everything returns, and no address is leaked or held twice"""
         before = pod_addresses()
@@ -157,9 +170,6 @@ class PodNetwork:
         before = [secret(*key) for key in keys]
         run(*helm_upgrade())
         expect([secret(*key) for key in keys], before, "the Secrets after an upgrade")
-        refused("cannot be changed in an existing", *helm_upgrade(), "--set-json", json.dumps(_NO_POD_NETWORK))
-        refused("CIDR of a pod network cannot be changed", *helm_upgrade("podNetwork.cidr=10.245.0.0/16"))
-        run(*helm_upgrade("podNetwork.cidr=10.244.0.0/16"))
 
         def served() -> str:
             return attempt("openssl", "s_client", "-connect", f"{NODES['node-2']}:7400").stdout

@@ -1,4 +1,5 @@
-//! Tracks the recovery after a restore from a backup: its status, the hosts' reports, and the revisions that were lost.
+//! Tracks the recovery after a restore from a backup: whether it is active, which CNI hosts have re-registered their
+//! pods' addresses, and which revisions were lost.
 //!
 //! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
 

@@ -1,4 +1,4 @@
-//! Tests of the incremental search over tenants, pools and claims.
+//! Tests of the resumable scan of tenants, pools and claims that the search endpoint uses.
 
 use allocator::search::{Found, SearchCursor, Seen};
 

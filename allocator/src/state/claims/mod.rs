@@ -8,6 +8,6 @@ pub(super) mod idempotency;
 pub(super) mod lifecycle;
 pub(super) mod node_block;
 pub(super) mod plan;
+pub(super) mod pool_selection;
 pub(super) mod recover;
 pub(super) mod release;
-pub(super) mod select;

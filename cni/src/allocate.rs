@@ -20,6 +20,9 @@ use crate::range_pools::RangePools;
 use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
 
+/// The hint for a pool that has free addresses, but none that the pod may get.
+const FREE_BUT_UNUSABLE: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks.";
+
 /// One address of the attachment.
 #[derive(Debug)]
 pub(crate) struct Allocated {
@@ -112,6 +115,11 @@ pub(crate) async fn allocate(
             exhausted = Some(problem.clone());
         }
         if slot.targets.is_empty() {
+            if code == Some(ProblemCode::PoolDraining) {
+                return Err(Failure::new(Code::TryAgain, problem.to_string()).with(
+                    "`ipam-cni migrate` drains a network's pools. If it was interrupted, run it again",
+                ));
+            }
             let problem = exhausted.filter(|_| is_outside).unwrap_or(problem);
             return Err(refusal(host, &problem).await);
         }
@@ -179,7 +187,7 @@ async fn sticky_pools(host: &Host, holder: &[ClaimCreate]) -> Result<Vec<PoolRef
 }
 
 /// Handles addresses that the pod must not get: excluded ones, since a claim from a host's blocks or from a named pool is sent
-/// without bounds, and gateways of other networks. Releases the claims then, adds bounds to the plan, and returns true.
+/// without bounds, and those that other networks use. Releases the claims then, adds bounds to the plan, and returns true.
 async fn narrow(
     host: &Host,
     addresses: &Addresses,
@@ -194,17 +202,23 @@ async fn narrow(
             continue;
         }
         let address = status.allocated_cidr.0.first();
-        if is_foreign_gateway(host, slot, address).await? {
-            slot.foreign_gateways.push(address);
+        if is_used_by_others(host, slot, address).await? {
+            slot.skip(&status.pool, address);
         }
         let set = addresses.sets().get(index).cloned();
         let mut set = set.unwrap_or_else(|| vec![addresses.limits.allowed(address)]);
         for range in &mut set {
-            let gateways = slot.foreign_gateways.iter();
-            range.exclude.extend(gateways.map(|one| (*one, *one)));
+            let skipped = slot.skipped.iter().map(|(_, first, last)| (*first, *last));
+            range.exclude.extend(skipped);
         }
         if slot.exact.is_none() && !set.iter().any(|range| range.allows(address)) {
-            slot.within = range::within(&set)?;
+            slot.within = match range::within(&set) {
+                Err(_) if !slot.skipped.is_empty() => {
+                    let message = format!("the ranges {} have no free address", range::shown(&set));
+                    return Err(Failure::new(Code::TryAgain, message).with(FREE_BUT_UNUSABLE));
+                }
+                within => within?,
+            };
             if !matches!(slot.targets.front(), Some(Target::Pool(_))) {
                 slot.targets = [Target::Pool(status.pool.clone())].into();
             }
@@ -221,27 +235,46 @@ async fn narrow(
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
 }
 
-/// Whether a network in the slot's shared space uses the address as its gateway; an error if the pod requested it. Also warns
-/// of networks that can allocate the address a second time.
-async fn is_foreign_gateway(host: &Host, slot: &Slot, address: Address) -> Result<bool, Failure> {
+/// Whether another network with the same `network_name` uses the address; an error if the pod requested it. Also warns of
+/// networks that are not migrated yet.
+async fn is_used_by_others(host: &Host, slot: &Slot, address: Address) -> Result<bool, Failure> {
     let Some(name) = &slot.shared_space else {
         return Ok(false);
     };
     let pools = &RangePools::of(host);
-    let Some(notices) = (SharedSpace { pools, name }).notices(address).await? else {
+    let shared = SharedSpace { pools, name };
+    let Some(overlaps) = shared.overlaps(address).await? else {
         return Ok(false);
     };
-    for other in notices.unmigrated().filter(|other| *other != host.network) {
-        crate::log(&format!(
-            "warning: network {other} has not been migrated to the shared space {name}, so its pods can get {address} too. {MIGRATE}"
+    let warn_once = |text: String| {
+        if slot.skipped.is_empty() {
+            crate::log(&format!("warning: {text}. {MIGRATE}"));
+        }
+    };
+    for other in overlaps.unmigrated().filter(|other| *other != host.network) {
+        warn_once(format!(
+            "network {other} overlaps this one and has not been migrated to the shared space {name}"
         ));
     }
-    match notices.gateway_of() {
-        Some(other) if slot.exact.is_some() => Err(Failure::config(format!(
-            "requested ip {address} is the gateway of network {other}"
-        ))),
-        other => Ok(other.is_some()),
+    let (code, reason) = if let Some(other) = overlaps.gateway_of() {
+        (Code::Config, format!("the gateway of network {other}"))
+    } else {
+        let used = shared.used_elsewhere(&overlaps, address, &slot.current_space, &host.node);
+        let Some(pool) = used.await? else {
+            return Ok(false);
+        };
+        warn_once(format!(
+            "skipping addresses that are in use in the pool {pool}"
+        ));
+        (Code::TryAgain, format!("in use in the pool {pool}"))
+    };
+    if slot.exact.is_some() {
+        return Err(Failure::new(
+            code,
+            format!("requested ip {address} is {reason}"),
+        ));
     }
+    Ok(true)
 }
 
 /// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when
@@ -334,8 +367,13 @@ async fn refusal(host: &Host, problem: &Problem) -> Failure {
         return failure;
     };
     let capacity = shown.body.status.capacity;
+    let hint = if capacity.available.to_string() == "0" {
+        POOL_FULL
+    } else {
+        FREE_BUT_UNUSABLE
+    };
     failure.with(format!(
-        "{pool} has {} addresses: {} allocated, {} in their grace period, {} reserved, {} free. {POOL_FULL}",
+        "{pool} has {} addresses: {} allocated, {} in their grace period, {} reserved, {} free. {hint}",
         capacity.total, capacity.allocated, capacity.released, capacity.reserved, capacity.available,
     ))
 }

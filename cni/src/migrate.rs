@@ -25,7 +25,7 @@ use crate::config::subnet::Subnet;
 use crate::failure::{Code, Failure};
 use crate::host::{all_pages, connect};
 use crate::range_pools::{self, MOVED_LABEL, RangePools, SLICES_LABEL, marker_exclusion};
-use crate::shared_space::{self, SharedSpace};
+use crate::shared_space::{self, INDEPENDENT_LABEL, SharedSpace};
 use crate::{identity, log, runtime, token};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -86,6 +86,7 @@ async fn migrate(pools: &RangePools<'_>, addresses: &Addresses) -> Result<(), Fa
     }
     if let Some(name) = shared {
         gateways_protect(&SharedSpace { pools, name }, addresses).await?;
+        warn_of_unmigrated(pools, name).await?;
     }
     if conflicts == 0 {
         shared_space::withdraw_unmigrated(pools).await?;
@@ -104,6 +105,33 @@ async fn gateways_protect(space: &SharedSpace<'_>, addresses: &Addresses) -> Res
     let ranges = addresses.sets().iter().flatten();
     for gateway in ranges.filter_map(|range| range.gateway) {
         space.protect_gateway(gateway, &roots, "migrate").await?;
+    }
+    Ok(())
+}
+
+/// Names the pools of other networks that overlap the shared space and may still need a migration.
+async fn warn_of_unmigrated(pools: &RangePools<'_>, shared: &str) -> Result<(), Failure> {
+    let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
+    let mut all = all_pages(Filter::new(), list).await?;
+    all.retain(|pool| pool.parent.is_none());
+    let inside = all
+        .iter()
+        .filter(|pool| pool.status.space.as_str() == shared);
+    let cidrs: Vec<_> = inside
+        .flat_map(|pool| &pool.status.allocated_cidrs)
+        .collect();
+    for pool in all
+        .iter()
+        .filter(|pool| shared_space::may_need_migration(pool))
+    {
+        let mut own = pool.status.allocated_cidrs.iter();
+        if own.any(|own| cidrs.iter().any(|cidr| cidr.0.overlaps(own.0))) {
+            log(&format!(
+                "warning: the pool {} overlaps the space {shared}. If its network has the same network_name, migrate it too. \
+                 Otherwise give the pool the label {INDEPENDENT_LABEL}=true",
+                pool.name
+            ));
+        }
     }
     Ok(())
 }
@@ -273,8 +301,8 @@ async fn claim_move(
 ) -> Result<Option<String>, Failure> {
     let block = claim.status.allocated_cidr.0;
     if let Some(shared) = pools.shared(targets)
-        && let Some(notices) = shared.notices(block.first()).await?
-        && let Some(other) = notices.gateway_of()
+        && let Some(overlaps) = shared.overlaps(block.first()).await?
+        && let Some(other) = overlaps.gateway_of()
     {
         return Ok(Some(format!("it is the gateway of network {other}")));
     }

@@ -14,7 +14,7 @@ use crate::config::subnet::Subnet;
 use crate::failure::Failure;
 use crate::host::Host;
 use crate::range_pools::{self, NETWORK_LABEL, RangePools, SUBNET_LABEL, own_space, pool_name};
-use crate::shared_space::SharedSpace;
+use crate::shared_space::{INDEPENDENT_LABEL, SharedSpace};
 
 /// The remedy for a network whose pools predate its configuration.
 pub(crate) const MIGRATE: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
@@ -58,10 +58,23 @@ pub(crate) struct Slot {
     pub(crate) within: Vec<String>,
     /// The address that was requested.
     pub(crate) exact: Option<Address>,
-    /// The space of the pools, if other networks use it too.
+    /// The space that the network shares with others, or will share after its migration.
     pub(crate) shared_space: Option<String>,
-    /// Addresses that turned out to be gateways of other networks.
-    pub(crate) foreign_gateways: Vec<Address>,
+    /// The space in which the network allocates now. Set with `shared_space`.
+    pub(crate) current_space: String,
+    /// Inclusive ranges that were skipped because other networks use them, with the pool that offered them.
+    pub(crate) skipped: Vec<(PoolRef, Address, Address)>,
+}
+
+impl Slot {
+    /// Excludes an address from further attempts. A pool offers its free addresses in ascending order, so the previous
+    /// skipped range can grow up to it. This keeps `within` short.
+    pub(crate) fn skip(&mut self, pool: &PoolRef, address: Address) {
+        match self.skipped.last_mut() {
+            Some((previous, _, last)) if previous == pool && *last < address => *last = address,
+            _ => self.skipped.push((pool.clone(), address, address)),
+        }
+    }
 }
 
 /// The claims of an attachment.
@@ -117,14 +130,20 @@ impl<'a> Plan<'a> {
 
     /// Looks up the pools of the ranges, and creates those that are missing.
     pub(crate) async fn resolve(&mut self) -> Result<(), Failure> {
-        let pools = RangePools::of(self.host);
+        let mut pools = RangePools::of(self.host);
+        if self.addresses.layout.shared_space.is_none() {
+            pools.template.labels = Labels::from([(INDEPENDENT_LABEL, "true")]);
+        }
         for (slot, set) in self.slots.iter_mut().zip(self.addresses.sets()) {
             slot.targets.clear();
             for subnet in self.addresses.layout.subnets(set) {
                 let roots = pools.resolve(&subnet).await?;
                 let shared = pools.shared(&roots);
+                slot.shared_space.clone_from(&subnet.shared_space);
+                slot.current_space = own_space(pools.network);
                 if let Some(shared) = &shared {
                     slot.shared_space = Some(shared.name.to_owned());
+                    shared.name.clone_into(&mut slot.current_space);
                     for gateway in range::gateways(set, subnet.cidr.0) {
                         let node = &self.host.node;
                         shared.protect_gateway(gateway, &roots, node).await?;
@@ -137,7 +156,7 @@ impl<'a> Plan<'a> {
                         pools: &pools,
                         name,
                     };
-                    // It only causes a warning, so it must not fail the pod.
+                    // The network worked without the notice, so a failure must not block the pod.
                     drop(wanted.publish_unmigrated(subnet.cidr.0).await);
                 }
                 for pool in roots {

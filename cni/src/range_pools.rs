@@ -224,6 +224,7 @@ impl<'a> RangePools<'a> {
             description: "made by ipam-cni for the ranges of a network configuration".to_owned(),
             ..self.template.clone()
         };
+        pool.labels.0.extend(self.template.labels.0.clone());
         if subnet.slice.is_none() {
             pool.usable_only = true;
             pool.gateway = subnet.gateway.map(|gateway| gateway.to_string());

@@ -7,9 +7,12 @@
 //! 2. A network publishes its gateway before it checks that no pod has it, and an ADD claims an address before it reads the
 //!    notices. If the two race, at least one of them sees the other.
 //! 3. A network that still has to migrate into the space has a notice for its subnet, so that the other networks warn too.
+//! 4. Until it has migrated, each side skips the addresses that are in use on the other. A pool that 0.2.0 created does not
+//!    record its `network_name`, so it counts as unmigrated unless it has the label [`INDEPENDENT_LABEL`].
 
+use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
-use allocator::view::Phase;
+use allocator::view::{Phase, Purpose};
 use api::fields::{Exclusion, Labels, PoolCidr, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Allocation, Pool};
@@ -19,7 +22,7 @@ use crate::allocate::taken_by;
 use crate::failure::{Code, Failure};
 use crate::host::all_pages;
 use crate::identity::{CLAIM_PREFIX, digest};
-use crate::range_pools::{RangePools, has_address, has_slices, pool_name};
+use crate::range_pools::{RangePools, has_address, has_slices, moved_to, own_space, pool_name};
 
 /// Label of every notice: the shared space that it is for.
 pub(crate) const NOTICE_LABEL: &str = "cni.notice-for";
@@ -27,6 +30,8 @@ pub(crate) const NOTICE_LABEL: &str = "cni.notice-for";
 const GATEWAY_LABEL: &str = "cni.gateway-of";
 /// Label of a pending migration's notice: the network.
 const UNMIGRATED_LABEL: &str = "cni.unmigrated";
+/// Label of a pool whose network shares no space.
+pub(crate) const INDEPENDENT_LABEL: &str = "cni.independent";
 
 /// A shared space, as one network sees it.
 #[derive(Debug)]
@@ -35,38 +40,88 @@ pub(crate) struct SharedSpace<'a> {
     pub(crate) name: &'a str,
 }
 
-/// What other networks have published about an address.
+/// The pools that contain an address, in all spaces.
 #[derive(Debug)]
-pub(crate) struct Notices(Vec<Pool>);
+pub(crate) struct Overlaps<'a> {
+    /// The shared space.
+    space: &'a str,
+    pools: Vec<Pool>,
+}
 
-impl Notices {
+impl Overlaps<'_> {
     /// The network whose gateway the address is.
     pub(crate) fn gateway_of(&self) -> Option<&str> {
-        self.networks(GATEWAY_LABEL).next()
+        self.notices(GATEWAY_LABEL).next()
     }
 
-    /// The networks that can allocate the same address until they are migrated.
+    /// The networks that have announced that they are not migrated yet.
     pub(crate) fn unmigrated(&self) -> impl Iterator<Item = &str> {
-        self.networks(UNMIGRATED_LABEL)
+        self.notices(UNMIGRATED_LABEL)
     }
 
-    fn networks(&self, label: &'static str) -> impl Iterator<Item = &str> {
-        let pools = self.0.iter();
-        pools.filter_map(move |pool| pool.labels.0.get(label).map(String::as_str))
+    /// The root pools of other spaces in which the address may be in use on the same link. `current` is the space in which
+    /// this network allocates.
+    fn rivals<'s>(&'s self, current: &'s str) -> impl Iterator<Item = &'s Pool> {
+        self.pools.iter().filter(move |pool| {
+            let space = pool.status.space.as_str();
+            let is_rival = if current == self.space {
+                may_need_migration(pool) || self.unmigrated().any(|one| own_space(one) == space)
+            } else {
+                space == self.space
+            };
+            is_rival && pool.parent.is_none()
+        })
+    }
+
+    fn notices(&self, label: &'static str) -> impl Iterator<Item = &str> {
+        let labels = self.pools.iter().map(|pool| &pool.labels.0);
+        labels
+            .filter(|labels| labels.get(NOTICE_LABEL).is_some_and(|of| of == self.space))
+            .filter_map(move |labels| labels.get(label).map(String::as_str))
     }
 }
 
 impl SharedSpace<'_> {
-    /// The notices that cover an address. `None` if the token is limited to certain pools and cannot list them.
-    pub(crate) async fn notices(&self, address: Address) -> Result<Option<Notices>, Failure> {
-        let filter = Filter::new()
-            .by("contains", address.to_string())
-            .by("labelSelector", format!("{NOTICE_LABEL}={}", self.name));
-        match list(self.pools, filter).await {
-            Ok(pools) => Ok(Some(Notices(pools))),
+    /// The pools that contain an address. `None` if the token is limited to certain pools and cannot list them.
+    pub(crate) async fn overlaps(&self, address: Address) -> Result<Option<Overlaps<'_>>, Failure> {
+        let space = self.name;
+        match list(
+            self.pools,
+            Filter::new().by("contains", address.to_string()),
+        )
+        .await
+        {
+            Ok(pools) => Ok(Some(Overlaps { space, pools })),
             Err(client::Error::Refused(problem)) if problem.status == 403 => Ok(None),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// The pool outside the space `current` in which a pod or a gateway has the address, while a migration is pending.
+    pub(crate) async fn used_elsewhere(
+        &self,
+        overlaps: &Overlaps<'_>,
+        address: Address,
+        current: &str,
+        owner: &str,
+    ) -> Result<Option<Name>, Failure> {
+        for pool in overlaps.rivals(current) {
+            let is_gateway = pool
+                .status
+                .cidrs
+                .iter()
+                .any(|cidr| cidr.gateway == Some(address));
+            let is_live =
+                |held: Allocation| held.purpose == Purpose::Claim && held.phase != Phase::Released;
+            if is_gateway
+                || holder(self.pools, pool.name.as_str(), address, owner)
+                    .await?
+                    .is_some_and(is_live)
+            {
+                return Ok(Some(pool.name.clone()));
+            }
+        }
+        Ok(None)
     }
 
     /// Keeps all pods of the space off this network's gateway. `roots` are the network's pools in the space, and `owner` is
@@ -86,8 +141,8 @@ impl SharedSpace<'_> {
             return Ok(());
         }
         let (network, space) = (self.pools.network, self.name);
-        let is_published = match self.notices(gateway).await? {
-            Some(notices) if notices.gateway_of().is_some() => true,
+        let is_published = match self.overlaps(gateway).await? {
+            Some(overlaps) if overlaps.gateway_of().is_some() => true,
             Some(_) => {
                 let reason = format!("gateway of network {network} in the space {space}");
                 let notice = self.notice(GATEWAY_LABEL, space, Prefix::single(gateway), &reason);
@@ -96,17 +151,8 @@ impl SharedSpace<'_> {
             None => false,
         };
         let Some(root) = root else { return Ok(()) };
-        match self.holder(root, gateway, owner).await? {
-            Some(held) if is_pod(&held) => {
-                let owner = held.owner.map(|owner| owner.to_string());
-                let message = format!(
-                    "the gateway {gateway} of network {network} is allocated to the pod {} in the space {space}",
-                    owner.unwrap_or_default()
-                );
-                Err(Failure::new(Code::TryAgain, message).with(format!(
-                    "Delete that pod. `ipamctl lookup {gateway} --space {space}` shows it"
-                )))
-            }
+        match holder(self.pools, root.name.as_str(), gateway, owner).await? {
+            Some(held) if is_pod(&held) => Err(gateway_taken(network, &held)),
             Some(held) if held.phase != Phase::Released => Ok(()),
             _ if is_published => Ok(()),
             _ => Err(Failure::config(format!(
@@ -147,34 +193,56 @@ impl SharedSpace<'_> {
             ..PoolCreate::default()
         }
     }
+}
 
-    /// The allocation of an address. It uses a dry run of a claim, because the role `node` cannot look up addresses.
-    async fn holder(
-        &self,
-        root: &Pool,
-        address: Address,
-        owner: &str,
-    ) -> Result<Option<Allocation>, Failure> {
-        let client = self.pools.client.with_dry_run();
-        let mut probe = ClaimCreate {
-            name: Some(format!("{CLAIM_PREFIX}probe")),
-            pool: Some(PoolRef::from(root.name.as_str())),
-            cidr: Some(Prefix::single(address).to_string()),
-            owner: Some(owner.to_owned()),
-            ..ClaimCreate::default()
+/// The allocation of an address. It uses a dry run of a claim, because the role `node` cannot look up addresses.
+pub(crate) async fn holder(
+    pools: &RangePools<'_>,
+    pool: &str,
+    address: Address,
+    owner: &str,
+) -> Result<Option<Allocation>, Failure> {
+    let client = pools.client.with_dry_run();
+    let mut probe = ClaimCreate {
+        name: Some(format!("{CLAIM_PREFIX}probe")),
+        pool: Some(PoolRef::from(pool)),
+        cidr: Some(Prefix::single(address).to_string()),
+        owner: Some(owner.to_owned()),
+        ..ClaimCreate::default()
+    };
+    loop {
+        let held = match client.claim_create(pools.tenant, &probe).await {
+            Ok(_) => None,
+            Err(client::Error::Refused(problem)) => taken_by(&problem),
+            Err(error) => return Err(error.into()),
         };
-        loop {
-            let held = match client.claim_create(self.pools.tenant, &probe).await {
-                Ok(_) => None,
-                Err(client::Error::Refused(problem)) => taken_by(&problem),
-                Err(error) => return Err(error.into()),
-            };
-            match held.as_ref().and_then(|held| held.child.as_ref()) {
-                Some(slice) => probe.pool = Some(slice.as_str().into()),
-                None => return Ok(held),
-            }
+        match held.as_ref().and_then(|held| held.child.as_ref()) {
+            Some(slice) => probe.pool = Some(slice.as_str().into()),
+            None => return Ok(held),
         }
     }
+}
+
+/// The error for a network whose gateway a pod holds.
+pub(crate) fn gateway_taken(network: &str, held: &Allocation) -> Failure {
+    let (gateway, space) = (held.cidr.0.first(), &held.space);
+    let owner = held
+        .owner
+        .as_ref()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let message =
+        format!("the gateway {gateway} of network {network} is allocated to the pod {owner}");
+    Failure::new(Code::TryAgain, message).with(format!(
+        "Delete that pod. `ipamctl lookup {gateway} --space {space}` shows it"
+    ))
+}
+
+/// Whether the pool is in a network's own space, and that network may have a `network_name`.
+pub(crate) fn may_need_migration(pool: &Pool) -> bool {
+    pool.status.space.as_str().starts_with(&own_space(""))
+        && moved_to(pool).is_none()
+        && !pool.labels.0.contains_key(INDEPENDENT_LABEL)
 }
 
 /// Deletes the notices that say that the network has not been migrated.
@@ -195,7 +263,8 @@ async fn list(pools: &RangePools<'_>, filter: Filter) -> Result<Vec<Pool>, clien
     .await
 }
 
-fn is_pod(held: &Allocation) -> bool {
+/// Whether the plugin created the allocation for a pod that still has it.
+pub(crate) fn is_pod(held: &Allocation) -> bool {
     let claim = held.claim.as_ref();
     held.phase != Phase::Released
         && claim.is_some_and(|name| name.as_str().starts_with(CLAIM_PREFIX))

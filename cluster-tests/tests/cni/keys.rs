@@ -318,6 +318,10 @@ async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() ->
             "10.0.0.5/24 \"10.0.0.4\"",
         ),
         (
+            json!({ "range": net, "exclude": ["10.0.0.1-10.0.0.9"] }),
+            "10.0.0.10/24 null",
+        ),
+        (
             json!({ "pools": "pods", "range_start": "10.0.0.50", "gateway": "10.0.0.50" }),
             "10.0.0.51/24 \"10.0.0.50\"",
         ),
@@ -346,6 +350,18 @@ async fn bounds_apply_wherever_they_are_written_and_empty_values_are_absent() ->
         let (_, message) = ipam("ADD", "a", &host.config("refused", &section))?.refused()?;
         ensure!(message.contains(expected), "{message}");
     }
+
+    let section = json!({
+        "range": "10.2.0.0/24", "ipRanges": [{ "range": net }], "exclude": ["10.0.0.0/29", "10.9.0.0/29"], "gateway": "10.0.0.1",
+    });
+    let both = ipam("ADD", "a", &host.config("both", &section))?;
+    for warning in [
+        "10.9.0.0-10.9.0.7 is outside",
+        "also returned for 10.2.0.0/24",
+    ] {
+        ensure!(both.stderr.contains(warning), "{both:?}");
+    }
+    ensure!(addresses(&both.success()?) == ["10.2.0.1", "10.0.0.8"]);
 
     let mut dynamic = host.config("dynamic", &json!({}));
     ensure!(ipam("STATUS", "", &dynamic)?.refused()?.0 == 7);
@@ -401,5 +417,44 @@ async fn a_host_gets_another_block_if_only_excluded_addresses_are_free() -> Resu
         ensure!(given.insert(address));
     }
     ensure!(holders(&mut connection).await?.len() == 7);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_gateway_that_the_pool_does_not_reserve_is_checked() -> Result<()> {
+    let cluster = one_node().await?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let mut config = host.config("net", &json!({ "range": "10.1.0.0/24" }));
+    ensure!(add("early", &config)? == "10.1.0.1/24");
+    config["ipam"]["gateway"] = json!("10.1.0.1");
+    let (code, message) = ipam("ADD", "late", &config)?.refused()?;
+    ensure!(
+        code == 11 && message.contains("worker-1/net/early/eth0"),
+        "{message}"
+    );
+    ipam("DEL", "early", &config)?.success()?;
+    add("late", &config)?;
+
+    let pool = "cni-net.10.1.0.0-24";
+    let section = json!({ "pools": pool, "gateway": "10.1.0.9", "network_name": "x" });
+    let named = ipam("ADD", "named", &host.config("named", &section))?;
+    for warning in ["Exclude it from the pool", "apply only to ranges"] {
+        ensure!(named.ok && named.stderr.contains(warning), "{named:?}");
+    }
+
+    // An interrupted migration leaves the pool draining.
+    let mut connection = cluster.connection(1);
+    let path = format!("/v1/tenants/default/pools/{pool}");
+    let drain = Some(r#"{"drain": true}"#.into());
+    connection
+        .send(hyper::Method::PATCH, &path, drain)
+        .await?
+        .expect(200)?;
+    let (code, message) = ipam("ADD", "drained", &config)?.refused()?;
+    ensure!(
+        code == 11 && message.contains("ipam-cni migrate"),
+        "{message}"
+    );
+    ensure!(holders(&mut connection).await? == ["late", "named"]);
     Ok(())
 }

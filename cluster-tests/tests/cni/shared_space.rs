@@ -109,8 +109,9 @@ async fn both_networks_warn_until_the_older_one_is_migrated() -> Result<()> {
     let own_space = host.config("old", &json!({ "range": "10.9.0.0/29" }));
     let (old, new) = (network(&host, "old", ""), network(&host, "new", "10.9.0.2"));
     ensure!(add("o1", &own_space)? == "10.9.0.1/29");
+    ensure!(add("o2", &own_space)? == "10.9.0.2/29");
     ensure!(add("n1", &network(&host, "first", ""))? == "10.9.0.1/29");
-    for (container, config) in [("o2", &old), ("n2", &new)] {
+    for (container, config) in [("o4", &old), ("n2", &new)] {
         let outcome = ipam("ADD", container, config)?;
         ensure!(
             outcome.ok && outcome.stderr.contains("network old "),
@@ -145,5 +146,54 @@ async fn both_networks_warn_until_the_older_one_is_migrated() -> Result<()> {
         let outcome = ipam("ADD", container, config)?;
         ensure!(outcome.ok && outcome.stderr.is_empty(), "{outcome:?}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn no_address_is_used_twice_while_a_migration_is_pending() -> Result<()> {
+    let cluster = one_node().await?;
+    // As 0.2.0 leaves it: nothing says that the network has a `network_name`.
+    let pool = json!({ "name": "cni-old.10.9.0.0-26", "space": "cni-old", "cidrs": ["10.9.0.0/26"], "usableOnly": true });
+    tenant_with_pools(&mut cluster.connection(1), &[pool]).await?;
+    let host = Host::new(&cluster, "worker-1")?;
+    let config = |network: &str, name: &str| {
+        host.config(
+            network,
+            &json!({ "range": "10.9.0.0/26", "network_name": name }),
+        )
+    };
+    let (old, new) = (config("old", "storage"), config("new", "storage"));
+    let mut given = BTreeSet::new();
+    // Scattered over more ranges than the `within` of a claim can have.
+    for number in 1..=20 {
+        let mut exact = config("old", "");
+        exact["runtimeConfig"] = json!({ "ips": [format!("10.9.0.{}", 2 * number)] });
+        given.insert(add(&format!("running{number}"), &exact)?);
+    }
+    for number in 0..42 {
+        let address = add(
+            &format!("c{number}"),
+            if number % 6 == 5 { &old } else { &new },
+        )?;
+        ensure!(given.insert(address.clone()), "{address} is in use");
+    }
+    for config in [&old, &new] {
+        ensure!(ipam("ADD", "full", config)?.refused()?.0 == 11);
+    }
+    let mut exact = new.clone();
+    exact["runtimeConfig"] = json!({ "ips": ["10.9.0.2"] });
+    let (code, message) = ipam("ADD", "exact", &exact)?.refused()?;
+    ensure!(
+        code == 11 && message.contains("in use in the pool cni-old"),
+        "{message}"
+    );
+    let (ok, printed) = migrate(&host, &new)?;
+    ensure!(
+        ok && printed.contains("cni-old.10.9.0.0-26 overlaps"),
+        "{printed}"
+    );
+    let (ok, printed) = migrate(&host, &old)?;
+    ensure!(ok && !printed.contains("warning"), "{printed}");
+    ensure!(holders(&mut cluster.connection(1)).await?.len() == 62);
     Ok(())
 }

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use allocator::prefix::Address;
 use api::network_config::Route;
 use api::requests::ClaimCreate;
 
@@ -18,8 +19,9 @@ use crate::failure::Failure;
 use crate::host::{Host, held};
 use crate::identity::Holder;
 use crate::pending_deletes;
-use crate::range_pools::{own_space, pool_name};
+use crate::range_pools::{RangePools, own_space, pool_name};
 use crate::result::{AddResult, Ip};
+use crate::shared_space::{self, gateway_taken, is_pod};
 use crate::state::{ClaimRecord, Record, boot_id, dir_id};
 
 /// The timeout per request, well below that of container runtimes.
@@ -61,7 +63,12 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
     });
     let names: Vec<ClaimCreate> = names.collect();
     let claims = allocate(&host, &addresses, &names, before.is_some()).await?;
-    let result = match result(&network, &claims, &addresses) {
+    let checked = async {
+        let result = result(&network, &claims, &addresses)?;
+        gateways_check(&host, &addresses, &claims, &result).await?;
+        Ok::<_, Failure>(result)
+    };
+    let result = match checked.await {
         Ok(result) => result,
         Err(failure) => {
             undo(&host, &claims).await;
@@ -88,6 +95,39 @@ pub(super) async fn add(call: &Call, mut config: Config) -> Result<String, Failu
     }
     host.endpoint_save();
     Ok(result.write(version))
+}
+
+/// Checks the configured gateways that the pools do not reserve, for example after `gateway` was changed.
+async fn gateways_check(
+    host: &Host,
+    addresses: &Addresses,
+    claims: &[Allocated],
+    result: &AddResult,
+) -> Result<(), Failure> {
+    for (one, ip) in claims.iter().zip(&result.ips) {
+        let status = &one.claim.status;
+        let is_unreserved = |gateway: &Address| {
+            one.is_new
+                && status.gateway != Some(*gateway)
+                && status.subnet.0.contains_address(*gateway)
+        };
+        let Some(gateway) = ip.gateway.filter(is_unreserved) else {
+            continue;
+        };
+        let pool = &status.pool;
+        if addresses.sets().is_empty() {
+            crate::log(&format!(
+                "warning: {gateway} is not the gateway of the pool {pool}. Exclude it from the pool, or other networks can get it"
+            ));
+            continue;
+        }
+        let held =
+            shared_space::holder(&RangePools::of(host), &pool.name, gateway, &host.node).await?;
+        if let Some(held) = held.filter(is_pod) {
+            return Err(gateway_taken(&host.network, &held));
+        }
+    }
+    Ok(())
 }
 
 fn result(

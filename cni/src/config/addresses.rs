@@ -195,7 +195,7 @@ impl Config {
             layout,
             limits,
         };
-        warn_of_unused_slices(&addresses);
+        warn_of_unused_layout(&addresses);
         Ok(addresses)
     }
 
@@ -338,7 +338,7 @@ fn no_ranges() -> Failure {
         .with("Set ipam.pools, ipam.poolSelector, ipam.ranges or ipam.range")
 }
 
-/// Parses the top-level bounds, exclusions and gateway that belong to no `subnet` or `range`.
+/// Parses the top-level exclusions, and the top-level bounds and gateway that belong to no `subnet` or `range`.
 fn limits(top: &host_local::RawRange, other: &whereabouts::RawRange) -> Result<Limits, String> {
     let read = |key: &str, text: Option<&str>| {
         let address = text.map(|text| host_local::address(key, text));
@@ -361,13 +361,19 @@ fn limits(top: &host_local::RawRange, other: &whereabouts::RawRange) -> Result<L
         limits
             .ends
             .extend(read("range_end", other.range_end.as_deref())?);
-        limits.exclude = other.exclusions()?;
     }
+    limits.exclude = other.exclusions()?;
     Ok(limits)
 }
 
-fn warn_of_unused_slices(addresses: &Addresses) {
+fn warn_of_unused_layout(addresses: &Addresses) {
     let layout = &addresses.layout;
+    if layout.shared_space.is_some() && addresses.count() > addresses.sets().len() {
+        crate::log(
+            "warning: network_name and enable_overlapping_ranges apply only to ranges. This network shares addresses with the \
+             networks that use the same pools",
+        );
+    }
     let mut ranges = addresses.sets().iter().flatten();
     if layout.slice.is_some()
         && addresses.count() > 0

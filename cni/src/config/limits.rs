@@ -1,4 +1,4 @@
-//! Range bounds, exclusions and a gateway that appear at the top level of `ipam` without a `subnet` or `range`.
+//! The top-level `exclude` of `ipam`, and top-level range bounds and a gateway without a `subnet` or `range`.
 //!
 //! They apply to all ranges or pools of the network.
 
@@ -26,7 +26,7 @@ impl Limits {
         range.exclude.extend(&self.exclude);
     }
 
-    /// Warns of bounds and a gateway that belong to none of the ranges.
+    /// Warns of bounds, exclusions and a gateway that do not fit the ranges.
     pub(super) fn warn_unused(&self, ranges: &[&Range]) {
         for bound in self.starts.iter().chain(&self.ends) {
             if !ranges.iter().any(|range| range.contains(*bound)) {
@@ -35,12 +35,31 @@ impl Limits {
                 ));
             }
         }
-        if let Some(gateway) = self.gateway
-            && !ranges.iter().any(|range| range.gateway == Some(gateway))
-        {
+        for (first, last) in &self.exclude {
+            let mut subnets = ranges.iter().map(|range| range.subnet);
+            if !subnets.any(|subnet| *first <= subnet.last() && subnet.first() <= *last) {
+                crate::log(&format!(
+                    "warning: the exclusion {first}-{last} is outside all ranges and has no effect"
+                ));
+            }
+        }
+        let Some(gateway) = self.gateway else { return };
+        let users = || ranges.iter().filter(|range| range.gateway == Some(gateway));
+        if users().next().is_none() {
             crate::log(&format!(
                 "warning: ipam.gateway {gateway} does not apply to any range"
             ));
+        }
+        for range in users().filter(|range| !range.subnet.contains_address(gateway)) {
+            if ranges
+                .iter()
+                .any(|other| other.subnet.contains_address(gateway))
+            {
+                crate::log(&format!(
+                    "warning: ipam.gateway {gateway} is also returned for {}, which does not contain it. Set a gateway in each entry of ipRanges",
+                    range.subnet
+                ));
+            }
         }
     }
 

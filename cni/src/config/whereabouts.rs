@@ -65,9 +65,18 @@ impl RawRange {
         Ok(written)
     }
 
-    /// First and last address of each exclusion.
+    /// The first and last address of each exclusion, which is an address, a CIDR or `FIRST-LAST`.
     pub(super) fn exclusions(&self) -> Result<Vec<(Address, Address)>, String> {
         let exclusions = self.exclude.iter().map(|text| {
+            if let Some((first, last)) = text.split_once('-') {
+                let (first, last) = (address("exclude", first)?, address("exclude", last)?);
+                if first > last || Family::of(first) != Family::of(last) {
+                    return Err(format!(
+                        "exclude: {text:?} is not an ascending range of one family"
+                    ));
+                }
+                return Ok((first, last));
+            }
             let (block, _) = around(text).map_err(|problem| format!("exclude: {problem}"))?;
             Ok((block.first(), block.last()))
         });

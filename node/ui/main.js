@@ -79,7 +79,6 @@ async function navigate() {
     current?.left.abort();
     current = { key, tenant: route.tenant, page: create(route, left.signal), left };
     document.title = `${current.page.title} · ipamd`;
-    document.querySelector("dialog")?.close();
     document.body.dataset.page = route.page || "overview";
     document.body.dataset.layout = route.page === "pools" && !route.params.tab ? "map" : "tree";
     clearInspector();
@@ -89,6 +88,7 @@ async function navigate() {
     scrollTo(0, 0);
     if (hadFocus) byId("main").focus({ preventScroll: true });
   }
+  document.querySelector("dialog")?.close();
   showQuery(route);
   renderHeader(route);
   await update(pools.tenant !== route.tenant || (route.name !== "" && !pools.byName.has(route.name)));

@@ -20,16 +20,22 @@ import { createForm, openDialog, refusal } from "./form.js";
  * @param {Pool} pool
  */
 export function claimNext(tenant, pool) {
-  const { defaultPrefixLength, maxPrefixLength } = pool.status;
-  const spec = claimSpec(tenant, pool, defaultPrefixLength ?? maxPrefixLength, (length) => ({ prefixLength: length }));
-  openDialog(`Claim from ${pool.name}`, "You get the next free block. To choose one, select it on the map.", {
-    ...spec,
-    submit: "Claim",
-    done: (claim) => {
-      spec.done(claim);
-      go(blockHref(pool.name, claim.status.allocatedCIDR));
+  const { defaultPrefixLength, minPrefixLength, maxPrefixLength } = pool.status;
+  // Without a default, offer one address, or a /64 if this is an IPv6 pool of subnets.
+  const usual = maxPrefixLength >= 64 && minPrefixLength < 64 ? 64 : maxPrefixLength;
+  const spec = claimSpec(tenant, pool, defaultPrefixLength ?? usual, (length) => ({ prefixLength: length }));
+  openDialog(
+    `Claim from ${pool.name}`,
+    "You get the block that is next when you press Claim. To get an exact block, select it on the map.",
+    {
+      ...spec,
+      submit: "Claim",
+      done: (claim) => {
+        spec.done(claim);
+        go(blockHref(pool.name, claim.status.allocatedCIDR));
+      },
     },
-  });
+  );
 }
 
 /**
@@ -162,7 +168,7 @@ export function releaseClaim(tenant, { name, status }) {
   const { generation, pool } = status;
   const cidr = ip.short(status.allocatedCIDR);
   const grace = typeof pool === "string" && pools.byName.get(pool)?.graceSeconds;
-  openDialog(`Release ${name}?`, `This ends generation ${generation} of the claim, which holds ${cidr}.`, {
+  openDialog(`Release ${name}?`, `The claim gives up ${cidr}. A newer claim of the same name is not affected.`, {
     fields: [],
     submit: "Release",
     danger: true,

@@ -40,6 +40,14 @@ import { button, toast } from "../widgets/parts.js";
 
 const CHECK_DELAY_MS = 250;
 const RETRY_DELAY_MS = 1000;
+/** Refusals whose API message makes little sense in a form. */
+const EXPLANATIONS = new Map([
+  [
+    "revision_mismatch",
+    "Somebody else changed this after you opened the form. Nothing was saved. Close the form and open it again.",
+  ],
+  ["claim_mismatch", "A claim with this name already exists."],
+]);
 let nextId = 0;
 
 /**
@@ -86,6 +94,8 @@ export function createForm(spec, close) {
   function buildRequest() {
     /** @param {typeof fields} some */
     const values = (some) => Object.fromEntries(some.map(({ field, read }) => [field.name, read()]));
+    // Input that cannot be parsed has no command.
+    patch(command);
     const request = spec.request(values(fields), values(fields.filter(({ read, initial }) => read() !== initial)));
     // Each word stays on one line if it fits, so that it is not broken at a dash.
     patch(
@@ -121,7 +131,9 @@ export function createForm(spec, close) {
       patch(outcome, preview && h("p", { class: `callout ${spec.danger ? "warning" : "good"}` }, preview));
       return true;
     } catch (error) {
-      const problem = problemOf(error);
+      const failed = problemOf(error);
+      const isHarmless = isTemporary(failed) && !isInDoubt;
+      const problem = isHarmless ? { ...failed, detail: `${failed.detail} Nothing was changed.` } : failed;
       // A required field that is still empty is only an error on submit.
       if (isLatest()) showProblem(isUnfilled(problem) ? undefined : problem);
       if (isLatest() && isTemporary(problem)) checkAfter(RETRY_DELAY_MS);
@@ -234,10 +246,10 @@ function messagesOf(problem, fields) {
   const messages = new Map();
   for (const { field, problem: text, allowed } of problem.fields ?? []) {
     const target = named(field);
-    messages.set(target?.name ?? "", `${target?.label ?? field}: ${text}. Allowed: ${allowed}.`);
+    messages.set(target?.name ?? "", `${target ? "Not valid" : field}: ${text.replace(/^is /, "")}. Allowed: ${allowed}.`);
   }
   const target = fields.find(({ codes }) => codes?.includes(problem.code)) ?? named(problem.field);
-  if (messages.size === 0) messages.set(target?.name ?? "", problem.detail);
+  if (messages.size === 0) messages.set(target?.name ?? "", EXPLANATIONS.get(problem.code) ?? problem.detail);
   return messages;
 }
 

@@ -128,6 +128,9 @@ export function createPool(tenant, parent, cidr) {
       const prefixLength = parent && !cidr ? Number(values.prefixLength) : undefined;
       const space = values.space || undefined;
       const cidrs = parent ? undefined : lines(values.cidrs);
+      // As with `ipamctl pool create`, a pool of single addresses with a gateway reserves those that no host can use.
+      const lengths = [body.defaultPrefixLength, body.maxPrefixLength];
+      if (values.gateway && lengths.every((length) => !length || length === 32 || length === 128)) body.usableOnly = true;
       const placement = { parent: parent?.name, cidr: cidrs ?? cidr, length: prefixLength, space };
       return {
         method: "POST",
@@ -160,9 +163,9 @@ function placementFields(parent, cidr) {
       { name: "space", label: "Space", placeholder: "default", hint: "Pools in different spaces may overlap.", advanced: true },
     ];
   if (cidr) return [];
-  const { allocatedCIDRs, minPrefixLength, maxPrefixLength, defaultPrefixLength } = parent.status;
+  const { allocatedCIDRs, minPrefixLength, maxPrefixLength } = parent.status;
   const options = sizeOptions(ip.prefix(allocatedCIDRs[0] ?? "").bits, minPrefixLength, maxPrefixLength);
-  const value = String(Math.min(defaultPrefixLength ?? maxPrefixLength, minPrefixLength + 8));
+  const value = String(Math.min(maxPrefixLength, minPrefixLength + 4));
   return [{ name: "prefixLength", label: "Size", options, value, codes: ["pool_exhausted"] }];
 }
 

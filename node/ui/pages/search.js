@@ -61,7 +61,8 @@ async function holderCards(tenant, block) {
     return h(
       "section",
       { class: "card block", "aria-label": `In space ${lookup.space}` },
-      (known.length > 1 || lookup.space !== "default") && h("p", { class: "space" }, `Space: ${lookup.space}`),
+      (known.length > 1 || lookup.space !== "default") &&
+        h("p", { class: "space" }, h("strong", {}, `In routing space ${lookup.space}`)),
       blockHeading(lookup),
       blockFacts(lookup),
       h(

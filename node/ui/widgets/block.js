@@ -102,7 +102,7 @@ export async function earlierHolders(tenant, { cidr, space, heldInPart }) {
   const isCut = page.nextPageToken || ended.length > HOLDERS_SHOWN;
   return (
     rows.length > 0 && [
-      h("h3", { class: "eyebrow" }, "Earlier holders"),
+      h("h3", { class: "eyebrow" }, "Earlier holders, by time since release"),
       h("ul", { class: "timeline" }, rows),
       isCut && h("p", { class: "muted" }, "The pool's History tab has the full list."),
     ]

@@ -1,4 +1,4 @@
-//! The wall clock of the operator's machine, for ages and default epochs.
+//! Reads the local wall clock, for the ages in tables and the default epoch of `reconcile`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,10 +1,10 @@
-//! Asks for confirmation before something is destroyed.
+//! Prompts for confirmation before a destructive command.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
 use crate::failure::Failure;
 
-/// Goes on only when the user types `word`, which names what goes; `yes` stands for having typed it.
+/// Succeeds only if the user types `word`, which names what is destroyed, or if `yes` is set.
 pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
@@ -13,7 +13,7 @@ pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Fai
         let reason = format!("{what}: confirm it with --yes, since stdin is not a terminal");
         return Err(Failure::Usage(reason));
     }
-    let prompt = format!("{what}. Type {word} to go on: ");
+    let prompt = format!("{what}. Type {word} to continue: ");
     let answer = tokio::task::spawn_blocking(move || {
         asked(&prompt, &mut io::stderr(), &mut io::stdin().lock())
     })

@@ -1,4 +1,4 @@
-//! What every command uses: settings, client and output; and lists, page after page.
+//! The context that every command receives (settings, API client and output), and pagination of lists.
 
 use std::future::Future;
 
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::output::{self, Output, Row};
 use crate::settings::Settings;
 
-/// What every command works with.
+/// The settings, API client and output of a command.
 pub(crate) struct Context {
     pub(crate) settings: Settings,
     pub(crate) client: Client,
@@ -33,7 +33,7 @@ impl Context {
         }
     }
 
-    /// Shows what a creation answered, and says beside it whether it is new.
+    /// Prints a created object, and notes on stderr whether it is new.
     pub(crate) fn created<T: Row>(
         &self,
         kind: &str,
@@ -50,7 +50,7 @@ impl Context {
         self.output.one(&answer.body)
     }
 
-    /// Shows what a change answered.
+    /// Prints the result of a change.
     pub(crate) fn changed<T: Row>(
         &self,
         kind: &str,
@@ -78,7 +78,7 @@ impl Context {
         self.output.list(&items, revision)
     }
 
-    /// The same of a list over all tenants.
+    /// Prints a list across all tenants.
     pub(crate) async fn list_all<T: Row, F: Future<Output = Result<Answer<List<T>>, Error>>>(
         &self,
         filter: Filter,

@@ -1,10 +1,10 @@
-//! What can go wrong, how it is told, and the exit code that scripts see.
+//! The error type of `ipamctl`, its messages and hints, and the exit codes.
 //!
-//! | code | means |
+//! | code | meaning |
 //! |---|---|
-//! | 0 | done |
-//! | 1 | another error |
-//! | 2 | wrong usage |
+//! | 0 | success |
+//! | 1 | other error |
+//! | 2 | usage error |
 //! | 3 | forbidden |
 //! | 4 | not found |
 //! | 5 | conflict |
@@ -26,70 +26,70 @@ use crate::output::printable;
 /// Why a command failed.
 #[derive(Debug, Error)]
 pub(crate) enum Failure {
-    /// The arguments do not fit together.
+    /// The arguments are inconsistent.
     #[error("{0}")]
     Usage(String),
-    /// The user said no.
+    /// The user declined.
     #[error("aborted")]
     Aborted,
-    /// The cluster refused or could not be asked.
+    /// The cluster refused the request or could not be reached.
     #[error(transparent)]
     Client(#[from] client::Error),
     /// The client could not be set up.
     #[error(transparent)]
     Options(#[from] client::InvalidOptions),
-    /// The outcome of a write that is fenced is not known.
+    /// The outcome of a fenced write is unknown.
     #[error("{error}")]
     Fenced {
-        /// What is known of it.
+        /// The underlying error.
         error: client::Error,
-        /// How to ask for the same once more, and for nothing that came after it.
+        /// How to repeat the write without affecting anything newer.
         again: String,
     },
-    /// Something on this machine.
+    /// A local I/O error.
     #[error("{what}")]
     Local {
-        /// What could not be done.
+        /// The operation that failed.
         what: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// What was asked about is not there.
+    /// The requested object was not found.
     #[error("{0}")]
     NotThere(String),
-    /// A file that is not of its form.
+    /// A file has invalid content.
     #[error("{0}")]
     File(String),
-    /// Documents that are not right; each fault was told already.
+    /// Some documents are invalid; each error was already printed.
     #[error(
         "errors in {failed} of {}: nothing was changed",
         counted(total, "document")
     )]
     Documents {
-        /// How many are not.
+        /// The number of invalid documents.
         failed: usize,
-        /// Of how many.
+        /// The number of all documents.
         total: usize,
     },
-    /// Some of several things failed; each was told already.
+    /// Some of several operations failed; each error was already printed.
     #[error("{failed} of {total} failed")]
     Several {
-        /// How many failed.
+        /// The number of failed operations.
         failed: usize,
-        /// Of how many.
+        /// The number of all operations.
         total: usize,
-        /// The exit code of the first.
+        /// The exit code of the first failure.
         code: i32,
     },
-    /// The cluster serves no longer; what was tried was told already.
+    /// The cluster became unavailable; the results so far were already printed.
     #[error("the cluster is unavailable: {untried} of {total} were not tried")]
     Stopped {
-        /// How many were not tried.
+        /// The number of operations that were not tried.
         untried: usize,
-        /// Of how many.
+        /// The number of all operations.
         total: usize,
     },
-    /// What was asked could be done in part only; how it stands was shown.
+    /// The command succeeded only in part; the current state was already printed.
     #[error("{0}")]
     InPart(String),
     /// Nodes have different states at one revision.
@@ -98,7 +98,7 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    /// Why a write failed that carries a fence; `again` says how to send the same write once more.
+    /// The failure of a fenced write; `again` says how to repeat the same write.
     pub(crate) fn fenced(error: client::Error, again: impl FnOnce() -> String) -> Self {
         match error {
             client::Error::OutcomeUnknown { .. } => Self::Fenced {
@@ -131,7 +131,7 @@ impl Failure {
         }
     }
 
-    /// Tells it: what happened, the fields, the causes, and what to do.
+    /// Prints the error, its fields, its causes and a hint.
     pub(crate) fn print(&self, to: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Client(client::Error::Refused(problem)) => print_problem(problem, to)?,
@@ -157,20 +157,20 @@ impl Failure {
         match self {
             Self::Client(client::Error::Refused(problem)) => hint_of_problem(problem),
             Self::Client(client::Error::Unreachable { source, .. }) if !source.is_connect() => {
-                Some("something listens there and did not answer in time; --timeout waits longer".to_owned())
+                Some("the endpoint accepted the connection but did not respond in time; try a longer --timeout".to_owned())
             }
             Self::Client(client::Error::Unreachable { source, .. }) => {
                 Some(hint_of_connection(source).to_owned())
             }
             Self::Client(client::Error::OutcomeUnknown { .. }) => {
-                Some("check whether it was done; a claim can be repeated with the same name".to_owned())
+                Some("check whether the change was applied; a claim can be repeated with the same name".to_owned())
             }
             Self::Fenced { again, .. } => Some(again.clone()),
             Self::Stopped { .. } => {
-                Some("repeat the command when the cluster is back; what was done stays".to_owned())
+                Some("repeat the command when the cluster is available; completed changes are kept".to_owned())
             }
             Self::Client(client::Error::Unexpected { .. }) => {
-                Some("check that this is the HTTP address of an ipamd node, of a version that this ipamctl knows".to_owned())
+                Some("check that this is the HTTP address of an ipamd node, of a version that this ipamctl supports".to_owned())
             }
             Self::Client(client::Error::Unwritable(_))
             | Self::Usage(_)
@@ -207,16 +207,16 @@ fn print_problem(problem: &Problem, to: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// The HTTP library wraps the errors of TLS in several layers, so they are known by their words.
+/// The HTTP library wraps TLS errors in several layers, so they are recognized by their text.
 fn hint_of_connection(error: &dyn std::error::Error) -> &'static str {
     let causes = std::iter::successors(Some(error), |cause| (*cause).source());
     let cause = causes.last().map(ToString::to_string).unwrap_or_default();
     if cause.contains("not valid for name") {
         "use a host name or address that the node's certificate names"
     } else if cause.contains("UnknownIssuer") || cause.contains("BadSignature") {
-        "--ca-file or IPAMCTL_CA_FILE names the authority that signed the node's certificate"
+        "--ca-file or IPAMCTL_CA_FILE must name the CA that signed the node's certificate"
     } else if cause.contains("invalid peer certificate") {
-        "check the node's certificate, and the clock of this machine"
+        "check the node's certificate, and the clock of this host"
     } else if cause.contains("InvalidContentType") {
         "this port does not speak TLS; check whether the endpoint should begin with http://"
     } else {
@@ -233,7 +233,7 @@ fn hint_of_problem(problem: &Problem) -> Option<String> {
             .unwrap_or_default()
             .to_owned()
     };
-    // A pool may be another tenant's, shared with the one that asked.
+    // The pool may belong to another tenant that shares it.
     let pool = match (fact("pool"), fact("tenant")) {
         (pool, tenant) if tenant.is_empty() => pool,
         (pool, tenant) => format!("{pool} --tenant {tenant}"),
@@ -249,7 +249,9 @@ fn hint_of_problem(problem: &Problem) -> Option<String> {
         }
         Code::ClaimNotFound => Some("'ipamctl claim list' lists the claims".to_owned()),
         Code::PoolExhausted => Some(format!("'ipamctl pool free {pool}' shows what is left")),
-        Code::PoolDraining => Some(format!("'ipamctl pool show {pool}' shows since when")),
+        Code::PoolDraining => Some(format!(
+            "'ipamctl pool show {pool}' shows when it was drained"
+        )),
         Code::PoolInUse => Some(format!(
             "'ipamctl allocation list --pool {pool}' shows what it holds"
         )),
@@ -272,8 +274,7 @@ fn hint_of_problem(problem: &Problem) -> Option<String> {
     }
 }
 
-/// The cluster, or what answers in its place, will not do the next thing either: it was waited for as
-/// long as a call may take.
+/// Whether the next request would fail too, because the cluster or a proxy stayed unavailable for the whole timeout.
 pub(crate) fn is_outage(error: &client::Error) -> bool {
     match error {
         client::Error::Unreachable { .. } | client::Error::Unexpected { .. } => true,

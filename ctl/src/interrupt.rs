@@ -1,27 +1,27 @@
-//! Ctrl-C ends the command, except while an editor has the terminal.
+//! Handles Ctrl-C: it ends the command, except while an editor is running.
 //!
 //! A terminal sends Ctrl-C to all its programs, and editors use it as a key (C-g in Emacs).
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many editors have the terminal.
+/// The number of running editors.
 static EDITORS: AtomicUsize = AtomicUsize::new(0);
 
-/// While it is there Ctrl-C is the editor's.
+/// While this guard exists, Ctrl-C is left to the editor.
 #[derive(Debug)]
 pub(crate) struct TerminalLent(());
 
 impl TerminalLent {
-    /// Lends the terminal to an editor.
+    /// Leaves Ctrl-C to an editor.
     pub(crate) fn lend() -> Self {
         EDITORS.fetch_add(1, Ordering::SeqCst);
         Self(())
     }
 
-    /// Takes it back, once a Ctrl-C that came before the editor's end is known to have come.
+    /// Handles Ctrl-C again, after any signal that arrived while the editor ran has been consumed.
     pub(crate) async fn take_back(self) {
-        // The first lets the runtime look for signals, the second lets the one who waits for them see it.
+        // The first yield lets the runtime poll for signals, the second lets the waiting task see them.
         for _ in 0..2 {
             tokio::task::yield_now().await;
         }

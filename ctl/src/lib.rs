@@ -1,4 +1,4 @@
-//! `ipamctl` as a library: the program is [`run`].
+//! `ipamctl`, the command-line client of ipamd, as a library. The entry point is [`run`].
 //!
 //! 1. Data goes to stdout, everything else to stderr, so that output can be piped.
 //! 2. Every failure has an exit code of `failure`, and is printed once.
@@ -31,7 +31,7 @@ use clap::Parser;
 use args::Cli;
 use failure::Failure;
 
-/// Does what the command line says, and returns the exit code.
+/// Parses the command line, runs the command and returns the exit code.
 pub async fn run() -> i32 {
     let cli = Cli::parse();
     let outcome = tokio::select! {
@@ -44,7 +44,7 @@ pub async fn run() -> i32 {
     match outcome {
         Ok(()) => 0,
         Err(failure) => {
-            // When stderr is gone too there is nobody left to tell.
+            // A failure to write to stderr cannot be reported.
             failure.print(&mut io::stderr().lock()).ok();
             failure.exit_code()
         }

@@ -1,8 +1,8 @@
-//! `ipamctl`, which the library implements.
+//! The `ipamctl` binary, which only calls the library's `run`.
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let code = ctl::run().await;
-    // Not by return: a thread may still wait for a line of stdin.
+    // Exit explicitly: a thread may still be blocked on stdin.
     std::process::exit(code);
 }

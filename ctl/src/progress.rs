@@ -1,4 +1,4 @@
-//! A progress bar on stderr, if that is a terminal.
+//! Shows a progress bar on stderr, if stderr is a terminal.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output;
 
-/// A bar, or none.
+/// A progress bar, which may be hidden.
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: ProgressBar,
@@ -15,19 +15,19 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Nothing is shown.
+    /// A hidden bar.
     pub(crate) fn none() -> Self {
         Self::with(ProgressBar::hidden())
     }
 
-    /// How much there is to do is not known.
+    /// A spinner for work of unknown length.
     pub(crate) fn of_unknown_length() -> Self {
         let bar = ProgressBar::new_spinner();
         bar.set_style(style("{spinner} {msg} {per_sec} {elapsed}"));
         Self::with(bar)
     }
 
-    /// There are so many bytes to read.
+    /// A bar for reading this many bytes.
     pub(crate) fn of_bytes(bytes: u64) -> Self {
         let bar = ProgressBar::new(bytes);
         bar.set_style(style("{bar:30} {percent}% {msg}, {eta} to go"));
@@ -35,10 +35,10 @@ impl Progress {
         Self::with(bar)
     }
 
-    /// There are so many things to do, one after the other.
+    /// A bar for this many sequential operations.
     pub(crate) fn of_things(count: usize) -> Self {
         let count = u64::try_from(count).unwrap_or(u64::MAX);
-        // One is done before a bar of it could be read.
+        // A single operation ends too quickly for a bar.
         if count < 2 {
             return Self::none();
         }
@@ -59,24 +59,24 @@ impl Progress {
         self.read.clone()
     }
 
-    /// Where it is.
+    /// Sets the status text.
     pub(crate) fn tell(&self, message: String) {
         self.bar.set_position(self.read.load(Ordering::Relaxed));
         self.bar.set_message(message);
     }
 
-    /// So many of the things are done.
+    /// Sets the number of completed operations.
     pub(crate) fn done(&self, count: usize) {
         self.bar
             .set_position(u64::try_from(count).unwrap_or(u64::MAX));
     }
 
-    /// A line beside the bar.
+    /// Prints a line without disturbing the bar.
     pub(crate) fn note(&self, text: &str) {
         self.bar.suspend(|| output::note(text));
     }
 
-    /// Takes the bar away.
+    /// Clears the bar.
     pub(crate) fn end(&self) {
         self.bar.finish_and_clear();
     }

@@ -1,15 +1,14 @@
-//! Reads manifests without a node, for tests of the reader.
+//! Exposes the manifest parser without a cluster, for tests and fuzzing.
 
 use allocator::name::Name;
 use serde_json::{Value, json};
 
 use crate::manifest::{self, Kind};
 
-/// What a manifest describes, each as a document of one line, in the order of their making. `tenant` is whose the
-/// pools and claims are that say nothing of it.
+/// Parses a manifest into one line per document, in creation order. `tenant` is the default tenant of pools and claims.
 ///
 /// # Errors
-/// All that is wrong with it, as it would be printed.
+/// All validation errors, as they would be printed.
 pub fn documents(text: &str, tenant: Option<&Name>) -> Result<Vec<Value>, Vec<String>> {
     let documents = manifest::of_text(text, tenant)?;
     Ok(documents

@@ -1,4 +1,5 @@
-//! The settings: from switches, else from variables, else from the configuration file. An empty variable counts as unset.
+//! Resolves the client settings from flags, then environment variables, then the configuration file. An empty variable counts as
+//! unset.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -17,25 +18,25 @@ use crate::args::Global;
 use crate::failure::Failure;
 use crate::input::text;
 
-/// Where a node listens when nothing else is said.
+/// The default endpoint.
 const ENDPOINT_DEFAULT: &str = "http://127.0.0.1:7400";
 
-/// A cluster, as the configuration file has it.
+/// A cluster in the configuration file.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ClusterConfig {
     /// Base URLs of nodes.
     #[serde(default)]
     endpoints: Vec<String>,
-    /// The tenant where none is named.
+    /// The default tenant.
     tenant: Option<String>,
     /// File with a bearer token.
     token_file: Option<PathBuf>,
-    /// Command that prints one.
+    /// Command that prints a bearer token.
     token_command: Option<String>,
-    /// File with the authorities of the nodes' certificates.
+    /// File with the CA certificates for the nodes.
     ca_file: Option<PathBuf>,
-    /// Certificate of this client.
+    /// The client certificate.
     cert: Option<PathBuf>,
 }
 
@@ -43,11 +44,11 @@ struct ClusterConfig {
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ConfigFile {
-    /// The one that counts.
+    /// The default cluster.
     context: Option<String>,
     #[serde(default)]
     contexts: BTreeMap<String, ClusterConfig>,
-    // Flattened fields cannot be refused where they are unknown.
+    // serde cannot reject unknown keys together with flattened fields.
     #[serde(default)]
     endpoints: Vec<String>,
     tenant: Option<String>,
@@ -58,7 +59,7 @@ struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// What it says of the cluster of that name, else of the one that counts.
+    /// The settings of the named cluster, or else of the default one.
     fn place(self, named: Option<&str>) -> Result<ClusterConfig, Failure> {
         let name = named.map(str::to_owned).or(self.context);
         let Some(name) = name else {
@@ -73,16 +74,17 @@ impl ConfigFile {
         };
         let mut contexts = self.contexts;
         contexts.remove(&name).ok_or_else(|| {
-            let reason = "is not in the configuration file; `ipamctl config list` shows what is";
+            let reason =
+                "is not in the configuration file; `ipamctl config list` shows the clusters";
             Failure::Usage(format!("the cluster {name:?} {reason}"))
         })
     }
 }
 
-/// The variables; one that is empty is not set.
+/// The environment variables. An empty one counts as unset.
 #[derive(Debug, Default)]
 struct Variables {
-    /// `IPAMCTL_ENDPOINTS`, divided by commas.
+    /// `IPAMCTL_ENDPOINTS`, separated by commas.
     endpoints: Vec<String>,
     /// `IPAMCTL_TENANT`
     tenant: Option<String>,
@@ -117,7 +119,7 @@ impl Variables {
     }
 }
 
-/// What a command works with.
+/// The resolved settings.
 #[derive(Debug)]
 pub(crate) struct Settings {
     /// At least one.
@@ -129,7 +131,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// From the switches and variables in `global`, and the configuration file.
+    /// Resolves the settings from the flags in `global`, the environment and the configuration file.
     pub(crate) fn load(global: &Global) -> Result<Self, Failure> {
         let file = match config_path() {
             Some(path) => read_config(&path)?,
@@ -206,7 +208,7 @@ impl Settings {
         self.client_of(&self.endpoints)
     }
 
-    /// A client of these endpoints only. People want to see what is, so it reads linearizable.
+    /// A client for these endpoints only. Its reads are linearizable, because users expect current data.
     pub(crate) fn client_of(&self, endpoints: &[String]) -> Result<Client, Failure> {
         let options = Options {
             token: self.token.clone(),
@@ -225,13 +227,13 @@ impl Settings {
     /// The tenant, for commands that need one.
     pub(crate) fn tenant(&self) -> Result<&Name, Failure> {
         self.tenant.as_ref().ok_or_else(|| {
-            let reason = "no tenant: give --tenant, set IPAMCTL_TENANT, or write tenant = \"…\" in the configuration file";
+            let reason = "no tenant: specify --tenant, set IPAMCTL_TENANT, or write tenant = \"…\" in the configuration file";
             Failure::Usage(reason.to_owned())
         })
     }
 }
 
-/// Where the configuration file is.
+/// The path of the configuration file.
 pub(crate) fn config_path() -> Option<PathBuf> {
     let given = |name: &str| {
         env::var_os(name)
@@ -243,7 +245,7 @@ pub(crate) fn config_path() -> Option<PathBuf> {
     Some(directory.join("ipamctl").join("config.toml"))
 }
 
-/// A file that is not there is an empty one; one that cannot be read is an error.
+/// A missing file counts as empty; an unreadable one is an error.
 fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
     let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
     if path.metadata().is_err_and(is_missing) {
@@ -253,16 +255,16 @@ fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
     toml::from_str(&text).map_err(|error| {
         let error = api::confusables::explain(&error.to_string(), &text, error.span());
         let path = path.display();
-        Failure::File(format!("{path} is not a configuration: {error}"))
+        Failure::File(format!("{path} is not a valid configuration file: {error}"))
     })
 }
 
-/// A file with certificates or keys, which is not empty.
+/// Reads a PEM file, which must not be empty.
 fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
     let (shown, read) = (path.display(), fs::read(path));
     match read {
         Ok(bytes) if bytes.trim_ascii().is_empty() => Err(Failure::File(format!(
-            "{shown} is empty; it has to contain the {what} in PEM form"
+            "{shown} is empty; it has to contain the {what} in PEM format"
         ))),
         Ok(bytes) => Ok(bytes),
         Err(source) if source.kind() == io::ErrorKind::NotFound => Err(Failure::Local {
@@ -276,7 +278,7 @@ fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// A certificate with its key, from one file or a folder of two.
+/// Reads a certificate and its key, from one file or from a directory with both.
 fn read_certificate(path: &Path) -> Result<Vec<u8>, Failure> {
     let read = |path: &Path| read_pem(path, "certificate");
     if path.is_dir() {
@@ -285,9 +287,9 @@ fn read_certificate(path: &Path) -> Result<Vec<u8>, Failure> {
     read(path)
 }
 
-/// What a command prints, by the shell: `vault read -field=token …`.
+/// Runs a shell command and returns its output: `vault read -field=token …`.
 fn printed_token(command: &str) -> Result<String, Failure> {
-    let what = || format!("the command for a token, {command:?}, failed");
+    let what = || format!("the token command {command:?} failed");
     let output = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::inherit())
@@ -311,20 +313,20 @@ fn printed_token(command: &str) -> Result<String, Failure> {
     })
 }
 
-/// A token as a header takes it. A file that has none is told by its name: a node could only say that the header is wrong.
+/// Validates a token for use in a header. The error names the file, whereas a node could only report a bad header.
 fn read_token(path: &Path) -> Result<String, Failure> {
     let text = text::whole(path)?;
     let token = text.trim();
     let wrong = match token {
         "" => "is empty",
         token if !token.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            "has more than one word, or letters beyond ASCII"
+            "has more than one word, or non-ASCII characters"
         }
         token => return Ok(token.to_owned()),
     };
     let name = text::named(path);
     Err(Failure::File(format!(
-        "the token file {name} {wrong}; it has to contain the token alone"
+        "the token file {name} {wrong}; it must contain only the token"
     )))
 }
 

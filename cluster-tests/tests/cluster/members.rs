@@ -167,7 +167,7 @@ async fn one_node_grows_to_five_by_one_command_for_each() -> Result<()> {
         cluster.start(id)?;
         let add = format!("add {id} --address {address} --voter --wait 30");
         let said = ipamctl(&cluster, 1, &add).await?;
-        ensure!(said.contains(&format!("member {id} votes")), "{said}");
+        ensure!(said.contains(&format!("member {id} is a voter")), "{said}");
         cluster.ready(id).await?;
     }
     for id in [4, 2] {
@@ -180,7 +180,7 @@ async fn one_node_grows_to_five_by_one_command_for_each() -> Result<()> {
     cluster.wipe(2)?;
     cluster.start(2)?;
     let said = ipamctl(&cluster, 1, "replace 2 --yes --wait 30").await?;
-    ensure!(said.contains("member 2 votes"), "{said}");
+    ensure!(said.contains("member 2 is a voter"), "{said}");
     cluster.ready(2).await?;
     steady.end().await?;
     Ok(())

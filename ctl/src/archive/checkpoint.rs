@@ -1,4 +1,5 @@
-//! How far an archive has come. It follows from the records, and is saved so that a start need not read them all.
+//! //! The archiver's checkpoint: its position in the event stream. It can be rebuilt from the records, and is saved so that a
+//! restart need not read them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -16,14 +17,14 @@ use crate::output;
 
 const FILE: &str = "checkpoint.json";
 
-/// See the module.
+/// The archiver's position in the event stream and in its files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Checkpoint {
     /// The number of the last record, and the file that it is in.
     pub(super) seq: u64,
     pub(super) last_file: String,
-    /// The clusters that the archive has followed, the present one last.
+    /// The clusters that the archive has followed; the current one is last.
     pub(super) cluster_ids: Vec<Hex128>,
     /// The last event that was archived or reported as missing.
     pub(super) revision: u64,
@@ -31,11 +32,11 @@ pub(super) struct Checkpoint {
     /// The archive has every event up to this time.
     pub(super) until: Option<Time>,
     pub(super) corrections: Vec<Corrected>,
-    /// The files that were written since the last start or snapshot began, unless a gap has followed.
+    /// The files written since the last start or snapshot began. A gap clears the list.
     pub(super) baseline_files: Option<BTreeSet<String>>,
-    /// That snapshot is complete.
+    /// Whether that snapshot is complete.
     pub(super) has_baseline: bool,
-    /// The sizes of the files that all this takes into account.
+    /// The sizes of the files that this checkpoint covers.
     pub(super) sizes: BTreeMap<String, u64>,
 }
 
@@ -76,7 +77,7 @@ impl Checkpoint {
         }
     }
 
-    /// Takes a later record into account.
+    /// Advances the checkpoint past a record.
     pub(super) fn apply(&mut self, seq: u64, record: &Record, file: &str) {
         self.seq = seq;
         file.clone_into(&mut self.last_file);
@@ -109,7 +110,7 @@ impl Checkpoint {
             }
             Marker::SnapshotEnd { .. } => self.has_baseline = self.baseline_files.is_some(),
             Marker::TimeCorrected(corrected) => {
-                // A wrong date says nothing about how far the archive had come.
+                // A timestamp from a wrong clock does not show the archive's progress.
                 self.until = self.until.filter(|until| *until <= corrected.correction.at);
                 self.corrections.push(corrected.clone());
             }

@@ -1,4 +1,4 @@
-//! The files of an archive: which there are, and their lines, compressed or not.
+//! Lists the files of an event archive and reads their lines, decompressing them if necessary.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,9 +13,9 @@ use crate::output;
 
 /// Longer than any record. A longer line is passed on in pieces, which count as damaged.
 const LINE_BYTES_MAX: usize = 4 << 20;
-/// Bytes that are read at once: few enough to stay in the processor's cache.
+/// The read buffer size: small enough to fit in the CPU cache.
 const READ_BYTES: usize = 256 << 10;
-/// Compression formats that another program reads, by their first bytes.
+/// Compression formats that need an external program, by their magic bytes.
 const PROGRAMS: [(&[u8], &str); 3] = [
     (b"\x28\xb5\x2f\xfd", "zstd"),
     (b"\xfd7zXZ", "xz"),
@@ -44,7 +44,7 @@ pub(super) fn plain_name(name: &str) -> &str {
     &name[..end.unwrap_or(name.len())]
 }
 
-/// Passes each line from an offset on, without its line feed, and says whether it had one. A damaged compressed file is
+/// Calls back with each line from an offset on, without its line feed, and with whether it had one. A damaged compressed file is
 /// read as far as possible, with a warning.
 pub(super) fn read_lines(
     path: &Path,

@@ -20,10 +20,10 @@ use crate::output;
 
 /// The pause after the archive has caught up, with `--follow`.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The exit code of failures that end by themselves.
+/// The exit code of transient failures.
 const UNAVAILABLE: i32 = 8;
 
-/// What a run has done.
+/// The totals of one run.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Summary {
@@ -43,7 +43,7 @@ struct Archiver<'a> {
 /// Archives all events up to now, or until it is interrupted.
 pub(crate) async fn run(context: &Context, directory: &Path, follow: bool) -> Result<(), Failure> {
     let mut archiver = Archiver {
-        // Any node may answer, and none from an older state than the one before.
+        // Any node may answer, but never from an older state than the previous answer.
         client: &context.client.with_consistency(Consistency::Linearizable),
         writer: Writer::open(directory)?,
         summary: Summary::default(),
@@ -77,7 +77,7 @@ impl Archiver<'_> {
             match self.round().await {
                 Ok(()) if is_failing => {
                     is_failing = false;
-                    output::note("the cluster answers again");
+                    output::note("the cluster is reachable again");
                 }
                 Ok(()) => {}
                 // An older node answers only until it is upgraded.
@@ -98,7 +98,7 @@ impl Archiver<'_> {
 
     async fn round(&mut self) -> Result<(), Failure> {
         let mut page = self.catch_up().await?;
-        // The snapshot may take long: save first what is done.
+        // The snapshot may take long, so save the checkpoint first.
         self.writer.save()?;
         while !self.writer.has_baseline()? {
             page = self.snapshot(page).await?;
@@ -134,7 +134,7 @@ impl Archiver<'_> {
         {
             Ok(answer) => Ok(answer.body),
             Err(Error::Refused(problem)) if problem.status == 404 => {
-                let text = "the node that answered is older than 0.3.0, and lists no events for an archive";
+                let text = "the node that answered is older than 0.3.0 and cannot list events for an archive";
                 Err(Failure::NotThere(text.to_owned()))
             }
             Err(error) => Err(error.into()),

@@ -1,4 +1,4 @@
-//! The allocations in an archive, from when to when.
+//! Lists the allocations in an event archive, each with its start and end time (`ipamctl history --archive`).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,10 +19,10 @@ use super::timeline::{Collector, scan};
 use crate::failure::Failure;
 use crate::output::{Column, Row};
 
-/// Most allocations that one answer lists.
+/// The maximum number of allocations in one result.
 const ROWS_MAX: usize = 1_000_000;
 
-/// Which allocations to list; `None` lets everything pass.
+/// Which allocations to list; `None` matches everything.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Wanted {
     pub(crate) tenant: Option<Name>,
@@ -39,7 +39,7 @@ pub(crate) struct Wanted {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Listed {
     pub(crate) items: Vec<Archived>,
-    /// The limit has cut the list.
+    /// Whether the list was truncated at the limit.
     #[serde(skip)]
     pub(crate) more: bool,
     pub(crate) history_since: Option<Time>,
@@ -62,9 +62,9 @@ pub(crate) struct Archived {
 
 struct Allocations<'a> {
     wanted: &'a Wanted,
-    /// Texts that a wanted line contains, so that most others need not be parsed.
+    /// Substrings that a matching line contains, so that most other lines need not be parsed.
     needles: Vec<Finder<'static>>,
-    /// By generation. A restore makes another row of an allocation, since it may have ended in the lost cluster.
+    /// Keyed by generation. A restore starts a new row for an allocation, because it may have ended in the lost cluster.
     rows: BTreeMap<(u64, Option<Time>), Archived>,
     more: bool,
 }
@@ -160,7 +160,7 @@ impl<'a> Allocations<'a> {
         }
     }
 
-    /// The row of an allocation, brought up to a record of it; `None` if it is not listed.
+    /// The row of an allocation, updated with a record; `None` if it is not listed.
     fn row(&mut self, seq: u64, held: &LoggedAllocation) -> Option<&mut Holding> {
         if !self.wanted.passes(held) {
             return None;
@@ -262,7 +262,7 @@ impl Row for Archived {
     }
 
     fn cells(&self, now_ms: u64) -> Vec<String> {
-        /// The place of the column TO.
+        /// The index of the column TO.
         const TO: usize = 4;
         let mut cells = self.holding.cells(now_ms);
         if self.end_unknown {

@@ -1,9 +1,9 @@
-//! Reads the first fields of a line without parsing it as JSON, which would take too long for ten million lines.
+//! A fast parser for the leading fields of an archive line. Full JSON parsing would be too slow for ten million lines.
 
 use allocator::prefix::Prefix;
 use api::scalar::Time;
 
-/// What a scan needs of an event or of a snapshot's row.
+/// The fields of an event or snapshot row that a scan needs.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Head<'a> {
     pub(super) seq: u64,
@@ -18,11 +18,11 @@ pub(super) struct EventHead {
     pub(super) at_ms: u64,
     pub(super) revision: u64,
     pub(super) clock_ms: u64,
-    /// An allocation begins with it.
+    /// Whether this record starts an allocation.
     pub(super) begins: bool,
 }
 
-/// Parses heads. It remembers the last date, which most lines share.
+/// Parses the leading fields of lines. It caches the last date, which most lines share.
 #[derive(Debug, Default)]
 pub(super) struct Heads {
     date: Option<([u8; 10], u64)>,

@@ -1,4 +1,4 @@
-//! Who held an address at a moment, according to an archive.
+//! Finds who held an address at a given time or revision, from an event archive (`ipamctl lookup --archive`).
 //!
 //! A block of a pool has one holder at a time. So for each *place* (block, pool and tenant) only the last event up to the
 //! moment and the first one after it matter, and memory does not grow with the number of events.
@@ -21,10 +21,10 @@ use super::record::{Marker, Record};
 use super::timeline::{Collector, Position, Segment, Timeline, scan};
 use crate::failure::Failure;
 
-/// Most memory for the lines that a lookup keeps.
+/// The memory limit for the lines that a lookup keeps.
 const KEPT_BYTES_MAX: usize = 48 << 20;
 
-/// What is asked.
+/// The lookup request.
 #[derive(Debug, Clone)]
 pub(crate) struct Question {
     pub(crate) tenant: Name,
@@ -33,7 +33,7 @@ pub(crate) struct Question {
     pub(crate) at: Moment,
 }
 
-/// The answer: that of a cluster, with the holder's labels and description in place of its whole claim.
+/// The lookup result. It matches a cluster's, but has only the holder's labels and description instead of the whole claim.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Found {
@@ -57,7 +57,7 @@ struct Kept {
     line: Vec<u8>,
 }
 
-/// Which line of a place in a run.
+/// Identifies one of the lines that are kept for a place in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Slot {
     /// The last event up to the moment,
@@ -74,7 +74,7 @@ const SLOTS: [Slot; 4] = [Slot::Before, Slot::Begin, Slot::After, Slot::Row];
 
 struct Places<'a> {
     question: &'a Question,
-    /// Finds the tenant as that of a pool, and as that of a holder or event.
+    /// Matches the tenant as the owner of a pool, of a holder or of an event.
     tenant: [Finder<'static>; 2],
     is_tenant_known: bool,
     run: HashMap<Vec<u8>, [Kept; 4]>,
@@ -96,11 +96,11 @@ struct Evidence {
     allocation: LoggedAllocation,
 }
 
-/// What is known of one place.
+/// The records that were found for one place.
 #[derive(Debug)]
 enum Verdict {
     Held(Box<Evidence>),
-    /// Nothing says that it was held.
+    /// No record shows that it was held.
     Silent,
     Unknown(&'static str),
 }
@@ -205,7 +205,7 @@ fn answer(
             (Position::Misdated, _) => return Err(MISDATED.to_owned()),
             (Position::Inside(..), Some(why)) => return Err(why.to_owned()),
             (Position::Inside(segment, _), None) if !segment.has_baseline => {
-                return Err("it has no event near that moment, and the files with the allocations from before are missing".to_owned());
+                return Err("it has no event near that time, and the files with the earlier allocations are missing".to_owned());
             }
             (Position::Inside(..), None) => {}
         }
@@ -251,9 +251,10 @@ fn answer(
     })
 }
 
-const MISDATED: &str = "the clocks were wrong around that moment, and the events were not redated";
+const MISDATED: &str =
+    "the clocks were wrong around that time, and the timestamps were not corrected";
 const DISPUTED: &str =
-    "the cluster had been restored from a backup, which disagrees with what was in use";
+    "the cluster had been restored from a backup that differs from the addresses in use";
 
 fn verdict(evidence: &[Evidence], position: &Position, timeline: &Timeline, at: Moment) -> Verdict {
     let after_seq = match position {
@@ -264,8 +265,8 @@ fn verdict(evidence: &[Evidence], position: &Position, timeline: &Timeline, at: 
         },
         Position::Outside(seq, _) => *seq,
     };
-    // A later record says since when its allocation has existed, which reaches back across missing events. It does not
-    // reach across a restore: the lost cluster may have given the block to another.
+    // A later record has the start time of its allocation, which is valid across missing events. It is not valid across a restore:
+    // the lost cluster may have given the block to another holder.
     let Moment::Time(at_ms) = at else {
         return Verdict::Silent;
     };

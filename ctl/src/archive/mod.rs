@@ -1,8 +1,8 @@
-//! The archive: every event of a cluster in one JSON Lines file a day, and answers about the past from those files.
+//! The event archive: all events of a cluster in one JSON Lines file per day, and history queries on those files.
 //!
 //! Invariants:
 //! 1. Records are numbered by `seq` without holes, across files. A missing number is a deleted or damaged record.
-//! 2. A record is synced before anything counts on it. The checkpoint follows, and is rolled forward from the files.
+//! 2. A record is synced before anything depends on it. The checkpoint is saved later, and is rolled forward from the files.
 //! 3. Events that the archive could not get leave a `gap` record in their place.
 //! 4. A *segment* is a range of records with no gap and no missing number. It has a *baseline* if it contains the cluster's
 //!    first event or a whole snapshot of the allocations. Then it names every holder of its time, because each one either has

@@ -5,7 +5,7 @@ use api::scalar::{Hex128, Time};
 use api::views::{LoggedAllocation, LoggedEvent, TimeCorrection};
 use serde::{Deserialize, Serialize};
 
-/// The hosts' clocks may differ by this much without being wrong.
+/// The tolerated clock skew between hosts.
 pub(super) const SKEW_MS: u64 = 10_000;
 
 /// One line, without its number.
@@ -70,14 +70,14 @@ pub(super) enum GapReason {
     Restored,
 }
 
-/// The cluster has redated events. Earlier lines keep their dates, and readers apply this.
+/// The cluster has corrected the timestamps of events. Earlier lines are not rewritten; readers apply this correction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Corrected {
     pub(super) correction: TimeCorrection,
     /// It applies to the records before this one.
     pub(super) before_seq: u64,
-    /// The revisions between each pair belong to a lost cluster, which it knows nothing of.
+    /// The revisions between each pair belong to a lost cluster, and are not corrected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) except: Vec<(u64, u64)>,
 }

@@ -1,4 +1,4 @@
-//! Archives that are written by hand: what they prove, and what they leave unknown.
+//! Tests archive queries on handwritten archives, including the cases whose answer is unknown.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! Scans an archive, and finds out which times it covers.
+//! Scans an event archive to determine which time ranges it covers without gaps.
 //!
 //! File names are not trusted: after wrong clocks they are not in the order of the records. Each file is cut into *runs* of
 //! consecutive records whose times do not go back, and the runs are sorted by their numbers.
@@ -20,11 +20,11 @@ use crate::output;
 /// Bounds the memory for a directory of shuffled or filtered lines.
 const RUNS_MAX: usize = 100_000;
 
-/// Collects what it needs from the events and snapshot rows of a scan.
+/// Receives the events and snapshot rows of a scan.
 pub(super) trait Collector {
     /// `head` has the corrected date. `is_after`: it is an event after the moment.
     fn line(&mut self, head: &Head<'_>, line: &[u8], is_after: bool) -> Result<(), Failure>;
-    /// The lines that follow are of another run.
+    /// Called when the following lines belong to another run.
     fn end_run(&mut self) {}
 }
 
@@ -316,7 +316,7 @@ impl Timeline {
         }
     }
 
-    /// The run goes on where the one before it ends.
+    /// Whether the run continues the previous one without a missing record.
     fn continues(&self, index: usize) -> bool {
         let pair = index
             .checked_sub(1)
@@ -379,7 +379,7 @@ impl Timeline {
         )
     }
 
-    /// Something after a record has an earlier point than this.
+    /// Whether any later record has an earlier point than this.
     fn is_contradicted(&self, point: u64, after_seq: u64) -> bool {
         let later = self.runs.iter().filter(|run| run.first_seq > after_seq);
         let firsts = later.filter_map(|run| Some(run.points?.0));

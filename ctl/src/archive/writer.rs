@@ -1,4 +1,4 @@
-//! Appends records to an archive, as its only writer.
+//! Appends records to an event archive, under a lock that excludes other writers.
 
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
@@ -224,7 +224,7 @@ impl Writer {
     }
 }
 
-/// It is the beginning of a record, or the zeros that a power loss leaves. Other text is not ours to remove.
+/// Whether the bytes are the start of a record, or the zeros that a power loss leaves. Other text must not be removed.
 fn is_torn(line: &[u8]) -> bool {
     line.first().is_none_or(|first| matches!(first, b'{' | 0))
 }

@@ -1,4 +1,4 @@
-//! `token …`, `binding …`, `audit` and `config …`
+//! Arguments of the access control commands (`token`, `binding`, `audit`) and of `config`.
 
 use allocator::name::Name;
 use api::views::RoleRequest;
@@ -10,13 +10,13 @@ use crate::failure::Failure;
 /// `token …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Create a token; prints the secret, which nobody can show again
+    /// Create a token and print its secret, which cannot be shown again
     Create {
-        /// Its name
+        /// Token name
         name: String,
         #[command(flatten)]
         roles: Roles,
-        /// How long it counts, such as 90d or 12h [default: for ever]
+        /// Lifetime, such as 90d or 12h [default: no expiry]
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires_in: Option<u64>,
         #[command(flatten)]
@@ -28,9 +28,9 @@ pub(crate) enum TokenCommand {
         #[command(flatten)]
         paging: Paging,
     },
-    /// Revoke a token at once, on all nodes
+    /// Revoke a token immediately, on all nodes
     Revoke {
-        /// Its name
+        /// Token name
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
@@ -41,20 +41,20 @@ pub(crate) enum TokenCommand {
 /// `binding …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum BindingCommand {
-    /// Give roles to somebody whom another issuer knows
+    /// Grant roles to a JWT subject, a group or a client certificate
     Create {
-        /// Its name
+        /// Binding name
         name: String,
-        /// Issuer of the tokens, as they name it
+        /// Issuer of the JWTs (their iss claim)
         #[arg(long, value_name = "ISSUER")]
         issuer: Option<String>,
         /// Subject, such as system:serviceaccount:NAMESPACE:NAME
         #[arg(long, value_name = "SUBJECT")]
         subject: Option<String>,
-        /// A group of subjects
+        /// Group of subjects
         #[arg(long, value_name = "GROUP")]
         group: Option<String>,
-        /// Common name of a client's certificate
+        /// Common name of a client certificate
         #[arg(long, value_name = "NAME")]
         certificate: Option<String>,
         #[command(flatten)]
@@ -71,7 +71,7 @@ pub(crate) enum BindingCommand {
     /// Delete a binding
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Binding name
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
@@ -79,31 +79,31 @@ pub(crate) enum BindingCommand {
     },
 }
 
-/// What somebody may do.
+/// The roles of a token or binding.
 #[derive(Debug, Args)]
 pub(crate) struct Roles {
-    /// viewer, user, operator or node in a tenant, such as user@acme; without a tenant in all. Or admin. May be repeated
+    /// Role to grant: viewer, user, operator or node, in one tenant (user@acme) or in all (user); or admin. May be repeated
     #[arg(long = "role", required = true, value_name = "ROLE[@TENANT]")]
     stated: Vec<String>,
-    /// For node: the machine [default: the one that the token names]
+    /// For the role node: the host name [default: the host in the token]
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
-    /// For node: a pool that it may use; may be repeated [default: all of the tenant]
+    /// For the role node: a pool that it may use; may be repeated [default: all pools of the tenant]
     #[arg(long = "pool", value_name = "POOL")]
     pools: Vec<String>,
-    /// For node: let it create root pools
+    /// For the role node: allow it to create root pools
     #[arg(long)]
     make_pools: bool,
 }
 
 impl Roles {
     /// # Errors
-    /// A limit was stated that no role has.
+    /// A restriction for the role `node` was given without that role.
     pub(crate) fn requests(&self) -> Result<Vec<RoleRequest>, Failure> {
         let is_of_node = |text: &String| text == "node" || text.starts_with("node@");
         let is_limited = self.node.is_some() || !self.pools.is_empty() || self.make_pools;
         if is_limited && !self.stated.iter().any(is_of_node) {
-            let reason = "--node, --pool and --make-pools are for the role node";
+            let reason = "--node, --pool and --make-pools apply only to the role node";
             return Err(Failure::Usage(reason.to_owned()));
         }
         let request = |text: &String| {
@@ -124,13 +124,13 @@ impl Roles {
 /// `audit`
 #[derive(Debug, Args)]
 pub(crate) struct Audit {
-    /// Only by this actor, such as token:ci
+    /// Only entries of this actor, such as token:ci
     #[arg(long, value_name = "ACTOR")]
     pub(crate) who: Option<String>,
-    /// Only from this time on, such as 2026-03-01T12:00:00Z
+    /// Only entries from this time on, such as 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME")]
     pub(crate) since: Option<String>,
-    /// Of all tenants, and of access
+    /// Include all tenants, and changes to tokens and bindings
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
     #[command(flatten)]
@@ -143,14 +143,14 @@ pub(crate) enum ConfigCommand {
     /// List the clusters in the configuration file
     #[command(visible_alias = "ls")]
     List,
-    /// Use a cluster from now on
+    /// Set the default cluster
     Use {
-        /// Its name
+        /// Cluster name
         name: String,
     },
-    /// Add or change a cluster: as --endpoint, --ca-file, --token-file and --tenant of this call say
+    /// Add or update a cluster, using this command's --endpoint, --ca-file, --token-file and --tenant
     Set {
-        /// Its name
+        /// Cluster name
         name: String,
         /// Command that prints a token
         #[arg(long, value_name = "COMMAND")]
@@ -159,7 +159,7 @@ pub(crate) enum ConfigCommand {
     /// Delete a cluster from the file
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Cluster name
         name: String,
     },
 }
@@ -175,7 +175,7 @@ fn seconds(text: &str) -> Result<u64, String> {
     };
     let number: Result<u64, _> = number.parse();
     let seconds = number.ok().and_then(|number| number.checked_mul(unit));
-    seconds.ok_or_else(|| "a number with d, h, m or s, such as 90d".to_owned())
+    seconds.ok_or_else(|| "expected a number followed by d, h, m or s, such as 90d".to_owned())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! `cluster …`
+//! Arguments of `ipamctl cluster`: membership, backup, recovery and upgrades.
 
 use std::path::PathBuf;
 
@@ -17,24 +17,24 @@ pub(crate) enum ClusterCommand {
     Settings(ClusterSettings),
     /// Add a node as a learner
     Add(MemberAdd),
-    /// Replace a member that has lost its disk, or whose machine is gone: remove it, add the new node and wait until it votes
+    /// Replace a member that has lost its disk or host: remove it, add the new node and wait until it is a voter
     Replace(MemberReplace),
-    /// Make another member the leader
+    /// Transfer leadership to another member
     Transfer {
-        /// Its id [default: the one that has most of the log]
+        /// Node ID [default: the voter with the most complete log]
         id: Option<u64>,
         #[command(flatten)]
         dry_run: DryRun,
     },
-    /// Back up the state of the whole cluster, while it runs
+    /// Back up the state of the running cluster
     Backup {
-        /// File to write, a folder that gets one named by the time, or - for standard output
+        /// File to write, directory for a file named by the current time, or - for stdout
         file: PathBuf,
-        /// In the folder, delete all but so many of the newest backups
+        /// Keep only this many of the newest backups in the directory
         #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
         keep: Option<u16>,
     },
-    /// After a restore: record what is really in use, from files that import reads, and open those pools
+    /// After a restore: record the addresses that are in use, from any files that import reads, and open their pools
     #[command(
         mut_arg("files", |files| files.required(false).required_unless_present_any(["status", "end"])),
         mut_arg("update", |flag| flag.hide(true)),
@@ -43,13 +43,13 @@ pub(crate) enum ClusterCommand {
     Recover {
         #[command(flatten)]
         import: Box<Import>,
-        /// Release the backup's claims that the files do not list, in the files' pools
+        /// In the pools that the files cover, release restored claims that the files do not list
         #[arg(long, conflicts_with_all = ["status", "end"])]
         release_unlisted: bool,
         /// Do not open the pools
         #[arg(long, conflicts_with_all = ["status", "end"])]
         keep_closed: bool,
-        /// Show the closed pools and the reports of the hosts, in all tenants
+        /// Show the closed pools and the hosts' recovery reports, in all tenants
         #[arg(long, conflicts_with_all = ["files", "end"])]
         status: bool,
         /// Open all closed pools of all tenants, and end the recovery
@@ -59,40 +59,40 @@ pub(crate) enum ClusterCommand {
         #[arg(long, short, conflicts_with_all = ["files", "status"])]
         yes: bool,
     },
-    /// Turn a learner that has caught up into a voter
+    /// Promote a learner that has caught up to a voter
     Promote {
-        /// Its id
+        /// Node ID
         id: u64,
         #[command(flatten)]
         dry_run: DryRun,
     },
     /// Remove a member
     Remove {
-        /// Its id
+        /// Node ID
         id: u64,
         #[command(flatten)]
         destroy: Destroy,
     },
-    /// Switch on the newest state version, after all nodes were upgraded; there is no way back
+    /// Activate the newest state version after all nodes are upgraded; this cannot be undone
     Upgrade {
         #[command(flatten)]
         destroy: Destroy,
     },
-    /// Set the cluster's time back to that of the hosts' clocks, and redate the history
+    /// Set the cluster's time back to the hosts' clocks, and correct the timestamps in the history
     CorrectTime {
         #[command(flatten)]
         destroy: Destroy,
     },
     /// Rebuild the damaged state of a member from the leader's, and keep its previous state as a backup file
     Rebuild {
-        /// Its id
+        /// Node ID
         id: u64,
         #[command(flatten)]
         dry_run: DryRun,
     },
     /// Compare the state of all nodes at one revision
     Digest {
-        /// The revision [default: the present one]
+        /// Revision to compare [default: the current one]
         #[arg(long, value_name = "REVISION")]
         revision: Option<u64>,
     },
@@ -101,15 +101,15 @@ pub(crate) enum ClusterCommand {
 /// `cluster add`
 #[derive(Debug, Args)]
 pub(crate) struct MemberAdd {
-    /// Its id
+    /// Node ID
     pub(crate) id: u64,
     /// Peer address of the node
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) address: String,
-    /// URL of the node for clients
+    /// Client URL of the node
     #[arg(long, value_name = "URL")]
     pub(crate) http_url: Option<String>,
-    /// Wait for the node to start and to catch up, and make it a voter
+    /// Wait for the node to start and catch up, then promote it to a voter
     #[arg(long)]
     pub(crate) voter: bool,
     #[command(flatten)]
@@ -121,12 +121,12 @@ pub(crate) struct MemberAdd {
 /// `cluster replace`
 #[derive(Debug, Args)]
 pub(crate) struct MemberReplace {
-    /// Its id
+    /// Node ID
     pub(crate) id: u64,
     /// Peer address of the new node [default: that of the old one]
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) address: Option<String>,
-    /// URL of the new node for clients
+    /// Client URL of the new node
     #[arg(long, value_name = "URL")]
     pub(crate) http_url: Option<String>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Arguments of edits. A field without an argument stays as it is; `none` resets it.
+//! Arguments of the `edit` and `resize` commands. An omitted flag leaves its field unchanged; the value `none` resets it.
 
 use allocator::name::Name;
 use clap::Args;
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::shared::{DryRun, ReclaimPolicy, name, pair};
 
-/// What an object says of itself.
+/// Flags that edit labels, annotations and the description.
 #[derive(Debug, Args)]
 pub(crate) struct AboutEdit {
     /// Set a label; may be repeated
@@ -24,7 +24,7 @@ pub(crate) struct AboutEdit {
     /// Description
     #[arg(long, value_name = "TEXT")]
     pub(crate) description: Option<String>,
-    /// Open it in the editor of VISUAL or EDITOR
+    /// Open the object in $VISUAL or $EDITOR
     #[arg(long)]
     pub(crate) editor: bool,
 }
@@ -53,16 +53,16 @@ pub(crate) struct TenantEdit {
 /// `claim edit`
 #[derive(Debug, Args)]
 pub(crate) struct ClaimEdit {
-    /// Its name
+    /// Claim name
     #[arg(value_parser = name)]
     pub(crate) name: Name,
-    /// Length of a new lease, starting now; none ends the lease
+    /// Duration of a new lease, starting now; none removes the lease
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) ttl: Option<Bound>,
-    /// Seconds for which the released block is kept for its owner; none: the pool's
+    /// Grace period in seconds: how long the released block stays reserved for its owner; none: the pool's
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) grace: Option<Bound>,
-    /// What happens to the block after that
+    /// What happens to the block when its grace period ends
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     #[command(flatten)]
@@ -75,7 +75,7 @@ pub(crate) struct ClaimEdit {
 #[derive(Debug, Args)]
 #[group(id = "resize", required = true, multiple = true, args = ["add", "remove"])]
 pub(crate) struct PoolResize {
-    /// Its name
+    /// Pool name
     #[arg(value_parser = name)]
     pub(crate) name: Name,
     /// A CIDR to add; may be repeated

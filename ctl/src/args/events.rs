@@ -11,7 +11,7 @@ use super::shared::{Destroy, Paging, WatchedKind, block, name};
 /// `history`
 #[derive(Debug, Args)]
 pub(crate) struct History {
-    /// Of all tenants
+    /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
     /// Only blocks that overlap this address or CIDR
@@ -20,16 +20,16 @@ pub(crate) struct History {
     /// Only in this routing domain
     #[arg(long, value_parser = name, value_name = "NAME")]
     pub(crate) space: Option<Name>,
-    /// Only claims of this name
+    /// Only claims with this name
     #[arg(long, value_parser = name, value_name = "CLAIM")]
     pub(crate) claim: Option<Name>,
-    /// Only from pools of this name
+    /// Only from pools with this name
     #[arg(long, value_parser = name, value_name = "POOL")]
     pub(crate) pool: Option<Name>,
-    /// Only of this owner
+    /// Only allocations of this owner
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner: Option<String>,
-    /// Read this archive instead of asking the cluster
+    /// Read this archive instead of querying the cluster
     #[arg(long, value_name = "DIR")]
     pub(crate) archive: Option<PathBuf>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub(crate) struct History {
 /// `archive`
 #[derive(Debug, Args)]
 pub(crate) struct Archive {
-    /// The directory of the archive; it is created if necessary
+    /// Archive directory; created if necessary
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// Keep running, and archive new events every second
@@ -50,7 +50,7 @@ pub(crate) struct Archive {
 /// `watch`
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
-    /// Of all tenants
+    /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
     /// Start after this revision [default: only new events]

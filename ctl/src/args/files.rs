@@ -21,7 +21,7 @@ pub(crate) struct Apply {
     pub(crate) dry_run: DryRun,
 }
 
-/// What is to be so: `apply` and `plan`
+/// The manifest flags that `apply` and `plan` share.
 #[derive(Debug, Args)]
 pub(crate) struct Manifests {
     /// YAML or JSON file, directory of such files, or - for stdin; may be repeated
@@ -30,7 +30,7 @@ pub(crate) struct Manifests {
     /// Delete pools and claims that match --selector and are not in the files
     #[arg(long, requires = "selector")]
     pub(crate) prune: bool,
-    /// Labels of what --prune may delete
+    /// Label selector for the objects that --prune may delete
     #[arg(long, short = 'l', requires = "prune", value_parser = some_selector, value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
 }
@@ -62,12 +62,12 @@ pub(crate) enum Exported {
     Pools,
 }
 
-/// The form of an export.
+/// The file format of an export.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ExportFormat {
-    /// A table with headings
+    /// CSV with a header row
     Csv,
-    /// The API's documents, one per line
+    /// API objects, one per line (JSON Lines)
     Json,
 }
 
@@ -77,13 +77,13 @@ pub(crate) struct Import {
     /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files; - for stdin
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// The files are from another system: what 'kubectl get ... -o json' prints, or its directory
+    /// Read another IPAM system's data: the output of 'kubectl get ... -o json', or a host-local directory
     #[arg(long, value_enum, value_name = "SYSTEM")]
     pub(crate) from: Option<Source>,
     /// Node name for --from host-local [default: this host's name]
     #[arg(long, requires = "from", value_name = "NODE")]
     pub(crate) node: Option<String>,
-    /// Claim all blocks from this pool: NAME or TENANT/NAME [default: the pool in the row, else the smallest around the block]
+    /// Claim all blocks from this pool: NAME or TENANT/NAME [default: the pool in the row, else the smallest pool that contains the block]
     #[arg(long, value_parser = pool_ref, value_name = "POOL")]
     pub(crate) pool: Option<PoolRef>,
     /// Routing domain in which to find the pool
@@ -110,13 +110,13 @@ pub(crate) struct Import {
 
 fn encoding(name: &str) -> Result<&'static Encoding, String> {
     let known = Encoding::for_label(name.as_bytes());
-    known.ok_or_else(|| "no encoding of that name is known; there are windows-1251, iso-8859-2, gbk, big5, shift_jis, euc-kr and others".to_owned())
+    known.ok_or_else(|| "unknown encoding; examples are windows-1251, iso-8859-2, gbk, big5, shift_jis and euc-kr".to_owned())
 }
 
 /// A system to import from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Source {
-    /// kubectl get ipclaims -A -o json (or -o yaml, as all of these)
+    /// Output of kubectl get ipclaims -A -o json (-o yaml works for all systems)
     Milo,
     /// kubectl get sliceipams -A -o json
     Kubeslice,

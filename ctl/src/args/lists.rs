@@ -1,4 +1,4 @@
-//! Arguments of lists, and the filters they make.
+//! Arguments of the `list` commands, and their conversion to API filters.
 
 use allocator::name::Name;
 use clap::{Args, ValueEnum};
@@ -9,7 +9,7 @@ use super::shared::{ListFilter, Paging, Phase, Purpose, name, word};
 /// `tenant list`
 #[derive(Debug, Args)]
 pub(crate) struct TenantList {
-    /// Only with these labels: app=web,tier!=db,zone in (a,b),!old
+    /// Label selector, such as app=web,tier!=db,zone in (a,b),!old
     #[arg(long, short = 'l', value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
     #[command(flatten)]
@@ -19,7 +19,7 @@ pub(crate) struct TenantList {
 /// `pool list`
 #[derive(Debug, Args)]
 pub(crate) struct PoolList {
-    /// Of all tenants
+    /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
     /// Only children of this pool
@@ -34,10 +34,10 @@ pub(crate) struct PoolList {
     pub(crate) paging: Paging,
 }
 
-/// `claim list` and `allocation list`, which differ in the purposes that there are.
+/// The flags of `claim list` and `allocation list`, which differ only in the values of `--purpose`.
 #[derive(Debug, Args)]
 pub(crate) struct HeldList<P: ValueEnum + Clone + Send + Sync + 'static> {
-    /// Of all tenants
+    /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
     /// Only from this pool
@@ -83,24 +83,24 @@ impl<P: ValueEnum + Clone + Send + Sync + 'static> HeldList<P> {
     }
 }
 
-/// Whether a pool can serve claims.
+/// The phase of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum PoolPhase {
-    /// It has free blocks
+    /// Has free blocks
     Ready,
-    /// It allocates nothing new
+    /// Allocates no new blocks
     Draining,
     /// No block of the default length is free
     Exhausted,
 }
 
-/// What a claim is for.
+/// The purpose of a claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum ClaimPurpose {
-    /// It uses its block
+    /// The block is for use
     Claim,
-    /// It reserves its block
+    /// The block is only reserved
     Reservation,
 }

@@ -1,4 +1,4 @@
-//! The command line.
+//! The command-line interface, defined with `clap`: global flags, and the tenant, pool, claim and allocation commands.
 
 mod access;
 mod cluster;
@@ -37,7 +37,7 @@ pub(crate) use shared::{
     About, Destroy, DryRun, Family, Holding, Paging, ReclaimPolicy, filter, meant, word,
 };
 
-/// ipamd from the command line.
+/// Command-line client for ipamd, the IP address management service
 #[derive(Debug, Parser)]
 #[command(
     name = "ipamctl",
@@ -46,19 +46,19 @@ pub(crate) use shared::{
     max_term_width = 100
 )]
 pub(crate) struct Cli {
-    /// Switches of every command.
+    /// Global flags.
     #[command(flatten)]
     pub(crate) global: Global,
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Switches of every command.
+/// Flags that every command accepts.
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Switches of every command")]
+#[command(next_help_heading = "Global flags")]
 pub(crate) struct Global {
-    /// Nodes to ask, one after the other.
+    /// Nodes to try, in order.
     #[arg(
         help = "URL of a node; may be repeated [env: IPAMCTL_ENDPOINTS] [default: http://127.0.0.1:7400]",
         long,
@@ -78,31 +78,31 @@ pub(crate) struct Global {
         value_name = "FILE"
     )]
     pub(crate) token_file: Option<PathBuf>,
-    /// Cluster of the configuration file
+    /// Cluster in the configuration file
     #[arg(
-        help = "Cluster of the configuration file to use [env: IPAMCTL_CONTEXT] [default: the one of `ipamctl config use`]",
+        help = "Cluster in the configuration file to use [env: IPAMCTL_CONTEXT] [default: set by `ipamctl config use`]",
         long,
         global = true,
         value_name = "NAME"
     )]
     pub(crate) context: Option<String>,
-    /// File with the authorities of the nodes' certificates
+    /// CA certificate file
     #[arg(
-        help = "File with the authority that an https node's certificate is from [env: IPAMCTL_CA_FILE] [default: those of this machine]",
+        help = "CA certificate file for verifying https nodes [env: IPAMCTL_CA_FILE] [default: the system's CAs]",
         long,
         global = true,
         value_name = "FILE"
     )]
     pub(crate) ca_file: Option<PathBuf>,
-    /// Certificate of this client
+    /// Client certificate
     #[arg(
-        help = "Certificate that shows who you are: a folder with tls.crt and tls.key, or a file with both [env: IPAMCTL_CERT]",
+        help = "Client certificate: a directory with tls.crt and tls.key, or a file with both [env: IPAMCTL_CERT]",
         long,
         global = true,
         value_name = "PATH"
     )]
     pub(crate) cert: Option<PathBuf>,
-    /// Seconds that a request may take, with all its attempts
+    /// Request timeout in seconds, including retries
     #[arg(long, global = true, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=3600), value_name = "SECONDS")]
     pub(crate) timeout: u64,
     /// Output format
@@ -110,7 +110,7 @@ pub(crate) struct Global {
     pub(crate) output: Format,
 }
 
-/// How data is printed.
+/// The output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     /// A table
@@ -118,15 +118,15 @@ pub(crate) enum Format {
     Table,
     /// A table with more columns
     Wide,
-    /// The API's documents as JSON
+    /// API objects as JSON
     Json,
-    /// The API's documents as YAML
+    /// API objects as YAML
     Yaml,
     /// Only names, one per line
     Name,
 }
 
-/// What to do.
+/// The subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Manage tenants, which own pools and claims
@@ -144,17 +144,17 @@ pub(crate) enum Command {
     /// Release everything that an owner holds
     #[command(subcommand)]
     Owner(OwnerCommand),
-    /// Release the blocks of owners that are gone
+    /// Release the blocks of owners that no longer exist
     Reconcile(Reconcile),
     /// Show who holds an address or block
     Lookup {
         /// An address or a CIDR
         #[arg(value_parser = block)]
         cidr: Prefix,
-        /// Show who held it at a revision or time, such as 2026-03-01T12:00:00Z
+        /// Show who held it at this revision or time, such as 2026-03-01T12:00:00Z
         #[arg(long, value_name = "REVISION|TIME")]
         at: Option<String>,
-        /// Read this archive instead of asking the cluster
+        /// Read this archive instead of querying the cluster
         #[arg(long, requires = "at", value_name = "DIR")]
         archive: Option<std::path::PathBuf>,
         /// The routing domain [default: default]
@@ -172,29 +172,29 @@ pub(crate) enum Command {
         #[command(flatten)]
         paging: Paging,
     },
-    /// List who held which block, and when
+    /// List past and current allocations, with their holders and times
     History(History),
-    /// Copy the events of all tenants into one JSON Lines file a day
+    /// Copy the events of all tenants into one JSON Lines file per day
     Archive(Archive),
     /// Watch events as they happen
     Watch(Watch),
-    /// Create or update what the files describe
+    /// Create or update tenants, pools and claims from manifest files
     Apply(Apply),
     /// Show what apply would do, without changing anything
     Plan(Manifests),
-    /// Write a whole list to stdout as CSV or JSON
+    /// Write all claims, allocations or pools to stdout as CSV or JSON
     Export(Export),
     /// Import pools and claims from files; importing a file again changes nothing
     Import(Import),
-    /// Manage tokens, which let programs and people in
+    /// Manage API tokens
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Manage bindings: roles of those whom another issuer knows
+    /// Manage role bindings for JWT subjects and client certificates
     #[command(subcommand)]
     Binding(BindingCommand),
-    /// Show who you are and what you may do
+    /// Show your identity and roles
     Whoami,
-    /// List who did what
+    /// Show the audit log
     Audit(Audit),
     /// Manage the clusters in the configuration file
     #[command(subcommand)]
@@ -226,13 +226,13 @@ pub(crate) enum TenantCommand {
     List(TenantList),
     /// Show a tenant
     Show {
-        /// Its name
+        /// Tenant name
         #[arg(value_parser = name)]
         name: Name,
     },
     /// Edit a tenant
     Edit {
-        /// Its name
+        /// Tenant name
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
@@ -241,7 +241,7 @@ pub(crate) enum TenantCommand {
     /// Delete a tenant that has no pools or claims
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Tenant name
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
@@ -252,7 +252,7 @@ pub(crate) enum TenantCommand {
 /// `tenant create`
 #[derive(Debug, Args)]
 pub(crate) struct TenantCreate {
-    /// Its name
+    /// Tenant name
     pub(crate) name: String,
     /// Maximum number of pools
     #[arg(long, value_name = "COUNT")]
@@ -275,26 +275,26 @@ pub(crate) struct TenantCreate {
 /// `pool …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum PoolCommand {
-    /// Create a root pool with CIDRs, or a child pool in a parent
+    /// Create a root pool from CIDRs, or a child pool inside a parent
     Create(Box<PoolCreate>),
     /// List pools
     #[command(visible_alias = "ls")]
     List(PoolList),
     /// Show a pool
     Show {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
     },
     /// Show a pool and its child pools as a tree
     Tree {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
     },
     /// Show which parts of a pool are free, allocated, released or reserved
     Map {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
         /// Prefix length of the smallest part shown [default: 256 parts]
@@ -303,7 +303,7 @@ pub(crate) enum PoolCommand {
     },
     /// List free blocks: the largest first, or those of one prefix length
     Free {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
         /// Prefix length of the blocks
@@ -312,7 +312,7 @@ pub(crate) enum PoolCommand {
         /// Maximum number of blocks to list
         #[arg(long, value_name = "COUNT")]
         limit: Option<u64>,
-        /// Only count them
+        /// Print only the number of blocks
         #[arg(long)]
         count: bool,
     },
@@ -322,19 +322,19 @@ pub(crate) enum PoolCommand {
     Resize(PoolResize),
     /// Stop a pool from allocating new blocks
     Drain {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
-        /// Let it allocate again
+        /// Let the pool allocate again
         #[arg(long)]
         end: bool,
         #[command(flatten)]
         dry_run: DryRun,
     },
-    /// Delete a pool that is empty
+    /// Delete an empty pool
     #[command(visible_alias = "rm")]
     Delete {
-        /// Its name
+        /// Pool name
         #[arg(value_parser = name)]
         name: Name,
         /// Only if the pool still has this revision
@@ -357,15 +357,15 @@ pub(crate) enum ClaimCommand {
     List(ClaimList),
     /// Show a claim
     Show {
-        /// Its name
+        /// Claim name
         #[arg(value_parser = name)]
         name: Name,
     },
-    /// Edit a claim; its block stays
+    /// Edit a claim; its block does not change
     Edit(Box<ClaimEdit>),
     /// Confirm that the block is in use
     Confirm {
-        /// Its name
+        /// Claim name
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
@@ -373,10 +373,10 @@ pub(crate) enum ClaimCommand {
     },
     /// Renew the lease, starting now
     Renew {
-        /// Its name
+        /// Claim name
         #[arg(value_parser = name)]
         name: Name,
-        /// New length of the lease [default: as before]
+        /// New lease duration [default: unchanged]
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u32>,
         #[command(flatten)]
@@ -390,7 +390,7 @@ pub(crate) enum ClaimCommand {
 /// `claim create`
 #[derive(Debug, Args)]
 pub(crate) struct ClaimCreate {
-    /// Its name [default: a random one]
+    /// Claim name [default: a random name]
     pub(crate) name: Option<String>,
     /// The pool: NAME or TENANT/NAME
     #[arg(long, value_parser = pool_ref, value_name = "POOL", required_unless_present = "pool_selector")]
@@ -418,31 +418,31 @@ pub(crate) struct ClaimCreate {
     /// Return a child pool of the host after it has been empty for this long [default: 300]
     #[arg(long, value_name = "SECONDS", requires = "node_block")]
     pub(crate) keep_empty: Option<u32>,
-    /// Reserve the block, so that nobody gets it
+    /// Only reserve the block, so that no other claim gets it
     #[arg(long)]
     pub(crate) reservation: bool,
     /// Prefix length [default: the pool's]
     #[arg(long, conflicts_with = "cidr", value_name = "LENGTH")]
     pub(crate) length: Option<u8>,
-    /// The exact block
+    /// Claim exactly this block
     #[arg(long, value_name = "CIDR")]
     pub(crate) cidr: Option<String>,
     /// Take the block from this CIDR, address or range FIRST-LAST; may be repeated
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) within: Vec<String>,
-    /// Address family, as a check
+    /// Fail unless the block has this address family
     #[arg(long, value_enum)]
     pub(crate) family: Option<Family>,
     /// Owner, such as node-1/eth0
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner: Option<String>,
-    /// Length of the lease [default: the pool's longest]
+    /// Lease duration [default: the pool's maximum]
     #[arg(long, value_name = "SECONDS")]
     pub(crate) ttl: Option<u32>,
-    /// Seconds for which the released block is kept for its owner [default: the pool's]
+    /// Grace period in seconds: how long the released block stays reserved for its owner [default: the pool's]
     #[arg(long, value_name = "SECONDS")]
     pub(crate) grace: Option<u32>,
-    /// What happens to the block after that
+    /// What happens to the block when its grace period ends
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     #[command(flatten)]
@@ -473,7 +473,7 @@ pub(crate) enum AllocationCommand {
     /// List allocated blocks
     #[command(visible_alias = "ls")]
     List(AllocationList),
-    /// Free a released block that is still kept for its holder
+    /// Free a released block that is still reserved for its last holder
     Reclaim {
         /// The block
         #[arg(value_parser = block, value_name = "CIDR")]

@@ -1,4 +1,4 @@
-//! Arguments for what holders get: routes, resolver, MTU, parameters.
+//! Flags for a pool's network configuration, which holders receive with their blocks: routes, DNS, MTU and parameters.
 
 use api::fields::Labels;
 use api::network_config::{Dns, Route};
@@ -6,11 +6,10 @@ use clap::{Args, ValueEnum};
 
 use super::shared::pair;
 
-/// What a pool hands out of its own, whatever its parent says.
+/// A pool's own network configuration, which overrides its parent's.
 #[derive(Debug, Args)]
 pub(crate) struct NetworkConfig {
-    /// A route that holders add; may be repeated. Behind DST may stand gw, mtu, advmss, priority,
-    /// table and scope, each as ",NAME=VALUE"
+    /// A route for holders; may be repeated. DST may be followed by gw, mtu, advmss, priority, table and scope, each as ",NAME=VALUE"
     #[arg(
         long = "route",
         value_parser = route,
@@ -18,7 +17,7 @@ pub(crate) struct NetworkConfig {
         value_name = "DST[,gw=ADDRESS…]"
     )]
     routes: Vec<Route>,
-    /// Holders add no routes
+    /// Give holders no routes
     #[arg(long)]
     no_routes: bool,
     /// A nameserver for holders; may be repeated
@@ -41,7 +40,7 @@ pub(crate) struct NetworkConfig {
     parameters: Vec<(String, String)>,
 }
 
-/// The same for a pool that is there: lists are replaced, parameters set one by one.
+/// Edits the network configuration: lists are replaced, and parameters are merged by key.
 #[derive(Debug, Args)]
 pub(crate) struct NetworkConfigEdit {
     #[command(flatten)]
@@ -54,12 +53,12 @@ pub(crate) struct NetworkConfigEdit {
     pub(crate) inherit: Vec<Part>,
 }
 
-/// A part of what a pool hands out.
+/// A part of the network configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
     /// Routes
     Routes,
-    /// The resolver
+    /// DNS settings
     Dns,
     /// The MTU
     Mtu,
@@ -113,7 +112,7 @@ fn route(text: &str) -> Result<Route, String> {
             .ok_or_else(|| format!("{part:?} is not of the form NAME=VALUE"))?;
         let number = || {
             let number = value.parse().map(Some);
-            number.map_err(|_| format!("{name} is {value:?}, which is no number"))
+            number.map_err(|_| format!("{name} is {value:?}, which is not a number"))
         };
         match name {
             "gw" => route.gw = Some(value.to_owned()),
@@ -124,7 +123,7 @@ fn route(text: &str) -> Result<Route, String> {
             "scope" => route.scope = number()?,
             _ => {
                 return Err(format!(
-                    "{name:?} is none of gw, mtu, advmss, priority, table, scope"
+                    "{name:?} is not one of gw, mtu, advmss, priority, table, scope"
                 ));
             }
         }

@@ -1,4 +1,4 @@
-//! `owner …`, and `pool delete --cascade`
+//! Arguments of the bulk releases: `owner release` and `pool delete --cascade`.
 
 use api::fields::PoolRef;
 use clap::{Args, Subcommand};
@@ -20,10 +20,10 @@ pub(crate) struct OwnerRelease {
     /// Include all owners under it: node-1 covers node-1/eth0, but not node-10
     #[arg(long)]
     pub(crate) prefix: bool,
-    /// Only blocks allocated up to this revision [default: the present one]
+    /// Only blocks allocated up to this revision [default: the current one]
     #[arg(long, value_name = "REVISION")]
     pub(crate) as_of: Option<u64>,
-    /// Maximum number of blocks, lowest address first [default: all, in steps]
+    /// Maximum number of blocks, lowest address first [default: all, in batches]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000), value_name = "COUNT")]
     pub(crate) limit: Option<u32>,
     /// Only from this pool; may be repeated
@@ -33,16 +33,16 @@ pub(crate) struct OwnerRelease {
     pub(crate) destroy: Destroy,
 }
 
-/// Whether what is under a pool goes with it.
+/// Flags for deleting a pool together with its contents.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Cascade {
     /// Release all claims in it first, and delete its child pools
     #[arg(long = "cascade", id = "cascade")]
     pub(crate) wanted: bool,
-    /// With --cascade: only blocks allocated up to this revision [default: the present one]
+    /// With --cascade: only blocks allocated up to this revision [default: the current one]
     #[arg(long, value_name = "REVISION", requires = "cascade")]
     pub(crate) as_of: Option<u64>,
-    /// With --cascade: maximum number of blocks, lowest address first [default: all, in steps]
+    /// With --cascade: maximum number of blocks, lowest address first [default: all, in batches]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000), value_name = "COUNT", requires = "cascade")]
     pub(crate) limit: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! `reconcile`
+//! Arguments of `ipamctl reconcile`, which releases the blocks of owners that no longer exist.
 
 use std::path::PathBuf;
 
@@ -26,7 +26,7 @@ pub(crate) struct Reconcile {
     /// Scope: claims with this label; may be repeated, and all must match
     #[arg(long = "label", value_parser = pair, value_name = "KEY=VALUE")]
     pub(crate) labels: Vec<(String, String)>,
-    /// A number that grows with every call for a scope [default: the time in milliseconds]
+    /// A number that increases with every run for a scope [default: the time in milliseconds]
     #[arg(long, value_name = "EPOCH", requires = "live")]
     pub(crate) epoch: Option<u64>,
     /// Seconds for which an owner must be missing before its blocks are released
@@ -37,19 +37,19 @@ pub(crate) struct Reconcile {
         conflicts_with = "apply"
     )]
     pub(crate) grace: u32,
-    /// Number of calls in which an owner must be missing [default: 2, with --dry-run 1]
+    /// Number of runs in which an owner must be missing [default: 2, with --dry-run 1]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2), value_name = "COUNT", requires = "live")]
     pub(crate) sightings: Option<u8>,
-    /// Release nothing if more than this many blocks would go
+    /// Release nothing if more than this many blocks would be released
     #[arg(long, value_name = "COUNT", requires = "live")]
     pub(crate) release_at_most: Option<u64>,
-    /// Spare owners that were active after this revision
+    /// Keep the blocks of owners that were active after this revision
     #[arg(long, value_name = "REVISION", requires = "live")]
     pub(crate) as_of: Option<u64>,
-    /// Write the released blocks to this file; with --dry-run, those that --apply can release later
+    /// Write the released blocks to this file; with --dry-run, the blocks that --apply can release later
     #[arg(long, value_name = "FILE", requires = "live")]
     pub(crate) report: Option<PathBuf>,
-    /// Release exactly the blocks in a report of --dry-run; - for stdin
+    /// Release exactly the blocks in a report from --dry-run; - for stdin
     #[arg(long, value_name = "FILE", conflicts_with = "scope")]
     pub(crate) apply: Option<PathBuf>,
     #[command(flatten)]

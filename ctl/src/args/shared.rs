@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use client::Filter;
 use serde::de::DeserializeOwned;
 
-/// What an object is for.
+/// Flags that set labels, annotations and the description.
 #[derive(Debug, Args)]
 pub(crate) struct About {
     /// A label; may be repeated
@@ -28,28 +28,28 @@ pub(crate) struct About {
     pub(crate) description: String,
 }
 
-/// What a list is narrowed to.
+/// Filter flags of lists.
 #[derive(Debug, Args)]
 pub(crate) struct ListFilter {
-    /// Only with these labels: app=web,tier!=db,zone in (a,b),!old
+    /// Label selector, such as app=web,tier!=db,zone in (a,b),!old
     #[arg(long, short = 'l', value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
-    /// Only of this routing domain
+    /// Only in this routing domain
     #[arg(long, value_parser = name, value_name = "NAME")]
     pub(crate) space: Option<Name>,
-    /// Only of this address family
+    /// Only this address family
     #[arg(long, value_enum)]
     pub(crate) family: Option<Family>,
-    /// Only of exactly this owner
+    /// Only this exact owner
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner: Option<String>,
-    /// Only of this owner and all under it: node-1 covers node-1/eth0
+    /// Only this owner and all under it: node-1 covers node-1/eth0
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner_prefix: Option<String>,
     /// Only inside this CIDR
     #[arg(long, value_name = "CIDR")]
     pub(crate) within: Option<String>,
-    /// Only the block with this address
+    /// Only the block that contains this address
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) contains: Option<String>,
 }
@@ -65,7 +65,7 @@ impl About {
 }
 
 impl ListFilter {
-    /// The filter of a list, with parameters of its own.
+    /// The API filter, with the list's own parameters added.
     pub(crate) fn filter<const N: usize>(
         &self,
         own: [(&'static str, Option<String>); N],
@@ -83,7 +83,7 @@ impl ListFilter {
     }
 }
 
-/// The filter of those parameters that have a value.
+/// An API filter of the parameters that have a value.
 pub(crate) fn filter(
     parameters: impl IntoIterator<Item = (&'static str, Option<String>)>,
 ) -> Filter {
@@ -94,7 +94,7 @@ pub(crate) fn filter(
     })
 }
 
-/// How much of a list.
+/// The `--limit` flag.
 #[derive(Debug, Args)]
 pub(crate) struct Paging {
     /// Maximum number of items [default: all]
@@ -102,7 +102,7 @@ pub(crate) struct Paging {
     pub(crate) limit: Option<u64>,
 }
 
-/// Whether to do it.
+/// The `--dry-run` flag.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct DryRun {
     /// Show the exact result without changing anything
@@ -110,7 +110,7 @@ pub(crate) struct DryRun {
     pub(crate) dry_run: bool,
 }
 
-/// Whether to destroy it.
+/// The confirmation flags of destructive commands.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Destroy {
     /// Do not ask for confirmation
@@ -121,13 +121,13 @@ pub(crate) struct Destroy {
 }
 
 impl Destroy {
-    /// Nothing need be asked: it was said already, or nothing will happen.
+    /// Whether no prompt is needed, because of `--yes` or `--dry-run`.
     pub(crate) fn is_confirmed(self) -> bool {
         self.yes || self.dry_run.dry_run
     }
 }
 
-/// A family of addresses.
+/// An address family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Family {
     /// 32-bit addresses
@@ -138,7 +138,7 @@ pub(crate) enum Family {
     IPv6,
 }
 
-/// Which free block a pool hands out.
+/// How a pool chooses a free block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum Strategy {
@@ -152,7 +152,7 @@ pub(crate) enum Strategy {
     LeastUtilized,
 }
 
-/// Where a holding is in its life.
+/// The phase of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum Phase {
@@ -160,11 +160,11 @@ pub(crate) enum Phase {
     Allocated,
     /// Confirmed by its holder
     InUse,
-    /// Released, and kept for its holder
+    /// Released, and in its grace period or retained
     Released,
 }
 
-/// What becomes of a released block.
+/// What happens to a released block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum ReclaimPolicy {
@@ -176,19 +176,19 @@ pub(crate) enum ReclaimPolicy {
     Retain,
 }
 
-/// The API's word for a value of a switch.
+/// The API's spelling of a flag value.
 pub(crate) fn word(value: Option<impl ValueEnum>) -> Option<String> {
     let value = value?.to_possible_value()?;
     Some(value.get_name().to_owned())
 }
 
-/// The API's value for one of a switch: both have the same words.
+/// Converts a flag value to the API's enum, which has the same spellings.
 pub(crate) fn meant<T: DeserializeOwned>(value: Option<impl ValueEnum>) -> Option<T> {
     let word = word(value)?;
     Some(serde_json::from_value(word.into()).expect("the API has the words of the switches"))
 }
 
-/// Which holding is meant, and by whom.
+/// Preconditions that identify one allocation of a claim: its owner and generation.
 #[derive(Debug, Args)]
 pub(crate) struct Holding {
     /// Owner of the claim, if it has one
@@ -201,7 +201,7 @@ pub(crate) struct Holding {
     pub(crate) dry_run: DryRun,
 }
 
-/// A kind of object that something happens to.
+/// A kind of object that has events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum WatchedKind {
@@ -216,15 +216,15 @@ pub(crate) enum WatchedKind {
     Tenant,
 }
 
-/// Why a block is held.
+/// The purpose of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub(crate) enum Purpose {
-    /// A claim uses it
+    /// Held by a claim
     Claim,
-    /// A child pool has it
+    /// Held by a child pool
     Child,
-    /// It is reserved
+    /// Reserved
     Reservation,
 }
 
@@ -251,11 +251,10 @@ pub(super) fn pool_selector(text: &str) -> Result<PoolSelector, String> {
     PoolSelector::of_text(text).map_err(|problem| problem.detail)
 }
 
-/// A selector for what is destroyed: an empty one lets everything pass, which is what a variable that is
-/// not set says.
+/// Parses the selector of a destructive command. An empty one is refused: it would match everything, and usually comes from an unset shell variable.
 pub(super) fn some_selector(text: &str) -> Result<String, String> {
     if text.trim().is_empty() {
-        return Err("it is empty, which would be everything; a label is needed".to_owned());
+        return Err("an empty selector would match everything; specify a label".to_owned());
     }
     Ok(text.to_owned())
 }

@@ -1,4 +1,4 @@
-//! `ipamctl token …`, `binding …`, `whoami` and `audit`
+//! The access control commands: `ipamctl token`, `binding`, `whoami` and `audit`.
 
 use allocator::name::Name;
 use api::requests::{BindingCreate, TokenCreate};
@@ -20,12 +20,12 @@ pub(super) async fn token(context: &Context, command: TokenCommand) -> Result<()
             dry_run,
         } => {
             let roles = roles.requests()?;
-            // A token of ipamd's names no machine, as one of Kubernetes' does.
+            // Unlike a Kubernetes token, an ipamd token does not name a host.
             if roles
                 .iter()
                 .any(|role| role.role == "node" && role.node.is_none())
             {
-                let reason = "a token with the role node is for one machine: add --node NAME";
+                let reason = "a token with the role node is for one host: add --node NAME";
                 return Err(Failure::Usage(reason.to_owned()));
             }
             let wanted = TokenCreate {
@@ -40,7 +40,7 @@ pub(super) async fn token(context: &Context, command: TokenCommand) -> Result<()
             else {
                 return context.created("token", &answer, dry_run);
             };
-            output::note("token created; nobody can show this secret again:");
+            output::note("token created; this secret cannot be shown again:");
             output::write(&format!("{secret}\n"))
         }
         TokenCommand::List { paging } => {
@@ -111,10 +111,7 @@ pub(super) async fn whoami(context: &Context) -> Result<(), Failure> {
 }
 
 fn text(known: &WhoAmI) -> String {
-    let who = known
-        .actor
-        .as_deref()
-        .unwrap_or("nobody that the cluster knows");
+    let who = known.actor.as_deref().unwrap_or("not authenticated");
     let may = match (known.access_control, known.roles.is_empty()) {
         (false, _) => "everything: the cluster has no access control".to_owned(),
         (true, true) => "nothing".to_owned(),

@@ -1,4 +1,4 @@
-//! `ipamctl allocation …` and `ipamctl lookup`
+//! `ipamctl allocation` lists, shows and reclaims allocated blocks; `ipamctl lookup` shows who holds an address.
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -41,8 +41,8 @@ async fn list(context: &Context, asked: AllocationList) -> Result<(), Failure> {
     context.list(filter, &asked.paging, page).await
 }
 
-/// Frees a released block. Without a generation it is looked up first, and whose it was is told before
-/// that is confirmed.
+/// Frees a released block. Without `--generation`, it looks the block up first and names its last holder in the confirmation
+/// prompt.
 async fn reclaim(
     context: &Context,
     cidr: Prefix,
@@ -57,7 +57,7 @@ async fn reclaim(
         .holder_name()
         .unwrap_or_else(|| "its holder".to_owned());
     confirm(
-        &format!("{cidr} is kept for {holder} and will be freed"),
+        &format!("{cidr} is reserved for {holder} and will be freed"),
         &cidr.to_string(),
         destroy.is_confirmed(),
     )
@@ -81,7 +81,7 @@ async fn reclaim(
     context.changed("allocation", &answer, "reclaimed", destroy.dry_run)
 }
 
-/// Who has it, or had it then.
+/// Shows the current holder, or the holder at a past time.
 pub(super) async fn lookup(
     context: &Context,
     cidr: Prefix,
@@ -120,7 +120,7 @@ pub(super) async fn lookup(
     Ok(())
 }
 
-/// The pools from the root to the innermost, then the holder, one fact on a line.
+/// The pools from the root to the innermost, then the holder, one field per line.
 fn text(found: &Lookup) -> String {
     render(&facts(found))
 }
@@ -154,8 +154,8 @@ pub(super) fn facts(found: &Lookup) -> Vec<(&'static str, String)> {
                     format!("{} kept for {holder}", allocation.cidr)
                 }
                 (Some(holder), _) => format!("{} by {holder}", allocation.cidr),
-                (None, Some(reason)) => format!("{} withheld: {reason}", allocation.cidr),
-                (None, None) => format!("{} withheld", allocation.cidr),
+                (None, Some(reason)) => format!("{} reserved: {reason}", allocation.cidr),
+                (None, None) => format!("{} reserved", allocation.cidr),
             };
             lines.push(("Held", held));
             lines.push(("Phase", format!("{:?}", allocation.phase)));
@@ -280,7 +280,7 @@ mod tests {
             Block:      10.0.0.7/32
             Space:      default
             Pools:      shared/root > p
-            Held:       10.0.0.7/32 withheld
+            Held:       10.0.0.7/32 reserved
             Phase:      Allocated
             Generation: 17
             Since:      2026-03-01T12:00:00.000Z
@@ -288,7 +288,7 @@ mod tests {
             Block:      10.0.0.7/32
             Space:      default
             Pools:      shared/root > p
-            Held:       10.0.0.7/32 withheld: router\n\u{1b}[2J
+            Held:       10.0.0.7/32 reserved: router\n\u{1b}[2J
             Phase:      Allocated
             Generation: 17
             Since:      2026-03-01T12:00:00.000Z

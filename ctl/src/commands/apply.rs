@@ -1,4 +1,4 @@
-//! `ipamctl apply` and `ipamctl plan`
+//! `ipamctl apply` creates or updates the objects in manifest files; `ipamctl plan` shows what that would change.
 //!
 //! 1. A document is a merge patch of the existing object: an absent field stays, one that is `null` is reset. If there is no
 //!    object, the document creates it.
@@ -25,7 +25,7 @@ use crate::manifest::{self, Document, Key, Kind};
 use crate::output;
 use crate::progress::Progress;
 
-/// Applies the files, or tells what that would do.
+/// Applies the files, or shows what that would do.
 pub(super) async fn run(context: &Context, apply: &Apply) -> Result<(), Failure> {
     if apply.dry_run.dry_run {
         return plan(context, &apply.manifests).await;
@@ -34,7 +34,7 @@ pub(super) async fn run(context: &Context, apply: &Apply) -> Result<(), Failure>
     run.all(&apply.manifests, apply.yes).await
 }
 
-/// Tells what applying the files would do.
+/// Shows what applying the files would do.
 pub(super) async fn plan(context: &Context, manifests: &Manifests) -> Result<(), Failure> {
     let run = Run::new(context, manifests, true)?;
     run.all(manifests, true).await
@@ -47,17 +47,17 @@ struct Run<'a> {
     planned: Planned,
     steps: Vec<Step>,
     failures: Vec<Failure>,
-    /// What is not even tried, since the cluster serves no longer.
+    /// Documents that were not tried because the cluster became unavailable.
     untried: usize,
 }
 
 impl<'a> Run<'a> {
     fn new(context: &'a Context, manifests: &Manifests, only_plans: bool) -> Result<Self, Failure> {
         let loaded = manifest::load(&manifests.files, context.settings.stated_tenant())?;
-        // A script that failed leaves such a file: what it described before is not meant to go.
+        // An empty file usually comes from a failed script, so its objects must not be pruned.
         if manifests.prune && !loaded.empty.is_empty() {
             return Err(Failure::File(format!(
-                "no document in {}: --prune would delete what was described there; if you mean that, delete the file or leave it out",
+                "no document in {}: --prune would delete the objects that it described; if you intend that, delete the file or leave it out",
                 loaded.empty.join(", ")
             )));
         }
@@ -109,7 +109,7 @@ impl<'a> Run<'a> {
         let mut drained = Vec::new();
         for (index, document) in documents.iter().enumerate() {
             progress.done(index);
-            // A plan tells all that differs at once.
+            // A plan reports all differences at once.
             let open = document.undrained().filter(|_| !self.only_plans);
             match self.one(open.as_ref().unwrap_or(document)).await {
                 Ok(step) => {
@@ -168,7 +168,7 @@ impl<'a> Run<'a> {
         Ok(step)
     }
 
-    /// What a plan cannot ask the node for, since it takes what only the plan knows of, is not asked for.
+    /// In a plan, a request that depends on an object that is only planned is not sent to the node.
     async fn create(&self, document: &Document) -> Result<Step, client::Error> {
         let mut step = Step::new(Action::Create, &document.key);
         if !self.only_plans {
@@ -177,7 +177,7 @@ impl<'a> Run<'a> {
         }
         match create(&self.context.client.with_dry_run(), document).await {
             Ok(shown) => {
-                // Which block is the next one depends on what comes before it.
+                // The next free block depends on the earlier documents.
                 let creation = document.creation();
                 if ["cidr", "cidrs"]
                     .iter()
@@ -262,7 +262,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The object as it is; `None` where it is not there.
+/// The current object, or `None` if it does not exist.
 async fn show(client: &Client, key: &Key) -> Result<Option<Value>, client::Error> {
     let shown = match key.kind {
         Kind::Tenant => document(client.tenant_show(&key.name).await),
@@ -306,7 +306,7 @@ async fn create(client: &Client, asked: &Document) -> Result<Value, client::Erro
     }
 }
 
-/// The document as a merge patch; of a pool only if nobody has edited it since it was read.
+/// Sends the document as a merge patch. A pool is patched only if it has not changed since it was read.
 async fn edit(client: &Client, asked: &Document, before: &Value) -> Result<Value, client::Error> {
     let (key, patch) = (&asked.key, &asked.patch(before));
     match key.kind {

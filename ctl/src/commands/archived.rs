@@ -1,4 +1,4 @@
-//! `ipamctl lookup --archive` and `ipamctl history --archive`
+//! Runs `ipamctl lookup` and `ipamctl history` against an event archive (`--archive`) instead of a cluster.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `ipamctl pool delete --cascade`
+//! `ipamctl pool delete --cascade`: deletes a pool together with its claims and child pools.
 
 use allocator::name::Name;
 use allocator::owners::RELEASE_BLOCKS_MAX;
@@ -11,8 +11,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output;
 
-/// Removes a pool with what is under it: in steps until nothing of it is left, unless a limit asks for
-/// one step.
+/// Deletes a pool and its contents in batches. With `--limit`, only one batch is sent.
 pub(super) async fn delete(
     context: &Context,
     pool: &Name,
@@ -63,7 +62,7 @@ pub(super) async fn delete(
     Ok(())
 }
 
-/// What became of the pool.
+/// Reports whether the pool was deleted.
 fn said(pool: &Name, sum: &PoolCascaded, as_of: u64, dry_run: bool) -> String {
     match (sum.deleted, dry_run) {
         (true, false) => format!("pool {pool} deleted"),

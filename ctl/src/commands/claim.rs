@@ -1,4 +1,4 @@
-//! `ipamctl claim …`
+//! `ipamctl claim`: creates, lists, shows, confirms and renews claims.
 
 use allocator::name::Name;
 use api::fields::{ClaimPurpose, NodeBlock};
@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::output;
 
 pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), Failure> {
-    // A list over all tenants names none.
+    // A list across all tenants needs no tenant.
     let tenant = context.tenant();
     match command {
         ClaimCommand::Create(create) => {
@@ -25,7 +25,7 @@ pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), 
             if let (Err(client::Error::OutcomeUnknown { .. }), Some(name)) =
                 (&answer, &document.name)
             {
-                output::note(&format!("the claim was asked for by the name {name}"));
+                output::note(&format!("the claim was requested with the name {name}"));
             }
             context.created("claim", &answer?, create.dry_run)
         }
@@ -68,7 +68,7 @@ async fn list(context: &Context, asked: ClaimList) -> Result<(), Failure> {
     context.list(filter, &asked.paging, page).await
 }
 
-/// A claim without a name is given one here, so that it can be told when the outcome is not known.
+/// An unnamed claim gets its name on the client, so that the name can be printed if the outcome is unknown.
 fn document(create: &ClaimCreate) -> requests::ClaimCreate {
     let name = create
         .name

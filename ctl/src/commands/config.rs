@@ -1,4 +1,4 @@
-//! `ipamctl config …`: the clusters in the configuration file. Comments and order of the file stay.
+//! `ipamctl config`: lists and edits the clusters in the configuration file, preserving its comments and order.
 
 use std::fs;
 use std::io;
@@ -42,7 +42,10 @@ impl Row for Listed {
 
 pub(super) fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure> {
     let path = config_path().ok_or_else(|| {
-        Failure::Usage("neither XDG_CONFIG_HOME nor HOME says where the file is".to_owned())
+        Failure::Usage(
+            "cannot locate the configuration file: neither XDG_CONFIG_HOME nor HOME is set"
+                .to_owned(),
+        )
     })?;
     let mut file = read(&path)?;
     match command {
@@ -51,7 +54,7 @@ pub(super) fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure
             require(&file, &name)?;
             file["context"] = value(&name);
             write(&path, &file)?;
-            output::note(&format!("cluster {name} is used from now on"));
+            output::note(&format!("cluster {name} is now the default"));
         }
         ConfigCommand::Set {
             name,
@@ -127,7 +130,7 @@ fn set(
         Item::Table(table)
     });
     let contexts = contexts.as_table_mut().ok_or_else(|| {
-        Failure::File("`contexts` of the configuration file is no table".to_owned())
+        Failure::File("`contexts` in the configuration file is not a table".to_owned())
     })?;
     let context = contexts
         .entry(name)
@@ -167,13 +170,13 @@ fn read(path: &Path) -> Result<DocumentMut, Failure> {
     text.parse().map_err(|error: TomlError| {
         let error = api::confusables::explain(&error.to_string(), &text, error.span());
         Failure::File(format!(
-            "{} is not a configuration: {error}",
+            "{} is not a valid configuration file: {error}",
             path.display()
         ))
     })
 }
 
-/// The file is there whole, or as before.
+/// Replaces the file atomically.
 fn write(path: &Path, file: &DocumentMut) -> Result<(), Failure> {
     let written = || {
         if let Some(folder) = path.parent() {

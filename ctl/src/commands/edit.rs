@@ -1,4 +1,4 @@
-//! Edits as merge patches (RFC 7396): `null` resets a field.
+//! Turns the flags of the `edit` and `resize` commands into JSON merge patches (RFC 7396), in which `null` resets a field.
 
 use std::future::Future;
 
@@ -80,13 +80,13 @@ pub(super) fn warn_of_unusable(pool: &Pool) {
     let is_of_hosts = matches!(pool.status.default_prefix_length, Some(32 | 128));
     if is_of_hosts && !pool.usable_only {
         output::note(&format!(
-            "hosts of pool {0} may still get the network address and others that none can use; 'ipamctl pool edit {0} --usable-only true' reserves them",
+            "hosts of pool {0} may still get the network address and other unusable addresses; 'ipamctl pool edit {0} --usable-only true' reserves them",
             pool.name
         ));
     }
 }
 
-/// The CIDRs are edited as a whole: only if nobody else has edited the pool since they were read.
+/// Replaces the list of CIDRs, provided that the pool has not changed since it was read.
 pub(super) async fn resize(context: &Context, resize: &PoolResize) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let shown = context.client.pool_show(tenant, &resize.name).await?.body;
@@ -143,7 +143,7 @@ pub(super) async fn claim(context: &Context, edit: &ClaimEdit) -> Result<(), Fai
     edited(context, "claim", &answer, edit.dry_run)
 }
 
-/// Sends what was changed of the document in an editor.
+/// Sends the changes that were made in a text editor.
 async fn in_editor<T: Serialize, F: Future<Output = Result<Answer<T>, client::Error>>>(
     kind: &str,
     name: &Name,
@@ -161,7 +161,7 @@ async fn in_editor<T: Serialize, F: Future<Output = Result<Answer<T>, client::Er
     draft.end(outcome, dry_run)
 }
 
-/// An editor shows what is there, not what switches would make of it.
+/// Refuses `--editor` together with flags that change fields.
 fn alone(patch: &Map<String, Value>) -> Result<(), Failure> {
     if patch.is_empty() {
         return Ok(());
@@ -170,7 +170,7 @@ fn alone(patch: &Map<String, Value>) -> Result<(), Failure> {
     Err(Failure::Usage(reason.to_owned()))
 }
 
-/// Shows what an edit answered.
+/// Prints the result of an edit.
 fn edited<T: Row>(
     context: &Context,
     kind: &str,
@@ -189,7 +189,7 @@ fn edited<T: Row>(
 fn require(patch: &Map<String, Value>) -> Result<(), Failure> {
     if patch.is_empty() {
         return Err(Failure::Usage(
-            "nothing to edit: state at least one change".to_owned(),
+            "nothing to edit: specify at least one change".to_owned(),
         ));
     }
     Ok(())

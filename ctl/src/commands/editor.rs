@@ -1,7 +1,7 @@
 //! Edits an object in a text editor, as `kubectl edit` does.
 //!
 //! 1. Only the difference is sent, as a merge patch; a pool is edited only if nobody changed it meanwhile.
-//! 2. The text is never lost: if the edit is refused or a dry run, its file stays and is named.
+//! 2. The text is never lost: after a refusal or a dry run, the file is kept and its path is printed.
 //! 3. Nobody else can read the file.
 
 use std::env;
@@ -18,10 +18,10 @@ use crate::input::{Tree, from_yaml};
 use crate::interrupt::TerminalLent;
 use crate::output;
 
-/// Merged key by key by the API; all else is replaced as a whole.
+/// Fields that the API merges by key. All others are replaced as a whole.
 const MERGED: &[&str] = &["labels", "annotations", "quota", "dns", "parameters"];
 
-/// So much of an object's name is in that of the file; the two together may be longer than a file's name.
+/// The maximum length of the object's name within the file name, which the file system limits.
 const FILE_NAME_PART_MAX: usize = 64;
 
 /// A document in an editor.
@@ -32,7 +32,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    /// Writes the document, without what the system assigned, to a file of its own.
+    /// Writes the document, without server-assigned fields, to a temporary file.
     pub(super) fn write(kind: &str, name: &str, shown: &Value) -> Result<Self, Failure> {
         let mut shown = shown.as_object().cloned().unwrap_or_default();
         shown.remove("status");
@@ -54,7 +54,7 @@ impl Draft {
         Ok(Self { path, shown })
     }
 
-    /// Opens the editor and waits for its end; what is different then.
+    /// Runs the editor, and returns the changes when it exits.
     pub(super) async fn edited(&self) -> Result<Map<String, Value>, Failure> {
         let editor = ["VISUAL", "EDITOR"]
             .into_iter()
@@ -62,8 +62,8 @@ impl Draft {
             .find(|command| !command.trim().is_empty())
             .ok_or_else(|| Failure::Usage("no editor: set VISUAL or EDITOR".to_owned()))?;
         let path = self.path.clone();
-        // Its switches may stand in the variable, so that a shell takes it apart. The shell waits for the
-        // editor when both get a Ctrl-C: a trap, unlike an ignored signal, is not handed down.
+        // The variable may contain flags, so a shell parses it. The trap makes the shell wait for the editor after Ctrl-C; unlike
+        // an ignored signal, it is not inherited.
         let run = move || {
             Command::new("sh")
                 .arg("-c")
@@ -91,14 +91,14 @@ impl Draft {
         }
     }
 
-    /// Removes the file, or says where it is when what was written in it is not done.
+    /// Removes the file, or prints its path if its changes were not applied.
     pub(super) fn end<T>(self, outcome: Result<T, Failure>, dry_run: DryRun) -> Result<T, Failure> {
         let settled = match &outcome {
             Ok(_) => !dry_run.dry_run,
             Err(failure) => matches!(failure, Failure::Aborted | Failure::Usage(_)),
         };
         if settled {
-            // A file that is left in the temporary directory harms nobody.
+            // A leftover temporary file is harmless.
             fs::remove_file(&self.path).ok();
         } else {
             output::note(&format!("your text is kept in {}", self.path.display()));
@@ -107,7 +107,7 @@ impl Draft {
     }
 }
 
-/// A name that any file system takes, and any editor: colons would be separators to some.
+/// A name that is safe for any file system and editor; some treat colons as separators.
 fn file_name(kind: &str, name: &str, process: u32) -> String {
     let name: String = name.chars().take(FILE_NAME_PART_MAX).collect();
     format!("ipamctl-{kind}-{}-{process}.yaml", name.replace(':', "_"))
@@ -120,7 +120,7 @@ fn failed(what: &str, path: &Path, source: io::Error) -> Failure {
     }
 }
 
-/// The merge patch (RFC 7396) that makes `to` of `from`.
+/// The merge patch (RFC 7396) that turns `from` into `to`.
 fn difference(from: &Map<String, Value>, to: &Map<String, Value>) -> Map<String, Value> {
     let mut patch = Map::new();
     for field in from.keys().filter(|field| !to.contains_key(*field)) {

@@ -1,4 +1,4 @@
-//! `ipamctl history`
+//! `ipamctl history`: lists past and current allocations from the cluster's event history.
 
 use std::cell::Cell;
 
@@ -12,7 +12,7 @@ use crate::context::{Context, collect};
 use crate::failure::Failure;
 use crate::output::{self, Column, Row, columns, shown};
 
-/// Lists holdings.
+/// Lists allocations with their start and end times.
 pub(super) async fn run(context: &Context, command: History) -> Result<(), Failure> {
     let tenant = if command.all_tenants {
         None
@@ -31,7 +31,7 @@ pub(super) async fn run(context: &Context, command: History) -> Result<(), Failu
     list(context, filter, &command.paging, page).await
 }
 
-/// Shows a list about the past, and how far back the history reaches.
+/// Prints a list from the history, and how far back the history reaches.
 pub(super) async fn list<T: Row, F>(
     context: &Context,
     filter: Filter,

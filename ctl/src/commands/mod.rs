@@ -1,4 +1,4 @@
-//! The commands, one file for each noun.
+//! Dispatches the parsed command line to the subcommands, each of which has its own module.
 
 mod access;
 mod allocation;
@@ -31,7 +31,7 @@ use crate::import;
 use crate::output::{self, Output};
 use crate::settings::Settings;
 
-/// Does what the command line says.
+/// Runs the subcommand.
 pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
     if let Command::Completion { shell } = cli.command {
         let mut script = Vec::new();

@@ -1,4 +1,4 @@
-//! `ipamctl owner …`
+//! `ipamctl owner release`: releases all blocks of an owner, in batches.
 
 use allocator::name::Name;
 use allocator::owners::RELEASE_BLOCKS_MAX;
@@ -48,7 +48,7 @@ async fn release(context: &Context, asked: OwnerRelease) -> Result<(), Failure> 
     let unknown = |error| Failure::fenced(error, || again_as_of(as_of_revision));
     let first = writer.owner_release(tenant, &request).await;
     let mut sum = first.map_err(unknown)?.body;
-    // One step where a limit was asked for, or nothing is done; else until nothing is left.
+    // With `--limit` or `--dry-run`, send one batch. Otherwise continue until nothing is left.
     while sum.remaining > 0 && asked.limit.is_none() && !asked.destroy.dry_run.dry_run {
         output::note(&format!(
             "{} released, {} left",
@@ -87,8 +87,7 @@ pub(super) fn released(context: &Context, sum: &OwnerReleased) -> Result<(), Fai
 }
 
 impl Context {
-    /// The fence of a release: the revision that was stated, else the present one, which is told before
-    /// anything is sent.
+    /// The revision that fences a release: `--as-of`, or else the current revision, which is printed before anything is sent.
     pub(super) async fn as_of(&self, tenant: &Name, stated: Option<u64>) -> Result<u64, Failure> {
         if let Some(revision) = stated {
             return Ok(revision);
@@ -100,7 +99,7 @@ impl Context {
     }
 }
 
-/// How a release is asked for once more that means nothing newer.
+/// The hint for repeating a release without affecting newer allocations.
 pub(super) fn again_as_of(revision: u64) -> String {
     format!("add --as-of {revision} to repeat exactly this run")
 }

@@ -1,7 +1,7 @@
-//! The steps of `apply` and `plan`: what became of each document.
+//! Records the result of each document in `ipamctl apply` and `ipamctl plan`.
 //!
-//! A plan also remembers what it would have made and edited so far, which the node does not know: it explains some refusals
-//! of later documents, and no others.
+//! A plan also tracks the objects that it would have created or edited, which the node does not know about. Only refusals that
+//! those objects explain are ignored for later documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +13,15 @@ use serde_json::{Map, Value};
 use crate::manifest::{Document, Key, Kind};
 use crate::output::{Column, Row, columns};
 
-/// What became of a document, or of what was pruned.
+/// The result for a document or a pruned object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Action {
-    /// It was made.
+    /// It was created.
     Create,
     /// It was edited.
     Change,
-    /// It was so already.
+    /// It already matched.
     Unchanged,
     /// It was pruned.
     Delete,
@@ -48,13 +48,13 @@ pub(super) struct Step {
     pub(super) kind: Kind,
     pub(super) tenant: String,
     pub(super) name: String,
-    /// The blocks that it has, where they are known.
+    /// Its blocks, if they are known.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) blocks: Vec<String>,
     /// The fields that differ.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) changes: Vec<Change>,
-    /// The code of the problem, where it failed for one.
+    /// The problem code, if it was refused with one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) code: Option<String>,
 }
@@ -80,7 +80,7 @@ impl Step {
         }
     }
 
-    /// A second step changed the same object.
+    /// Merges a second change to the same object.
     pub(super) fn is_also(&mut self, later: Self) {
         if self.action != Action::Create {
             self.changes.extend(later.changes);
@@ -90,7 +90,7 @@ impl Step {
         }
     }
 
-    /// The fields that differ, of labels and the like the field that they are in.
+    /// The top-level fields that differ; a changed label counts as `labels`.
     pub(super) fn changed_fields(&self) -> impl Iterator<Item = &str> {
         self.changes
             .iter()
@@ -131,17 +131,17 @@ impl Row for Step {
 #[derive(Debug)]
 enum Done {
     Made,
-    /// With the fields that differ, without what is in them.
+    /// With the top-level fields that differ.
     Edited(BTreeSet<String>),
 }
 
-/// The objects that a plan makes or edits.
+/// The objects that a plan creates or edits.
 #[derive(Debug, Default)]
 pub(super) struct Planned(BTreeMap<Key, Done>);
 
-/// Fields of a pool that say what it can hand out.
+/// Pool fields that determine its capacity.
 const SPACE: &[&str] = &["cidrs", "exclude", "usableOnly", "gateway", "subnet"];
-/// Fields of a pool that say which blocks it hands out.
+/// Pool fields that determine which blocks it allocates.
 const LENGTHS: &[&str] = &[
     "cidrs",
     "minPrefixLength",
@@ -160,7 +160,7 @@ impl Planned {
         self.0.insert(key, done);
     }
 
-    /// Whether what was planned before is why the node refuses to make this.
+    /// Whether an earlier planned step explains why the node refuses to create this.
     pub(super) fn explains(&self, document: &Document, problem: &Problem) -> bool {
         let Some(code) = problem.known_code() else {
             return false;
@@ -187,7 +187,7 @@ impl Planned {
         }
     }
 
-    /// What was planned of that pool is why nothing can be taken from it, or from any that a selector finds.
+    /// Whether a planned change explains why that pool, or every pool that a selector matches, cannot allocate.
     fn pool_explains(&self, pool: &Key, code: Code, problem: &Problem) -> bool {
         match code {
             Code::PoolNotFound => self.makes(pool) || self.edits(pool, &["sharedWith"]),
@@ -211,7 +211,7 @@ impl Planned {
         }
     }
 
-    /// It is made, which a selector may find; or edited in one of these fields.
+    /// Whether the plan creates it, so that a selector may match it, or edits one of these fields.
     fn gives(&self, pool: &Key, fields: &[&str]) -> bool {
         self.makes(pool) || self.edits(pool, fields)
     }
@@ -228,7 +228,7 @@ impl Planned {
     }
 }
 
-/// A claim's selector is about pools of that tenant.
+/// Whether a claim's selector searches that tenant's pools.
 fn selects_among(document: &Document, pool: &Key) -> bool {
     let Some(selector) = document.fields.get("poolSelector") else {
         return false;
@@ -240,7 +240,7 @@ fn selects_among(document: &Document, pool: &Key) -> bool {
     pool.kind == Kind::Pool && pool.tenant.as_str() == tenant
 }
 
-/// The blocks of a pool or claim as it is shown.
+/// The blocks of a pool or claim in an API response.
 pub(super) fn blocks(shown: &Value) -> Vec<String> {
     let status = &shown["status"];
     let of_pool = status["allocatedCIDRs"].as_array().into_iter().flatten();
@@ -251,8 +251,8 @@ pub(super) fn blocks(shown: &Value) -> Vec<String> {
         .collect()
 }
 
-/// What differs between two views of one object, but for what the system assigned; of labels, annotations,
-/// the quota, the resolver and parameters key by key.
+/// The differences between two versions of an object, ignoring server-assigned fields. Labels, annotations, the quota, DNS settings
+/// and parameters are compared by key.
 pub(super) fn differences(before: &Value, after: &Value) -> Vec<Change> {
     let (none, mut changes) = (Map::new(), Vec::new());
     let (before, after) = (
@@ -264,7 +264,7 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<Change> {
             before.get(field).unwrap_or(&Value::Null),
             after.get(field).unwrap_or(&Value::Null),
         );
-        // What a pool does not state of the last two is its parent's; an empty one is not.
+        // A pool inherits the last two from its parent if they are absent, but not if they are empty.
         let by_key = match field {
             "labels" | "annotations" | "quota" => true,
             "dns" | "parameters" => from.is_object() && to.is_object(),

@@ -1,4 +1,4 @@
-//! `ipamctl pool …`
+//! `ipamctl pool`: creates, lists, inspects, drains and deletes pools.
 
 use allocator::name::Name;
 use client::{Filter, FreeBlocks};
@@ -10,7 +10,7 @@ use crate::failure::Failure;
 use crate::output::{self, TreeRows, column, table};
 
 pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), Failure> {
-    // A list over all tenants names none.
+    // A list across all tenants needs no tenant.
     let tenant = context.tenant();
     match command {
         PoolCommand::Create(create) => {
@@ -117,7 +117,7 @@ async fn free(
     })
 }
 
-/// The whole layout, answer after answer.
+/// Fetches all pages of a pool's layout.
 async fn map(
     context: &Context,
     tenant: &Name,

@@ -1,6 +1,6 @@
 //! Finds and deletes what `apply --prune` removes: pools and claims that match the selector and are in no file.
 //!
-//! Tenants are never pruned: a label is too little to delete everything in one.
+//! Tenants are never pruned: a label match is too weak a reason to delete a whole tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +18,8 @@ use crate::progress::Progress;
 #[derive(Debug, Default)]
 pub(super) struct PruneCandidate(Vec<(Key, u64)>);
 
-/// What the selector finds in the tenants of the files, and in that of `--tenant`, and that is not among
-/// `kept`. Each with the generation or revision that it was found with: what becomes of it later is not meant.
+/// Finds the objects that match the selector and are not in `kept`, in the tenants of the files and of `--tenant`. Each is recorded
+/// with its generation or revision, so that a later change protects it from deletion.
 pub(super) async fn find(
     context: &Context,
     selector: &str,
@@ -37,7 +37,7 @@ pub(super) async fn find(
         let page = |filter: Filter| async move { context.client.claim_list(tenant, &filter).await };
         let found = match collect(filter.clone(), None, page).await {
             Ok((found, _)) => found,
-            // A tenant that the files are about to make holds nothing.
+            // A tenant that does not exist yet has nothing to prune.
             Err(failure) if failure.exit_code() == 4 => continue,
             Err(failure) => return Err(failure),
         };
@@ -82,29 +82,29 @@ pub(super) async fn find(
 }
 
 impl PruneCandidate {
-    /// How many will be.
+    /// The number of objects to delete.
     pub(super) fn count(&self) -> usize {
         self.0.len()
     }
 
-    /// Nothing will be.
+    /// Whether there is nothing to delete.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Shows what will go, and goes on only when the user types how many there are.
+    /// Lists the objects, and asks the user to confirm by typing their number.
     pub(super) async fn confirm(&self, yes: bool) -> Result<(), Failure> {
         if self.is_empty() || yes {
             return Ok(());
         }
         for (key, _) in &self.0 {
-            output::note(&format!("{key} is in no file"));
+            output::note(&format!("{key} is not in any file"));
         }
         let count = self.0.len().to_string();
         confirm(&format!("{count} will be deleted"), &count, false).await
     }
 
-    /// Deletes them, each for itself, or asks what that would do; until the cluster serves no longer.
+    /// Deletes the objects one by one, or does a dry run. Stops if the cluster becomes unavailable.
     pub(super) async fn delete(
         self,
         context: &Context,
@@ -115,7 +115,7 @@ impl PruneCandidate {
         for (key, fence) in self.0 {
             progress.done(outcomes.len());
             let outcome = match (dry_run, key.kind) {
-                // A pool holds what is only to go before it, so that a dry run would be refused.
+                // The pool still holds objects that would be deleted before it, so a dry run would be refused.
                 (true, _) => Ok(()),
                 (false, Kind::Claim) => {
                     let claim = context.client.claim_release(&key.tenant, &key.name, fence);

@@ -1,4 +1,4 @@
-//! `ipamctl reconcile`
+//! `ipamctl reconcile`: compares a list of live owners with the allocations, and releases the blocks of owners that are missing.
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -21,13 +21,13 @@ use crate::failure::Failure;
 use crate::input::{list, text};
 use crate::output::{self, column, shown, table};
 
-/// Holdings in one request: with the longest names they stay within the server's bound on bodies.
+/// Allocations per request. Even with the longest names, they fit the server's body size limit.
 const HOLDINGS_A_STEP: usize = 1_000;
 
-/// What `--report` writes and `--apply` reads. The API's own answer is read too.
+/// The report that `--report` writes and `--apply` reads. The API's response is accepted too.
 #[derive(Debug, Serialize, Deserialize)]
 struct Report {
-    /// The tenant that it is of.
+    /// The tenant that the report is for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tenant: Option<Name>,
     #[serde(flatten)]
@@ -42,12 +42,12 @@ pub(super) async fn run(context: &Context, asked: Reconcile) -> Result<(), Failu
     }
 }
 
-/// Declares who is there, and releases what the others hold.
+/// Sends the list of live owners, which releases the blocks of all others.
 async fn declare(context: &Context, asked: &Reconcile, live: &Path) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let live = listed(asked, live)?;
     output::note(&match live.len() {
-        0 => "the file lists nobody".to_owned(),
+        0 => "the file has no entries".to_owned(),
         count => format!("the file lists {count}: {}", beginning(&live)),
     });
     let scope = asked.prefix.clone().unwrap_or_else(|| {
@@ -96,7 +96,7 @@ async fn declare(context: &Context, asked: &Reconcile, live: &Path) -> Result<()
         };
         let client = context.client.with_dry_run();
         let trial = client.owners_reconcile(tenant, &trial);
-        // What stands in its way is told by the run itself.
+        // The real request reports any error.
         if let Ok(would_be) = trial.await {
             known_at_all(asked, &request, &would_be.body)?;
         }
@@ -112,7 +112,7 @@ async fn declare(context: &Context, asked: &Reconcile, live: &Path) -> Result<()
     if dry_run {
         known_at_all(asked, &request, &found)?;
     }
-    // What was released is shown also where it cannot be written.
+    // Print what was released even if the report cannot be written.
     let written = match report {
         Some(file) if !found.repeated => file.write(&Report {
             tenant: Some(tenant.clone()),
@@ -141,7 +141,7 @@ async fn declare(context: &Context, asked: &Reconcile, live: &Path) -> Result<()
     written
 }
 
-/// If nobody in the file holds anything, but others do, it may call the holders by other names: `node/worker-1` for `worker-1`.
+/// Refuses a file in which no owner holds anything while others do. It may use other names, such as `node/worker-1` for `worker-1`.
 fn known_at_all(
     asked: &Reconcile,
     request: &OwnersReconcile,
@@ -154,14 +154,14 @@ fn known_at_all(
     match listed.clone().next() {
         Some(first) if !is_known && !is_harmless && !asked.none_live => {
             Err(Failure::File(format!(
-                "nobody in the file holds anything, not even {first:?}, so everything in the scope would be released; add --none-live if you mean that"
+                "no entry in the file holds a block, not even {first:?}, so everything in the scope would be released; add --none-live if you intend that"
             )))
         }
         _ => Ok(()),
     }
 }
 
-/// Releases what a report lists: just those holdings.
+/// Releases exactly the allocations in a report.
 async fn apply(context: &Context, asked: &Reconcile, path: &Path) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let report: Report = serde_json::from_str(&text::whole(path)?)
@@ -206,8 +206,7 @@ fn holding(one: &ReleasedHolding) -> HoldingRef {
     }
 }
 
-/// Who is there, as the file lists them. An entry that the call could not be about tells that the file is another one, or
-/// was read otherwise than it was meant: then nobody is released for not being in it.
+/// Reads the live owners. An invalid or out-of-scope entry suggests a wrong or misread file, so the whole file is refused.
 fn listed(asked: &Reconcile, path: &Path) -> Result<Vec<String>, Failure> {
     let prefix = asked
         .prefix
@@ -227,22 +226,22 @@ fn listed(asked: &Reconcile, path: &Path) -> Result<Vec<String>, Failure> {
         };
         match prefix {
             Some(prefix) if !is_inside(prefix) => Err(format!(
-                "is not under {prefix}: the file may only list what is in the scope"
+                "is not under {prefix}: every entry must be in the scope"
             )),
             _ => Ok(()),
         }
     })?;
-    // A dry run, too: its report can be applied later, and nobody is asked then.
+    // This applies to a dry run too: its report can be applied later without this check.
     if entries.is_empty() && !asked.none_live {
         return Err(Failure::File(format!(
-            "{} lists nobody, so everything in the scope would be released; add --none-live if you mean that",
+            "{} has no entries, so everything in the scope would be released; add --none-live if you intend that",
             text::named(path)
         )));
     }
     Ok(entries)
 }
 
-/// The first of them, for whoever looks whether the file was understood.
+/// The first few entries, so that the user can check how the file was read.
 fn beginning(entries: &[String]) -> String {
     let first: Vec<&str> = entries.iter().take(3).map(String::as_str).collect();
     let more = if entries.len() > first.len() {
@@ -253,8 +252,7 @@ fn beginning(entries: &[String]) -> String {
     format!("{}{more}", first.join(", "))
 }
 
-/// The file of `--report`. It is opened before anything is released, and what is in it stays until there
-/// is something to write.
+/// The file of `--report`. It is opened before anything is released, and truncated only when there is a report to write.
 struct ReportFile {
     path: PathBuf,
     file: File,
@@ -277,7 +275,7 @@ impl ReportFile {
         let mut text = serde_json::to_string_pretty(report)
             .map_err(|error| Failure::File(format!("cannot write JSON: {error}")))?;
         text.push('\n');
-        // A terminal or a pipe has no length to cut.
+        // A terminal or a pipe cannot be truncated.
         let emptied = match self.file.metadata() {
             Ok(about) if about.is_file() => self.file.set_len(0),
             _ => Ok(()),
@@ -287,7 +285,7 @@ impl ReportFile {
             .map_err(|source| unwritable(&self.path, source))
     }
 
-    /// Nothing is written of a repeat, which no longer knows what was released.
+    /// Writes nothing for a repeated epoch, whose response does not list what was released.
     fn left_out(self) -> Failure {
         let path = self.path.display();
         Failure::InPart(format!(
@@ -303,13 +301,13 @@ fn unwritable(path: &Path, source: io::Error) -> Failure {
     }
 }
 
-/// What was released, one block on a line.
+/// The released blocks, one per line.
 fn names(found: &Reconciled) -> String {
     let blocks = found.released.iter().map(|one| one.cidr.to_string());
     blocks.collect::<Vec<String>>().join("\n")
 }
 
-/// What was released, who is a suspect, who is missing.
+/// Prints the released blocks, the suspect owners and the missing ones.
 fn table_of(found: &Reconciled, wide: bool) -> String {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for one in &found.released {

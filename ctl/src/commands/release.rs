@@ -14,23 +14,23 @@ use crate::failure::{Failure, is_outage};
 use crate::output;
 use crate::progress::Progress;
 
-/// A holding that is to end.
+/// An allocation to release.
 struct PruneCandidate {
     name: Name,
     generation: u64,
 }
 
-/// What became of several claims.
+/// The results of releasing several claims.
 #[derive(Default)]
 struct Outcomes {
     released: Vec<Answer<Claim>>,
     failures: Vec<Failure>,
-    /// Not even tried, since the cluster serves no longer.
+    /// Claims that were not tried because the cluster became unavailable.
     untried: usize,
 }
 
 impl Outcomes {
-    /// Counts a failure; whether the next claim is worth trying.
+    /// Counts a failure, and returns whether to try the next claim.
     fn failed(&mut self, error: client::Error, again: impl FnOnce() -> String) -> bool {
         let goes_on = !is_outage(&error);
         self.failures.push(Failure::fenced(error, again));
@@ -50,13 +50,15 @@ pub(super) async fn run(context: &Context, release: &ClaimRelease) -> Result<(),
     }
 }
 
-/// The claims of those names. A generation that is not stated is looked up and told before anything is
-/// sent: a repeat that carries it releases nothing that the name was given later.
+/// Releases claims by name. Without `--generation`, the generation is looked up and printed first, so that a retry cannot release a
+/// newer claim of the same name.
 async fn named(context: &Context, tenant: &Name, release: &ClaimRelease) -> Result<(), Failure> {
     if release.generation.is_some() && release.names.len() > 1 {
-        return Err(Failure::Usage("--generation is for one claim".to_owned()));
+        return Err(Failure::Usage(
+            "--generation applies only to a single claim".to_owned(),
+        ));
     }
-    // Asked for before anything is: a node is not needed to say no.
+    // Confirm before any request, so that declining works without a node.
     let (what, word) = match release.names.as_slice() {
         [one] => (format!("claim {one}"), one.to_string()),
         several => {
@@ -95,7 +97,7 @@ async fn looked_up(context: &Context, tenant: &Name, name: &Name) -> Result<u64,
     Ok(generation)
 }
 
-/// Each claim that the selector finds.
+/// Releases every claim that matches the selector.
 async fn selected(
     context: &Context,
     tenant: &Name,
@@ -103,7 +105,7 @@ async fn selected(
     selector: &str,
 ) -> Result<(), Failure> {
     let filter = Filter::new().by("labelSelector", selector);
-    // Of the pages no more is kept than it takes to release what is on them.
+    // Keep only the fields that a release needs, to limit memory.
     let page = |filter: Filter| async move {
         let answer = context.client.claim_list(tenant, &filter).await?;
         let items = answer.body.items.into_iter().map(|claim| PruneCandidate {
@@ -132,7 +134,7 @@ async fn selected(
     tell(context, release, outcomes)
 }
 
-/// Releases one after the other, until the cluster serves no longer.
+/// Releases the claims one by one. Stops if the cluster becomes unavailable.
 async fn all(
     context: &Context,
     tenant: &Name,
@@ -162,8 +164,8 @@ async fn all(
     progress.end();
 }
 
-/// Shows those that were released, tells each failure, and fails if any did. One claim that was named is
-/// shown as itself; what else may be several is a list, however many it comes to.
+/// Prints the released claims and each failure, and fails if any release did. A single named claim is printed as an object; any
+/// other selection as a list, whatever its length.
 fn tell(context: &Context, release: &ClaimRelease, mut outcomes: Outcomes) -> Result<(), Failure> {
     let total = outcomes.total();
     if release.selector.is_none() && total == 1 {
@@ -179,7 +181,7 @@ fn tell(context: &Context, release: &ClaimRelease, mut outcomes: Outcomes) -> Re
     let claims: Vec<Claim> = released.map(|answer| answer.body).collect();
     context.output.list(&claims, None)?;
     for failure in &outcomes.failures {
-        // When stderr is gone there is nobody to tell.
+        // A failure to write to stderr cannot be reported.
         failure.print(&mut io::stderr().lock()).ok();
     }
     match (outcomes.failures.first(), outcomes.untried) {

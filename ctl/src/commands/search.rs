@@ -1,4 +1,4 @@
-//! `ipamctl search`
+//! `ipamctl search`: finds pools and claims by name, owner, description, label or address.
 
 use client::Filter;
 

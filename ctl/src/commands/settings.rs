@@ -1,4 +1,4 @@
-//! `ipamctl cluster settings`
+//! `ipamctl cluster settings`: shows and edits the retention limits of the event history.
 
 use api::requests::SettingsPatch;
 use api::views::Settings;
@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output;
 
-/// Shows the settings, after it has edited them where it is told to.
+/// Applies the requested changes, if any, and prints the settings.
 pub(super) async fn run(context: &Context, command: ClusterSettings) -> Result<(), Failure> {
     let patch = SettingsPatch {
         events_max_age_seconds: command.events_max_age,
@@ -22,7 +22,7 @@ pub(super) async fn run(context: &Context, command: ClusterSettings) -> Result<(
         if !command.destroy.is_confirmed() {
             let there = context.client.settings_show().await?.body;
             if forgets(&there, &patch) {
-                let what = "events beyond the new limits will be deleted for good";
+                let what = "events beyond the new limits will be deleted permanently";
                 confirm(what, "settings", false).await?;
             }
         }
@@ -40,7 +40,7 @@ pub(super) async fn run(context: &Context, command: ClusterSettings) -> Result<(
         .document(&settings, "settings", |_| text(&settings))
 }
 
-/// A bound becomes lower, so that events go.
+/// Whether a limit is lowered, which deletes events.
 fn forgets(there: &Settings, patch: &SettingsPatch) -> bool {
     let bounds = [
         (there.events_max_age_seconds, patch.events_max_age_seconds),

@@ -1,4 +1,4 @@
-//! `ipamctl tenant …`
+//! `ipamctl tenant`: creates, lists, shows and deletes tenants.
 
 use api::requests::{self, Quota};
 

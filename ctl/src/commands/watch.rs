@@ -1,4 +1,4 @@
-//! `ipamctl watch`
+//! `ipamctl watch`: streams events from the cluster as they happen.
 
 use api::views::{WatchEvent, WatchObject, WatchType};
 
@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{self, printable, shown};
 
-/// Tells what happens, one line each, until it is interrupted or nobody reads it.
+/// Prints one line per event, until it is interrupted or stdout is closed.
 pub(super) async fn run(context: &Context, command: Watch) -> Result<(), Failure> {
     let tenant = if command.all_tenants {
         None
@@ -56,7 +56,7 @@ fn text(event: &WatchEvent, format: Format, all_tenants: bool) -> Result<String,
     })
 }
 
-/// What a line shows.
+/// The fields of one output line.
 #[derive(Debug, Default)]
 struct Line {
     name: String,
@@ -91,8 +91,7 @@ impl Line {
     }
 }
 
-/// Events come one by one, so that columns cannot be as wide as what is in them: these are wide enough
-/// for most.
+/// Fixed column widths, because events arrive one by one. Most values fit.
 fn columns(cells: [&str; 8], all_tenants: bool) -> String {
     const GAP: usize = 3;
     const WIDTHS: [usize; 8] = [24, 9, 13, 12, 24, 18, 12, 0];

@@ -1,4 +1,4 @@
-//! Finds addresses, networks and ranges in text, as people write them.
+//! Parses IP addresses, networks and ranges from free text, such as spreadsheet cells.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -8,11 +8,11 @@ use allocator::prefix::{Address, Family, Prefix, address_number, blocks_of};
 
 use super::columns::whole;
 
-/// What people write between the first and the last address of a range.
+/// Separators between the first and the last address of a range.
 const BETWEEN: &[&str] = &[
     "->", "-", "–", "—", "−", "...", "..", "…", "~", "→", "to ", "through ", "bis ", "à ",
 ];
-/// Stands for an address in the rest of a cell.
+/// The placeholder for an address in the remaining text of a cell.
 const FOUND: char = '\u{1}';
 
 /// The addresses from `first` to `last`, both included and of one family.
@@ -65,7 +65,7 @@ impl fmt::Display for Span {
     }
 }
 
-/// One thing that a cell names. A host or a range has its subnet if it was written with a length or a mask.
+/// An address, network or range in a cell. A host or range has its subnet if it was written with a prefix length or mask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Item {
     Host(Address, Option<Prefix>),
@@ -90,7 +90,7 @@ impl Item {
     }
 }
 
-/// All that a text says about addresses.
+/// The addresses found in a text.
 #[derive(Debug, Default)]
 pub(super) struct Scan {
     pub(super) items: Vec<Item>,
@@ -106,7 +106,7 @@ impl Scan {
         self.fault.is_none()
     }
 
-    /// The text consists of addresses, and is no sentence that mentions one.
+    /// Whether the text consists only of addresses, as opposed to a sentence that mentions one.
     pub(super) fn is_addresses(&self) -> bool {
         !self.items.is_empty() && !self.has_words && self.fault.is_none()
     }
@@ -116,7 +116,7 @@ impl Scan {
 /// another column.
 ///
 /// # Errors
-/// The cell looks like an address and is none, or may mean more than was understood.
+/// The cell is a malformed address, or may mean more addresses than were parsed.
 pub(super) fn read(text: &str, mask: &str) -> Result<Vec<Item>, String> {
     let Scan {
         mut items, fault, ..
@@ -131,9 +131,10 @@ pub(super) fn read(text: &str, mask: &str) -> Result<Vec<Item>, String> {
         *subnet = Prefix::around(span.first, length).filter(|it| it.contains_address(span.last));
     }
     if let ([Item::Host(address, None)], false) = (&items[..], mask.is_empty()) {
-        let length = length_of(mask).ok_or_else(|| format!("{mask:?} is no length and no mask"))?;
+        let length =
+            length_of(mask).ok_or_else(|| format!("{mask:?} is not a prefix length or mask"))?;
         let subnet = Prefix::around(*address, length)
-            .ok_or_else(|| format!("/{length} is no length of {address}"))?;
+            .ok_or_else(|| format!("/{length} is not a valid prefix length for {address}"))?;
         items[0] = Item::of(*address, Some(subnet));
     }
     Ok(items)
@@ -162,7 +163,9 @@ pub(super) fn scan(text: &str) -> Scan {
         let (length, mut end) = length_at(text, end);
         let subnet = length.and_then(|length| Prefix::around(first, length));
         if let (Some(length), None) = (length, subnet) {
-            scan.fault = Some(format!("/{length} is no length of {first}"));
+            scan.fault = Some(format!(
+                "/{length} is not a valid prefix length for {first}"
+            ));
         }
         let mut item = Item::of(first, subnet);
         if let Some((last, after)) = range_end_at(text, end, item) {
@@ -235,7 +238,7 @@ pub(super) fn is_mistyped_neighbor(text: &str, near: Address) -> bool {
         && scan(text).items.is_empty()
 }
 
-/// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` for what is no range.
+/// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` if the text is not a range.
 pub(super) fn range(text: &str) -> Option<Result<Vec<Prefix>, String>> {
     let (first, end) = address_at(text, 0)?;
     range_end_at(text, length_at(text, end).1, Item::Host(first, None))?;
@@ -337,7 +340,7 @@ pub(super) fn is_malformed(text: &str) -> bool {
 }
 
 fn no_address(text: &str) -> String {
-    format!("{text:?} is no address, no network and no range first-last")
+    format!("{text:?} is not an address, a network or a range FIRST-LAST")
 }
 
 /// The address that begins at a byte, and where it ends.

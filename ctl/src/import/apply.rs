@@ -1,4 +1,4 @@
-//! The last stage of an import: creates the pools, and sends the claims in batches whose rows succeed or fail on their own.
+//! The last stage of an import: creates the pools, and sends the claims in batches whose rows succeed or fail independently.
 
 use std::collections::BTreeSet;
 
@@ -23,13 +23,13 @@ use crate::args::Import;
 use crate::context::Context;
 use crate::failure::Failure;
 
-/// Batches on their way at once: the nodes work on one while the next is read.
+/// Batches in flight, so that the nodes process one while the next is read.
 const BATCHES_MAX: usize = 4;
-/// A batch is sent before its body may come to more than a node takes (1 MiB).
+/// A batch is sent before its body can exceed the server's limit of 1 MiB.
 const BATCH_BYTES_MAX: usize = 768 << 10;
-/// Rows of which a dry run tells what they would be.
+/// The number of rows that a dry run describes individually.
 const DRY_TOLD_MAX: u64 = 1_000;
-/// Notes that are shown.
+/// The maximum number of notes that are printed.
 const NOTES_MAX: u64 = 100;
 
 /// `ipamctl import`.
@@ -87,20 +87,20 @@ struct Run<'a> {
     client: Client,
     report: Report,
     plan: Plan<'a>,
-    /// Pools that a dry run would have made: nothing can be asked of them.
+    /// Pools that exist only in a dry run, so the node cannot be asked about them.
     planned: BTreeSet<String>,
     /// New pools that are drained once they have their claims.
     drained: Vec<Name>,
     batch: Pending,
     sent: JoinSet<Sent>,
-    /// Rows of which a dry run has told what they would be.
+    /// The number of rows that a dry run has described.
     told: u64,
     notes: u64,
 }
 
 impl Run<'_> {
     async fn all(&mut self, mark: &dyn Fn(&mut ClaimCreate)) -> Result<(), Failure> {
-        // If a file breaks off, the rows before that are still imported.
+        // If reading a file fails midway, the earlier rows are still imported.
         let read = loop {
             match self.plan.next().await {
                 Ok(Some(Step::Claim {
@@ -157,7 +157,7 @@ impl Run<'_> {
         if self.notes <= NOTES_MAX {
             self.plan.progress.note(text);
         } else if self.notes == NOTES_MAX + 1 {
-            self.plan.progress.note("more notes are not shown");
+            self.plan.progress.note("further notes are not shown");
         }
     }
 
@@ -248,7 +248,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// What would become of a row, in a dry run.
+    /// Describes a row's result in a dry run.
     fn tell(&mut self, place: &RowRef, what: &str) {
         if !self.import.dry_run.dry_run {
             return;
@@ -258,7 +258,7 @@ impl Run<'_> {
             let text = format!("{}: {what}", place.at());
             self.plan.progress.note(&text);
         } else if self.told == DRY_TOLD_MAX + 1 {
-            self.plan.progress.note("more rows are only counted");
+            self.plan.progress.note("further rows are only counted");
         }
     }
 
@@ -293,7 +293,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Sends what waits, once there is room for one more batch on its way.
+    /// Sends the pending claims as soon as another batch may be in flight.
     async fn send(&mut self) -> Result<(), Failure> {
         let Pending { places, claims, .. } = std::mem::take(&mut self.batch);
         if claims.is_empty() {
@@ -318,14 +318,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits for the answer of one batch. One that failed as a whole ends the import: its rows can be sent
-    /// again, and so can all others.
+    /// Waits for the response to one batch. If the whole batch failed, the import ends; it can safely be run again.
     async fn answered(&mut self) -> Result<(), Failure> {
         let Some(sent) = self.sent.join_next().await else {
             return Ok(());
         };
         let (places, batch, results) =
-            sent.map_err(|error| Failure::File(format!("a batch broke off: {error}")))?;
+            sent.map_err(|error| Failure::File(format!("a batch was interrupted: {error}")))?;
         let results = match results {
             Ok(results) => results,
             Err(error) => {
@@ -366,7 +365,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The row of a sheet may be there under another name, or be another host of the same name.
+    /// A sheet's row may already exist under another name, or its name may belong to another host.
     async fn refused_or_renamed(
         &mut self,
         place: &RowRef,
@@ -383,7 +382,7 @@ impl Run<'_> {
             }
             return self.refuse(place, problem);
         };
-        // What was written is kept beside a name that differs from it.
+        // The original name is kept as an annotation if it differs.
         let annotations = &mut claim.annotations.0;
         let written = annotations.remove(WRITTEN_NAME);
         let written = written.unwrap_or_else(|| place.name.clone());
@@ -434,7 +433,7 @@ impl Run<'_> {
         }
     }
 
-    /// A claim that was there may say something else than its row, which a node does not compare.
+    /// Compares an existing claim with its row, which the node does not do.
     async fn compare(
         &mut self,
         place: &RowRef,
@@ -466,7 +465,7 @@ impl Run<'_> {
     }
 }
 
-/// What a claim has otherwise than its row says, as a merge patch. What the row leaves open stays.
+/// The differences between a claim and its row, as a merge patch. Fields that the row omits are unchanged.
 fn patch(asked: &ClaimCreate, there: &Claim) -> Map<String, Value> {
     let mut patch = Map::new();
     let maps = [
@@ -492,7 +491,7 @@ fn patch(asked: &ClaimCreate, there: &Claim) -> Map<String, Value> {
     patch
 }
 
-/// The block is held by the same claim under the name of an earlier release, or needs only to be held by anybody.
+/// Whether the same claim holds the block under the name that an earlier version gave it, or any holder will do.
 fn is_the_same(place: &RowRef, problem: &Problem) -> bool {
     let Some(held) = problem.facts.get("held") else {
         return false;
@@ -508,7 +507,7 @@ fn is_the_same(place: &RowRef, problem: &Problem) -> bool {
     is_renamed || (place.is_implied && covers && held["phase"] != "Released")
 }
 
-/// The name that the claim of a sheet's row may have, from before the sheet was corrected.
+/// The name that the row's claim may have had before the sheet was corrected.
 fn other_name(place: &RowRef, problem: &Problem) -> Option<Name> {
     if !place.is_of_sheet {
         return None;
@@ -520,7 +519,7 @@ fn other_name(place: &RowRef, problem: &Problem) -> Option<Name> {
             let is_it = held["cidr"] == place.cidr && is_name_of_row(place, name);
             is_it.then(|| name.to_owned())?
         }
-        // Another host is called so, or was.
+        // The name belongs, or belonged, to another host.
         Code::ClaimMismatch => format!("{}{}", place.name, behind_name(&place.cidr)),
         _ => return None,
     };

@@ -1,4 +1,4 @@
-//! The columns of CSV files, written and read.
+//! Defines the CSV columns of exported claims, allocations and pools, and encodes and parses their cells.
 //!
 //! `;` separates several values in a cell, and labels are `key=value`. Inside a value, `;`, `=`, a comma, a space at an end
 //! and `\` have a `\` before them. Nested values are JSON.
@@ -7,10 +7,10 @@ use serde_json::{Map, Value};
 
 use super::formula_escape::{escape_formula, escape_formula_in_text};
 
-/// A column: its title, and where its value stands in the API's document.
+/// A column: its heading, and the path of its value in the API object.
 pub(super) type Column = (&'static str, &'static [&'static str]);
 
-/// Of claims. `pool` and `cidr` are those that it has, so that it is imported as it is.
+/// The columns of claims. `pool` and `cidr` are the allocated ones, so that an import restores the same block.
 pub(super) const CLAIMS: &[Column] = &[
     ("name", &["name"]),
     ("pool", &["status", "pool"]),
@@ -29,7 +29,7 @@ pub(super) const CLAIMS: &[Column] = &[
     ("expiresAt", &["status", "expiresAt"]),
 ];
 
-/// Of allocations.
+/// The columns of allocations.
 pub(super) const ALLOCATIONS: &[Column] = &[
     ("cidr", &["cidr"]),
     ("space", &["space"]),
@@ -48,7 +48,7 @@ pub(super) const ALLOCATIONS: &[Column] = &[
     ("reclaimAt", &["reclaimAt"]),
 ];
 
-/// Of pools.
+/// The columns of pools.
 pub(super) const POOLS: &[Column] = &[
     ("name", &["name"]),
     ("space", &["status", "space"]),
@@ -142,7 +142,7 @@ pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
 pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value) {
     for (title, path) in columns {
         let value = match (*title, path) {
-            // A root's own say more: the subnet and gateway of each.
+            // A root pool's own CIDRs also have the subnet and gateway of each.
             ("cidrs", _) if document["cidrs"].is_array() => &document["cidrs"],
             _ => path.iter().fold(document, |at, field| &at[*field]),
         };
@@ -156,7 +156,7 @@ pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value)
     text.push('\n');
 }
 
-/// Appends a cell and a comma. Spaces at its ends are in quotes, since they are dropped outside of them.
+/// Appends a cell and a comma. A cell with leading or trailing spaces is quoted, because readers would drop them.
 fn write_cell(text: &mut String, cell: &str) {
     if cell.contains([',', '"', '\n', '\r']) || cell.trim() != cell {
         text.extend(["\"", &cell.replace('"', "\"\""), "\""]);
@@ -214,7 +214,7 @@ fn escaped(text: &str) -> String {
     escaped
 }
 
-/// A text of a cell with what was written behind a `\`, which divides nothing.
+/// The characters of a cell, marked if they were escaped with `\` and so are not separators.
 type Marked = Vec<(char, bool)>;
 
 fn marked(cell: &str) -> Marked {
@@ -229,7 +229,7 @@ fn marked(cell: &str) -> Marked {
     marked
 }
 
-/// The text without the spaces around it that were not meant.
+/// The text without unescaped leading and trailing spaces.
 fn trimmed(part: &[(char, bool)]) -> String {
     let is_space = |(character, escaped): &(char, bool)| !escaped && character.is_whitespace();
     let begin = part
@@ -254,16 +254,16 @@ pub(super) fn list(cell: &str) -> Vec<String> {
     parts.map(trimmed).filter(|part| !part.is_empty()).collect()
 }
 
-/// Labels from a cell, as an export writes them or as people do: `a=1;b=2`, `a=1, b=2`, `a: 1, b: 2`, or a JSON object. What
-/// has no sign is the key of an empty value.
+/// Parses labels as an export or a person writes them: `a=1;b=2`, `a=1, b=2`, `a: 1, b: 2`, or a JSON object. A bare word is a key
+/// with an empty value.
 pub(super) fn labels(cell: &str) -> Result<Map<String, Value>, String> {
     if cell.trim_start().starts_with('{') {
         let labels: Map<String, Value> =
-            serde_json::from_str(cell).map_err(|error| format!("is no JSON object: {error}"))?;
+            serde_json::from_str(cell).map_err(|error| format!("is not a JSON object: {error}"))?;
         return Ok(labels);
     }
     let marked = marked(cell);
-    // An export has a `=` in each label, so that a colon is one of the key there.
+    // Every exported label has a `=`, so a colon there is part of the key.
     let sign = if marked.contains(&('=', false)) {
         '='
     } else {
@@ -271,14 +271,14 @@ pub(super) fn labels(cell: &str) -> Result<Map<String, Value>, String> {
     };
     let is_pair = |part: &&[(char, bool)]| part.contains(&(sign, false));
     let by_comma: Vec<&[(char, bool)]> = marked.split(|one| *one == (',', false)).collect();
-    // Commas divide only where each part is a label by itself, or a bare word, and nothing else does.
+    // Commas are separators only if there is no other, and every part is a label or a bare word.
     let is_alike = by_comma.iter().all(is_pair) || !by_comma.iter().any(is_pair);
     let divider = if !marked.contains(&(';', false)) && by_comma.len() > 1 && is_alike {
         ','
     } else {
         ';'
     };
-    // In the value of an export a line may end.
+    // An exported value may contain a line break.
     let ends_a_part =
         |one: &(char, bool)| *one == (divider, false) || (sign == ':' && one.0 == '\n');
     let mut labels = Map::new();
@@ -297,8 +297,7 @@ pub(super) fn labels(cell: &str) -> Result<Map<String, Value>, String> {
     Ok(labels)
 }
 
-/// A whole number, which programs may write as `3600.0` or `3.6E+03`. In `36.000` the point may divide thousands, so that it
-/// is none.
+/// An integer, which programs may write as `3600.0` or `3.6E+03`. `36.000` is refused: the point may be a thousands separator.
 pub(super) fn whole(cell: &str) -> Option<u64> {
     if let Ok(number) = cell.parse() {
         return Some(number);

@@ -1,4 +1,4 @@
-//! `ipamctl export`: writes a list page after page.
+//! `ipamctl export`: streams claims, allocations or pools to stdout as CSV or JSON Lines.
 
 use std::future::Future;
 use std::io::{self, IsTerminal, Write};
@@ -110,7 +110,7 @@ async fn pages<
     progress.end();
     match written {
         Ok(()) => read?,
-        // The reader has seen enough.
+        // The reader closed the pipe.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
         Err(source) => {
             let what = "cannot write to stdout".to_owned();

@@ -1,4 +1,4 @@
-//! Opens the files of an import. Each is read on a thread: to its end if it has tables, else up to its first claim.
+//! Opens the input files of an import. Each is read on a thread: tables completely, streamed formats up to their first claim.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -18,10 +18,10 @@ use crate::failure::Failure;
 use crate::input::text::total_bytes;
 use crate::progress::Progress;
 
-/// Rows of a file that were read and not looked at yet.
+/// The maximum number of rows that a reader thread buffers.
 const ROWS_AHEAD_MAX: usize = 1_024;
 
-/// What is known of the files before anything is changed.
+/// The input that is read before anything is changed.
 pub(super) struct Opened {
     pub(super) grids: Vec<Grid>,
     /// The rows before the first claim of each streamed file, such as pools.
@@ -42,7 +42,7 @@ enum Read {
 
 /// A file that is streamed.
 struct Stream {
-    /// Its first claim, which showed that it is.
+    /// Its first claim, which identified it as a streamed file.
     first: Option<(RowRef, ParsedRow)>,
     rest: Receiver<Read>,
 }
@@ -145,7 +145,7 @@ fn start(path: PathBuf, reading: Arc<Reading>) -> Receiver<Read> {
 }
 
 fn broke_off() -> Failure {
-    Failure::File("reading a file broke off".to_owned())
+    Failure::File("reading a file was interrupted".to_owned())
 }
 
 fn foreign(source: Source, node: Option<&str>) -> Result<Foreign, Failure> {
@@ -155,7 +155,7 @@ fn foreign(source: Source, node: Option<&str>) -> Result<Foreign, Failure> {
         },
         (Source::HostLocal, None) => Foreign::HostLocal { node: host_name()? },
         (_, Some(_)) => {
-            let reason = "--node is for --from host-local".to_owned();
+            let reason = "--node applies only to --from host-local".to_owned();
             return Err(Failure::Usage(reason));
         }
         (Source::Milo, None) => Foreign::Milo,
@@ -165,12 +165,12 @@ fn foreign(source: Source, node: Option<&str>) -> Result<Foreign, Failure> {
     })
 }
 
-/// As Linux tells it; elsewhere it is to be stated.
+/// The host name on Linux. On other systems, `--node` is required.
 fn host_name() -> Result<String, Failure> {
     match std::fs::read_to_string("/proc/sys/kernel/hostname") {
         Ok(name) => Ok(name.trim().to_owned()),
         Err(_) => Err(Failure::Usage(
-            "this host's name is not known: give --node".to_owned(),
+            "cannot determine this host's name: specify --node".to_owned(),
         )),
     }
 }

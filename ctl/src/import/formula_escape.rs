@@ -1,8 +1,8 @@
-//! Text stays text in a spreadsheet: a cell that one would change gets a `'` in front, which reading removes.
+//! Escapes exported CSV cells with a leading `'`, so that a spreadsheet does not evaluate or convert them. Import removes the `'`.
 
-/// What a spreadsheet takes for a formula, or would drop.
+/// Leading characters that a spreadsheet treats as a formula, or drops.
 const COMPUTED: [char; 7] = ['=', '+', '-', '@', '\t', '\r', '\''];
-/// What stands between and around the digits of numbers, sums of money, dates and times.
+/// Punctuation in numbers, amounts of money, dates and times.
 const MARKS: &str = " .,/:+-%()$€£¥";
 const MONTHS: &str =
     "january february march april may june july august september october november december";
@@ -11,7 +11,7 @@ const AFTER_DIGITS: [&str; 5] = ["e", "am", "pm", "t", "z"];
 /// A longer whole number may come back with an exponent.
 const DIGITS_KEPT: usize = 11;
 
-/// A cell that no spreadsheet computes.
+/// Escapes a cell that a spreadsheet would evaluate.
 pub(super) fn escape_formula(cell: &str) -> String {
     if cell.starts_with(COMPUTED) {
         format!("'{cell}")
@@ -20,7 +20,7 @@ pub(super) fn escape_formula(cell: &str) -> String {
     }
 }
 
-/// A name or a description that no spreadsheet computes or converts.
+/// Escapes a name or description that a spreadsheet would evaluate or convert.
 pub(super) fn escape_formula_in_text(text: &str) -> String {
     if is_converted(text) {
         format!("'{text}")
@@ -29,7 +29,7 @@ pub(super) fn escape_formula_in_text(text: &str) -> String {
     }
 }
 
-/// A cell as it was before it was guarded.
+/// Removes the escape from a cell.
 pub(super) fn unescape_formula(cell: &str) -> &str {
     match cell.strip_prefix('\'') {
         Some(text) if text.starts_with(COMPUTED) || is_converted(text) => text,

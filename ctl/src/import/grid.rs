@@ -1,4 +1,4 @@
-//! Tables in memory, and how the rows of a file divide into them. Every format that is not streamed becomes such tables.
+//! The in-memory table that import uses for all formats that are not streamed, and the splitting of a file into such tables.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -9,17 +9,17 @@ use super::step::RowRef;
 use super::{address, native_format};
 use crate::input::table::{HEAD_ROWS, Row};
 
-/// Most rows of a sheet. Longer lists need ipamd's own headings.
+/// The maximum number of rows in a sheet. Longer lists need ipamd's own headings.
 const ROWS_MAX: usize = 1_000_000;
 /// Ends a cell in [`Grid::text`].
 const END_OF_CELL: char = '\0';
 /// The heading of all cells above the headings, for `--column`.
 const TITLE: &str = "title";
 
-/// Where a table comes from, as far as that changes what its rows mean.
+/// The source of a table, where that affects how its rows are interpreted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// People keep it, and may list addresses that nobody uses.
+    /// Maintained by hand, so it may list unused addresses.
     Sheet,
     /// The rows above the headings that mention an address.
     Title,

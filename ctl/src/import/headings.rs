@@ -1,4 +1,5 @@
-//! What the columns of a table mean: ipamd's own headings, and those that people and other systems write.
+//! Recognizes column headings for import, and finds the header row of a table. Besides ipamd's own, it knows common English and
+//! German headings and those of these systems:
 //!
 //! | | headings |
 //! |---|---|
@@ -15,12 +16,12 @@ use super::formula_escape::unescape_formula;
 use super::{address, octets};
 use crate::input::table::Row;
 
-/// What a column of somebody's sheet says.
+/// The meaning of a column in an imported table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Meaning {
     /// An address, alone or with a length.
     Address,
-    /// A network; beside an address the one that it is in.
+    /// A network. If the row also has an address, this is its subnet.
     Network,
     /// The first address of a range.
     First,
@@ -32,7 +33,7 @@ pub(super) enum Meaning {
     Reference,
     /// Addresses under a heading that does not say what they are.
     Other,
-    /// The length or mask of what stands in the column of addresses.
+    /// The prefix length or mask for the address column.
     Mask,
     Name,
     Description,
@@ -44,12 +45,12 @@ pub(super) enum Meaning {
     Gateway,
     /// When a lease ends, in seconds since 1970.
     Expires,
-    /// The same as people read it, in the form of the machine that wrote it.
+    /// When a lease ends, as a date in the exporting host's locale.
     ExpiresText,
     Label(String),
-    /// It says nothing that is kept here.
+    /// Data that is not imported.
     Nothing,
-    /// What nobody has said: the heading is not known.
+    /// The heading is not known.
     Unknown,
 }
 
@@ -132,7 +133,7 @@ const HINTS: &[(&str, Meaning)] = &[
     (RESERVING, Meaning::Reserved),
 ];
 
-/// Words that say that the addresses of a range are not to be given to others.
+/// Words that mark a range as reserved.
 pub(super) const RESERVING: &str = "dhcp pool scope dynamic reserv exclu";
 
 /// Words for a further address of a host, which is not the end of a range.
@@ -141,10 +142,10 @@ pub(super) const INTERFACES: &str = "ilo idrac drac bmc ipmi oob vip mgmt manage
 /// Headings that become labels of the same name.
 const LABELS: &str = "vlan mac duid site role location device port interface tenant rack building room floor department environment type";
 
-/// Those of them that say where a network is, not who has an address of it.
+/// The labels that describe a network's location rather than the holder of an address.
 pub(super) const OF_NETWORKS: &str = "vlan site location building floor";
 
-/// Labels that have other names, too.
+/// Synonyms of label headings.
 const LABELS_BY: &[(&str, &str)] = &[
     (
         "hwaddr macaddress clientid hardwareaddress macadresse hardwareadresse",
@@ -171,7 +172,7 @@ pub(super) fn plain(heading: &str) -> String {
     characters.flat_map(char::to_lowercase).collect()
 }
 
-/// One of some words.
+/// Whether `word` is in a space-separated list.
 pub(super) fn has(words: &str, word: &str) -> bool {
     words.split(' ').any(|one| one == word)
 }
@@ -318,7 +319,7 @@ pub(super) fn may_be_headings(cells: &[String]) -> bool {
             .all(is_word)
 }
 
-/// Some cell is an address.
+/// Whether any cell consists of addresses.
 pub(super) fn is_data(cells: &[impl AsRef<str>]) -> bool {
     let mut cells = cells.iter();
     cells.any(|cell| address::scan(unescape_formula(cell.as_ref())).is_addresses())

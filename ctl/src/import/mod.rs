@@ -1,9 +1,10 @@
-//! Exports lists to files, and imports pools and claims from files, with a million rows or more.
+//! `ipamctl import` and `ipamctl export`: transfers pools and claims from and to files, with a million rows or more.
 //!
-//! An import is one pipeline: `read` turns files into rows and tables (`formats`, `from` and `own` know the formats), `sheet`
+//! An import is one pipeline: `read` turns files into rows and tables (with `formats`, `systems` and `native_format`), `sheet`
 //! classifies the tables, `plan` yields the steps, and `apply` sends them.
 //!
-//! 1. Of an export, only a page or a few batches are in memory. Other tables are read whole, before anything is changed.
+//! 1. ipamd's own format is streamed: only a page or a few batches are in memory. Other tables are read completely before anything
+//!    is changed.
 //! 2. Each row asks for exact blocks under names that follow from the files alone. So an import can be repeated.
 //! 3. Every row is created, changed, unchanged, skipped with a reason, or refused with its line and a reason.
 

@@ -1,4 +1,4 @@
-//! Reads tables with ipamd's own headings: claims, allocations and pools.
+//! Imports tables in ipamd's own CSV format, whose headings are the API fields of claims, allocations or pools.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -27,7 +27,7 @@ fn fields_of(is_of_pools: bool) -> Vec<&'static str> {
     [&titles(CLAIMS), &titles(ALLOCATIONS), ASSIGNED].concat()
 }
 
-/// It has the column that such tables have, and is no sheet whose other headings are all of another kind.
+/// Whether the headings are those of ipamd's own format, and not a sheet that merely has a `cidr` column.
 pub(super) fn is_own(headings: &[String]) -> bool {
     let (blocks, others): (Vec<&String>, Vec<&String>) = headings
         .iter()
@@ -66,7 +66,7 @@ pub(super) struct Columns {
     /// Headings that are not known.
     pub(super) left_out: Vec<String>,
     pub(super) is_of_pools: bool,
-    /// What an export writes in one label may look like two.
+    /// In an export, a single label may look like two.
     is_export: bool,
 }
 
@@ -91,7 +91,7 @@ impl Columns {
                 left_out.push(heading.clone());
             }
             if let Some(twice) = field.as_ref().filter(|_| fields.contains(&field)) {
-                return Err(format!("the column {twice} stands twice"));
+                return Err(format!("the column {twice} appears twice"));
             }
             fields.push(field);
         }
@@ -103,7 +103,7 @@ impl Columns {
         })
     }
 
-    /// No column is one that only claims have.
+    /// Whether no column is specific to claims.
     pub(super) fn may_be_networks(&self) -> bool {
         let common = ["name", "cidr", "description", "owner", "space", "tenant"];
         let mut fields = self.fields.iter().flatten();
@@ -131,7 +131,7 @@ fn cells(
     row: &Row,
     is_export: bool,
 ) -> Result<Map<String, Value>, String> {
-    // A last comma makes a cell, and not every program writes it in each row.
+    // A trailing comma adds a cell, and some programs write it only in some rows.
     let named = fields
         .iter()
         .rposition(Option::is_some)
@@ -172,7 +172,7 @@ fn cells(
                         "has {value}: separate several with ;, or write a JSON object"
                     )));
                 }
-                // Labels of columns of their own may have come before.
+                // Separate label columns may already have added labels.
                 if let Some(Value::Object(before)) = found.remove(field) {
                     all.extend(before);
                 }
@@ -182,14 +182,13 @@ fn cells(
                 match cell.to_lowercase().as_str() {
                     "true" => true.into(),
                     "false" => false.into(),
-                    // What is neither is told by the check of the field.
+                    // Field validation reports any other value.
                     _ => cell.into(),
                 }
             }
             "cidrs" | "sharedWith" | "exclude" if !cell.starts_with('[') => list(cell).into(),
-            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" => {
-                serde_json::from_str(cell).map_err(|error| wrong(format!("is no JSON: {error}")))?
-            }
+            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" => serde_json::from_str(cell)
+                .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => one_block(cell)?.into(),
             field if field == "ttlSeconds" || has_type(field, "integer") => {
                 whole(cell).map_or_else(|| cell.into(), Value::from)
@@ -201,7 +200,7 @@ fn cells(
     Ok(found)
 }
 
-/// A value of a label has another one behind a space, as in `web tier=front`.
+/// Whether a label value contains another label after a space, as in `web tier=front`.
 fn has_another(value: &Value) -> bool {
     let words = value.as_str().unwrap_or_default().split_whitespace();
     let is_key = |key: &str| {
@@ -212,14 +211,14 @@ fn has_another(value: &Value) -> bool {
     pairs.any(|(key, _)| is_key(key))
 }
 
-/// The block of a cell. A range may be one, too.
+/// Parses the block in a cell, which may be written as a range.
 fn one_block(cell: &str) -> Result<String, String> {
     match address::range(cell).transpose()?.as_deref() {
-        // What is no block is told by the check of the field.
+        // Field validation reports a value that is not a block.
         None => Ok(cell.to_owned()),
         Some([block]) => Ok(block.to_string()),
         Some(blocks) => Err(format!(
-            "{cell} is no single block: write a row for each of {}",
+            "{cell} is not a single block: write a row for each of {}",
             joined(blocks).replace(',', ", ")
         )),
     }
@@ -234,8 +233,8 @@ fn has_type(field: &str, kind: &str) -> bool {
         .is_some_and(|found| found.as_deref() == Some(kind))
 }
 
-/// A pool as an export shows it: a child's own block stands among the CIDRs, and bounds that follow from the blocks are
-/// nothing that was stated.
+/// Converts an exported pool to a request: a child's own block is listed under its CIDRs, and prefix length limits that follow from
+/// the blocks are dropped.
 fn pool(mut fields: Map<String, Value>) -> ParsedRow {
     let first = fields.get("cidrs").and_then(|cidrs| cidrs.get(0)).cloned();
     let widest = fields

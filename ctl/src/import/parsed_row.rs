@@ -1,4 +1,4 @@
-//! What a row says: a claim, a pool, or why it is neither.
+//! The result of parsing one imported row: a claim, a pool, or the reason why it is neither.
 
 use allocator::name::Name;
 use api::requests::path::block;
@@ -8,41 +8,42 @@ use super::columns::ASSIGNED;
 use super::sanitize_names;
 use crate::clock;
 
-/// Told once of a file.
+/// Printed once per file.
 pub(super) const ALLOCATIONS_SAY_LESS: &str = "a list of allocations has no labels, annotations and descriptions; an export of claims has them";
 
-/// What a row says.
+/// The result of parsing one row.
 #[derive(Debug, PartialEq)]
 pub(super) enum ParsedRow {
     /// Fields of a claim with its `cidr`; the name and the pool may be absent. `space` is where its pool is.
     Claim(Map<String, Value>),
     /// Fields of a pool.
     Pool(Map<String, Value>),
-    /// It is no claim, which is as it should be.
+    /// The row is intentionally not imported.
     Skipped(String),
-    /// The same of an object of another kind than is read here.
+    /// The object is skipped because it is of another kind.
     OfOtherKind(String),
-    /// It should be a claim, and is none.
+    /// The row is invalid.
     Wrong(String),
-    /// It is no row: something to be told of the file.
+    /// Not a row, but a note about the file.
     Remark(String),
 }
 
-/// Only claims that hold their block can be asked for; a reservation is one where a claim withholds it.
+/// Converts an exported claim or allocation to a request. Only claims that hold their block are imported, including reservations
+/// made by claims.
 pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedRow {
     let word = |field: &str| fields.get(field).and_then(Value::as_str);
     let is_named = word("name").or(word("claim")).is_some();
-    // What is no purpose is told by the check of the field.
+    // Field validation reports an invalid purpose.
     let held_as = word("purpose").filter(|purpose| match *purpose {
         "Child" => true,
         "Reservation" => !is_named,
         _ => false,
     });
     if let Some(purpose) = held_as {
-        return ParsedRow::Skipped(format!("it is held as a {purpose}"));
+        return ParsedRow::Skipped(format!("its purpose is {purpose}"));
     }
     if let Some(tenant) = word("tenant").filter(|tenant| *tenant != own_tenant.as_str()) {
-        // A list of allocations has those of other tenants among its own.
+        // A list of allocations includes those of other tenants.
         if word("claim").is_some() || word("purpose").is_some() {
             return ParsedRow::Skipped(format!("it is held by tenant {tenant}"));
         }
@@ -53,18 +54,18 @@ pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedR
     if word("phase").is_some_and(|phase| phase.eq_ignore_ascii_case("Released")) {
         return ParsedRow::Skipped("it was released".to_owned());
     }
-    // A claim says how long its lease is, or leaves that to its pool; of an allocation the rest is all that is known.
+    // A claim has its lease duration, or uses the pool's. An allocation has only its expiry time.
     if let Some(text) = word("expiresAt").filter(|_| fields.contains_key("claim")) {
         let expires: api::scalar::Time = match text.parse() {
             Ok(expires) => expires,
-            // Without its end the lease would last for ever.
+            // Ignoring the expiry time would make the lease permanent.
             Err(allowed) => {
                 return ParsedRow::Wrong(format!("expiresAt is {text:?}; allowed: {allowed}"));
             }
         };
         let left_ms = expires.0.saturating_sub(clock::now_ms());
         if left_ms == 0 {
-            return ParsedRow::Skipped("its lease is over".to_owned());
+            return ParsedRow::Skipped("its lease has expired".to_owned());
         }
         fields.insert("ttlSeconds".to_owned(), left_ms.div_ceil(1_000).into());
     }
@@ -83,7 +84,7 @@ pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedR
     }
     match fields.get("cidr") {
         Some(Value::String(cidr)) => {
-            // What is no block is told by the check of the field, as it was written.
+            // Field validation reports a value that is not a block, as it was written.
             if let Ok(block) = block(cidr.trim()) {
                 fields.insert("cidr".to_owned(), block.to_string().into());
             }

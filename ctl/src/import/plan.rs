@@ -114,7 +114,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Pools were created, so that the cluster knows more about them than the plan.
+    /// Reloads the pools when they are next needed, because some were created.
     pub(super) fn pools_changed(&mut self) {
         self.spaces.changed();
     }
@@ -372,13 +372,13 @@ impl<'a> Plan<'a> {
             fields.remove("poolSelector");
         } else if !fields.contains_key("pool") && !fields.contains_key("poolSelector") {
             let pools = self.spaces.load(&space).await?;
-            // If it is no block, the check of the field says so.
+            // Field validation reports a value that is not a block.
             let name = block.map_or(Some("none"), |block| {
                 Some(&pools.innermost(&space, block)?.1.name)
             });
             let Some(name) = name else {
                 let detail = format!(
-                    "no pool of space {space} has this block; 'ipamctl pool create' makes one"
+                    "no pool of space {space} has this block; create one with 'ipamctl pool create'"
                 );
                 return Ok(Step::Refused {
                     place,
@@ -434,7 +434,7 @@ fn described(place: RowRef, fields: &Map<String, Value>) -> RowRef {
     }
 }
 
-/// A claim without a name has that of its block, so that it is the same claim in every import.
+/// Names an unnamed claim after its block, so that it is the same claim in every import.
 fn name_by_block(fields: &mut Map<String, Value>) {
     if fields.contains_key("name") {
         return;
@@ -445,7 +445,7 @@ fn name_by_block(fields: &mut Map<String, Value>) {
     }
 }
 
-/// The claim as a node would read it, and the bytes that it comes to.
+/// Validates a claim as a node would, and returns it with its size in bytes.
 fn checked(fields: Map<String, Value>, tenant: &Name) -> Result<(ClaimCreate, usize), Problem> {
     let document = Value::Object(fields);
     let body = document.to_string();

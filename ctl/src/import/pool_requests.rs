@@ -1,4 +1,4 @@
-//! Checks the requests for pools, and puts parents before their children.
+//! Validates the pool requests of an import, and orders parents before their children.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::step::RowRef;
 
-/// A pool as a node would read it.
+/// A validated pool request.
 #[derive(Debug)]
 pub(super) struct NewPool {
     pub(super) place: RowRef,
@@ -31,7 +31,7 @@ impl NewPool {
         Ok(Self { place, pool: read? })
     }
 
-    /// Its blocks, where they are stated.
+    /// Its blocks, if the request specifies them.
     pub(super) fn blocks(&self) -> Vec<Prefix> {
         let stated = self.pool.cidrs.iter().map(|one| one.cidr.as_str());
         let blocks = stated.chain(self.pool.cidr.as_deref());
@@ -39,7 +39,7 @@ impl NewPool {
     }
 }
 
-/// Parents before their children, as far as they are among them; else as they came.
+/// Sorts parents before their children, and otherwise keeps the order.
 pub(super) fn ordered(mut asked: Vec<NewPool>) -> Vec<NewPool> {
     let mut waiting: BTreeSet<String> = asked.iter().map(|one| one.pool.name.clone()).collect();
     let mut ordered = Vec::with_capacity(asked.len());
@@ -53,7 +53,7 @@ pub(super) fn ordered(mut asked: Vec<NewPool>) -> Vec<NewPool> {
             parent.is_none_or(|parent| !waiting.contains(&parent.name))
         });
         if ready.is_empty() {
-            // Those that wait for each other are told by the node.
+            // The node reports pools whose parents form a cycle.
             ordered.extend(later);
             return ordered;
         }

@@ -1,4 +1,4 @@
-//! The pools that an import knows: those of the cluster, and those that it will create.
+//! An index of the existing and planned pools of an import, by space and block.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ impl Known {
         })
     }
 
-    /// What an address is, if the pool itself reserves it.
+    /// Why the pool reserves an address, if it does.
     pub(super) fn withholds(&self, address: Address) -> Option<&'static str> {
         let found = self.withheld().find(|(withheld, _)| *withheld == address);
         found.map(|(_, what)| what)
@@ -143,10 +143,10 @@ impl Pools {
             .flat_map(BTreeMap::values)
     }
 
-    /// The pool of the smallest block that contains `block`, or is it.
+    /// The smallest pool that contains or equals `block`.
     pub(super) fn innermost(&self, space: &Name, block: Prefix) -> Option<(Prefix, &Known)> {
         let pools = self.spaces.get(space)?;
-        // Most often it is the one just before.
+        // It is usually the preceding entry.
         let before = pools.range(..=block).next_back()?;
         if before.0.contains(block) {
             return Some((*before.0, before.1));
@@ -165,7 +165,7 @@ impl Pools {
         forced.or_else(|| self.innermost(space, block))
     }
 
-    /// The pools inside a block, and the one that is it.
+    /// The pools inside a block or equal to it.
     pub(super) fn inside(
         &self,
         space: &Name,

@@ -1,4 +1,4 @@
-//! The first stage of an import: recognizes the format of a file, and reads it on a thread of its own.
+//! The first stage of an import: detects the format of a file and reads it.
 //!
 //! ipamd's own formats and those of `--from` are passed on row by row. All others become tables.
 
@@ -29,11 +29,11 @@ use crate::manifest::of_another;
 /// Bytes that are read at once, and from which the format is recognized.
 const BUFFER_BYTES: usize = 1 << 16;
 
-/// How files are read.
+/// The options for reading files.
 #[derive(Debug)]
 pub(super) struct Reading {
     pub(super) from: Option<Foreign>,
-    /// Whose claims they become.
+    /// The tenant of the imported claims.
     pub(super) tenant: Name,
     /// The headings of `--column`, with their fields.
     pub(super) columns: Vec<(String, String)>,
@@ -59,7 +59,7 @@ pub(super) fn read(
     }
     let name: Arc<str> = text::named(path).into();
     if path != Path::new("-") && path.is_dir() {
-        let reason = format!("{name} is a directory; its files are read by name");
+        let reason = format!("{name} is a directory; name the files in it instead");
         return Err(Failure::File(reason));
     }
     let wrong = |error| unreadable(path, error);
@@ -163,7 +163,7 @@ pub(super) fn one(
     grids.retain(|grid| grid.len() > 0);
     if let (Some(from), true, false) = (&reading.from, has_rows, is_wanted) {
         let why = format!(
-            "nothing in it is read: make the file with '{}'",
+            "it has no objects to import: create the file with '{}'",
             from.dump()
         );
         each(0, ParsedRow::Wrong(why));
@@ -302,7 +302,7 @@ fn table(
     }
 }
 
-/// With what a document of YAML begins. A title above a table may have a colon, too.
+/// Keys that identify a YAML document. A title above a table may have a colon, too.
 const FIRST_KEYS: &[&str] = &[
     "apiVersion",
     "kind",
@@ -335,7 +335,7 @@ fn is_yaml(path: &Path, head: &[u8]) -> bool {
         || (key.is_some_and(|key| FIRST_KEYS.contains(&key)) && !line.contains([',', ';', '\t']))
 }
 
-/// Hands on what an object says; whether more is wanted.
+/// Converts an object to rows, passes them on, and returns whether more are wanted.
 fn said(item: Value, reading: &Reading, mut each: impl FnMut(ParsedRow) -> bool) -> bool {
     match &reading.from {
         None => each(document(item, &reading.tenant)),
@@ -343,10 +343,10 @@ fn said(item: Value, reading: &Reading, mut each: impl FnMut(ParsedRow) -> bool)
     }
 }
 
-/// A claim, an allocation or a pool, as the API shows it or as the columns of a file say it.
+/// Parses a claim, allocation or pool from an API object or a flat record.
 fn document(item: Value, tenant: &Name) -> ParsedRow {
     let Value::Object(mut fields) = item else {
-        return ParsedRow::Wrong("it is no object".to_owned());
+        return ParsedRow::Wrong("it is not an object".to_owned());
     };
     fields.retain(|_, value| !value.is_null());
     let kind = fields.remove("kind");
@@ -367,7 +367,7 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
         }
     }
     if let Some(Value::Object(mut status)) = fields.remove("status") {
-        // What it has counts, not how it was asked for.
+        // The allocated block takes precedence over the original request.
         for asked in ["prefixLength", "within", "poolSelector"] {
             fields.remove(asked);
         }
@@ -385,7 +385,7 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
     held(fields, tenant)
 }
 
-/// A pool as it is shown: one that was carved keeps its block.
+/// Converts an exported pool to a request. A child pool keeps its block.
 fn pool(mut fields: Map<String, Value>) -> ParsedRow {
     let status = fields.remove("status").unwrap_or_default();
     fields.remove("tenant");
@@ -402,7 +402,7 @@ fn pool(mut fields: Map<String, Value>) -> ParsedRow {
     ParsedRow::Pool(fields)
 }
 
-/// Counts what is read, for the progress.
+/// Counts the bytes read, for the progress bar.
 struct Counted<R> {
     source: R,
     read: Arc<AtomicU64>,
@@ -473,8 +473,8 @@ mod tests {
         expect![[r#"
             0 remark: a list of allocations has no labels, annotations and descriptions; an export of claims has them
             2 {"cidr":"10.0.0.1/32","name":"web","purpose":"Claim"}
-            3 skipped: it is held as a Reservation
-            4 skipped: it is held as a Child
+            3 skipped: its purpose is Reservation
+            4 skipped: its purpose is Child
             5 {"cidr":"10.0.0.2/32","name":"router","purpose":"Reservation"}"#]].assert_eq(&read("claim,cidr,purpose\nweb,10.0.0.1/32,Claim\n,10.0.0.0/32,Reservation\n,10.0.1.0/24,Child\nrouter,10.0.0.2/32,Reservation\n"));
         expect![[r#"
             0 remark: a list of allocations has no labels, annotations and descriptions; an export of claims has them
@@ -503,7 +503,7 @@ mod tests {
         ));
         expect![[r#"
             2 {"cidr":"10.0.0.80/28","name":"pool"}
-            3 wrong: 10.0.0.7-10.0.0.9 is no single block: write a row for each of 10.0.0.7/32, 10.0.0.8/31"#]].assert_eq(&read(
+            3 wrong: 10.0.0.7-10.0.0.9 is not a single block: write a row for each of 10.0.0.7/32, 10.0.0.8/31"#]].assert_eq(&read(
             "name,cidr,pool\npool,10.0.0.80-95,\nodd,10.0.0.7-10.0.0.9,\n",
         ));
     }
@@ -521,7 +521,7 @@ mod tests {
             0 remark: a list of allocations has no labels, annotations and descriptions; an export of claims has them
             2 {"cidr":"10.0.0.1/32","name":"db","pool":{"name":"p","tenant":"a"},"purpose":"Claim"}
             3 {"cidr":"10.0.0.8/30","name":"edge","pool":"p","purpose":"Reservation"}
-            4 skipped: it is held as a Reservation
+            4 skipped: its purpose is Reservation
             5 pool {"name":"p"}
             6 {"cidr":"10.0.0.1/32","colour":"red","name":"x"}"#]]
         .assert_eq(&read(text));

@@ -19,7 +19,7 @@ const TOLD_MAX: u64 = 20;
 /// Different reasons for skipping rows that are counted.
 const REASONS_MAX: usize = 30;
 
-/// What became of a row. One with several blocks counts once, as the last of these that any block is.
+/// The result of a row. A row with several blocks counts once, as the last of these variants that any block has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Outcome {
     /// With the index of the reason.
@@ -37,7 +37,7 @@ pub(super) struct Counts {
     pub(super) rows: u64,
     pub(super) created: u64,
     pub(super) unchanged: u64,
-    /// There already with other fields, and left so.
+    /// It exists with other fields, and was not updated.
     pub(super) different: u64,
     pub(super) changed: u64,
     pub(super) skipped: u64,
@@ -67,7 +67,7 @@ impl Row for Counts {
     }
 }
 
-/// What became of the rows.
+/// The results of all rows.
 #[derive(Debug)]
 pub(super) struct Report {
     outcomes: Vec<Option<Outcome>>,
@@ -83,7 +83,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Of nothing yet; with a file for what is not imported, where one is wanted.
+    /// An empty report, with the file of `--report` if one was requested.
     pub(super) fn new(path: Option<&Path>) -> Result<Self, Failure> {
         let file = match path {
             None => None,
@@ -154,7 +154,7 @@ impl Report {
         lines.collect()
     }
 
-    /// A row whose claim is there with other fields.
+    /// Records a row whose claim exists with other fields.
     pub(super) fn different(
         &mut self,
         place: &RowRef,
@@ -174,7 +174,7 @@ impl Report {
         self.write(place, "different", "", fields)
     }
 
-    /// A row that is no claim, which is as it should be.
+    /// Records a row that is intentionally skipped.
     pub(super) fn skipped(
         &mut self,
         place: &RowRef,
@@ -196,7 +196,8 @@ impl Report {
             if self.explained <= TOLD_MAX {
                 progress.note(&format!("{}: {detail}", place.file));
             } else if self.explained == TOLD_MAX + 1 {
-                progress.note("more repeated rows are only counted; --report FILE lists them all");
+                progress
+                    .note("further repeated rows are only counted; --report FILE lists them all");
             }
         }
         self.write(place, "skipped", "", detail.unwrap_or(reason))
@@ -217,7 +218,7 @@ impl Report {
         if self.told <= TOLD_MAX {
             progress.note(&told(place, code, detail));
         } else if self.told == TOLD_MAX + 1 {
-            progress.note("more errors are only counted; --report FILE lists them all");
+            progress.note("further errors are only counted; --report FILE lists them all");
         }
         self.write(place, "refused", code, detail)
     }
@@ -245,7 +246,7 @@ impl Report {
         file.write_all(row(record).as_bytes()).map_err(unwritable)
     }
 
-    /// Ends the file. The failure is that of the rows, if any was refused or all were skipped.
+    /// Closes the report file. Fails if any row was refused or all were skipped.
     pub(super) fn end(&mut self) -> Result<(), Failure> {
         if let Some(file) = &mut self.file {
             file.flush().map_err(unwritable)?;

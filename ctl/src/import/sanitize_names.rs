@@ -7,13 +7,13 @@ use unicode_normalization::char::is_combining_mark;
 
 /// The annotation that keeps a name as it was written.
 pub(crate) const WRITTEN_NAME: &str = "writtenName";
-/// The same of an owner.
+/// The annotation that keeps an owner as it was written.
 pub(crate) const WRITTEN_OWNER: &str = "writtenOwner";
 
-/// Most bytes of a name that is made, so that an address still fits behind it.
+/// The maximum length of a generated name, which leaves room for an address suffix.
 const MADE_BYTES_MAX: usize = 200;
 
-/// The nearest name to a text: letters without their marks, and dashes for what a name cannot have.
+/// The closest valid name to a text: accents are removed, and invalid characters become dashes.
 pub(super) fn name_of(text: &str) -> Option<String> {
     let name = plain(text, |character| {
         character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | ':' | '~')
@@ -57,8 +57,7 @@ pub(super) fn named_by_block(cidr: &str) -> String {
     format!("import-{}", cidr.replace('/', "-"))
 }
 
-/// The claim `held` has the block of a sheet's row, and is called as the row was before the sheet was corrected: its name may
-/// have occurred more or less often, or not have been there.
+/// Whether `held` is the name that the row had before the sheet was corrected, when its name was missing, unique or repeated.
 pub(super) fn is_of_row(held: &str, name: &str, cidr: &str) -> bool {
     let plain = |name: &str| match name.strip_suffix(&behind_name(cidr)) {
         Some(plain) => plain.to_owned(),
@@ -67,12 +66,12 @@ pub(super) fn is_of_row(held: &str, name: &str, cidr: &str) -> bool {
     held == named_by_block(cidr) || plain(held) == plain(name)
 }
 
-/// The end of a name that several rows have.
+/// The suffix of a name that several rows have.
 pub(super) fn behind_name(cidr: &str) -> String {
     format!("-{}", cidr.split('/').next().unwrap_or_default())
 }
 
-/// Gives fields a name and an owner that can be, where what is written cannot.
+/// Replaces an invalid name or owner with a valid one.
 pub(super) fn made_possible(fields: &mut Map<String, Value>) {
     let is_name = |text: &str| Name::new(text).is_ok();
     let is_owner = |text: &str| Owner::new(text).is_ok();

@@ -1,4 +1,4 @@
-//! Finds the routing domain of a row, and the pool there that has its block.
+//! Resolves the routing domain (space) of an imported row, and loads the pools of that space.
 
 use std::collections::BTreeSet;
 
@@ -27,9 +27,9 @@ pub(super) struct Spaces<'a> {
 pub(super) struct Where {
     /// The space in which its pool is found.
     pub(super) space: Name,
-    /// A space that is not used, and would keep the row apart from others.
+    /// An unused space that would separate the row from those it collides with.
     pub(super) apart: Option<Name>,
-    /// Something to tell once.
+    /// A note to print once.
     pub(super) remark: Option<String>,
 }
 
@@ -107,7 +107,7 @@ impl<'a> Spaces<'a> {
         if let Some(space) = stated {
             return Ok(of(space));
         }
-        // A namespace may have a space of its own, and need not. A scope needs one, unless it names a pool.
+        // A space for a namespace is optional. A scope needs one, unless the row names a pool.
         let (Some(own), is_scope) = (scope.as_ref().or(namespace.as_ref()), scope.is_some()) else {
             return Ok(default());
         };
@@ -121,7 +121,7 @@ impl<'a> Spaces<'a> {
         }
         let pools = self.load(own).await?;
         if pools.of(own).next().is_some() || (is_scope && !names_pool) {
-            // There one pool serves all scopes; here each space has its own. That of another tenant is meant as it is.
+            // In Milo one pool serves all scopes; in ipamd each space has its own. Another tenant's pool is used as named.
             let is_there = match fields.get("pool") {
                 Some(Value::String(pool)) => pools.of(own).any(|known| known.name == *pool),
                 other => other.is_some(),

@@ -1,4 +1,4 @@
-//! Makes room for a host inside a range that an earlier import claimed.
+//! Splits a range that an earlier import claimed, so that a host inside it can get its own claim.
 
 use allocator::name::Name;
 use allocator::prefix::{Prefix, address_number, address_of_number};
@@ -105,7 +105,7 @@ pub(super) async fn around_host(
     }
 }
 
-/// Whether a claim is named as an import names the blocks of a range, and nobody has made it their own.
+/// Whether a claim is named like a block of an imported range, and has no owner, lease or confirmation.
 async fn is_imported_range(client: &Client, tenant: &Name, claim: &Claim) -> Result<bool, Error> {
     let (name, block) = (claim.name.as_str(), claim.status.allocated_cidr.0);
     if claim.owner.is_some()

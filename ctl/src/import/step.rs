@@ -1,4 +1,4 @@
-//! The steps of an import, and the rows that they come from.
+//! The steps that an import plan yields, and references to the rows that they come from.
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl Step {
         }
         if let (Some(space), Some(Code::AddressTaken)) = (&place.apart, problem.known_code()) {
             detail = format!(
-                "{detail} If it is of another network, make a pool with --space {space}, and import without --pool."
+                "{detail} If it belongs to another network, create a pool with --space {space}, and import without --pool."
             );
         }
         Self::Refused {
@@ -77,7 +77,7 @@ impl Step {
     }
 }
 
-/// Where a row is, and what its pool or claim is called.
+/// The location of a row, and the name of its pool or claim.
 #[derive(Debug, Clone)]
 pub(crate) struct RowRef {
     pub(super) file: Arc<str>,

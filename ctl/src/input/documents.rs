@@ -1,4 +1,4 @@
-//! JSON and YAML documents: several in a text, and lists as their items.
+//! Parses a text with several JSON or YAML documents, and expands lists into their items.
 
 use serde_json::{Map, Value};
 
@@ -9,23 +9,22 @@ use super::tree::{Tree, from_yaml};
 pub(crate) struct Found {
     /// The number of the document in the text, from 1.
     pub(crate) document: usize,
-    /// Its number in a list, from 1, where it stands in one.
+    /// Its position in a list, from 1, if it is in one.
     pub(crate) item: Option<usize>,
     pub(crate) value: Value,
 }
 
-/// Every document of a text. What begins like JSON is read as JSON, of which there may be several texts one after the
-/// other; all else as YAML.
+/// Parses every document of a text. A text that starts like JSON is read as a sequence of JSON values, any other as YAML.
 ///
 /// # Errors
-/// Why it is neither.
+/// The text is neither JSON nor YAML.
 pub(crate) fn of_text(text: &str) -> Result<Vec<Found>, String> {
     let trees: Vec<Tree> = if text.trim_start().starts_with(['{', '[']) {
         let texts = serde_json::Deserializer::from_str(text).into_iter();
         let trees: Result<_, serde_json::Error> = texts.collect();
         match trees {
             Ok(trees) => trees,
-            // To YAML it would be a letter, and the quotes behind it, too.
+            // YAML would treat it as a letter, and the following quotes too.
             Err(error) if is_at_blank(text, &error) => {
                 return Err(told("JSON", text, &error.to_string()));
             }
@@ -35,7 +34,7 @@ pub(crate) fn of_text(text: &str) -> Result<Vec<Found>, String> {
     } else {
         from_yaml(text).map_err(|error| told("YAML", text, &error.to_string()))?
     };
-    // A document of nothing, such as what follows a last `---`, is none.
+    // Skip empty documents, such as the one after a final `---`.
     let trees = trees.into_iter().filter(|tree| !tree.0.is_null());
     let mut found = Vec::new();
     for (index, Tree(value)) in trees.enumerate() {
@@ -65,21 +64,21 @@ fn is_at_blank(text: &str, error: &serde_json::Error) -> bool {
         .is_some_and(|rest| rest.starts_with("\u{a0}".as_bytes()))
 }
 
-/// An error with its cause, where that is something that copying leaves and nobody sees.
+/// Adds the cause to an error if it is an artifact of copy and paste.
 fn told(form: &str, text: &str, error: &str) -> String {
     let first = text.trim_start();
-    // Its reader may notice it in the next line only.
+    // The parser may report it only in the next line.
     let is_blank = |(index, line): &(usize, &str)| {
         let places = [index + 1, index + 2].map(|line| format!("line {line} column"));
         line.contains('\u{a0}') && places.iter().any(|place| error.contains(place))
     };
     let cause = if first.starts_with("```") {
-        "it begins with the fence of a code block; ".to_owned()
+        "it begins with a Markdown code fence; ".to_owned()
     } else if first.starts_with("//") || first.starts_with("/*") {
         "it begins with a comment, which JSON does not have and YAML writes with #; ".to_owned()
     } else if let Some((index, _)) = text.lines().enumerate().find(is_blank) {
         format!(
-            "line {} has a no-break space, which is no space here; ",
+            "line {} has a no-break space, which does not count as whitespace; ",
             index + 1
         )
     } else {
@@ -88,7 +87,7 @@ fn told(form: &str, text: &str, error: &str) -> String {
     format!("is not {form}: {cause}{error}")
 }
 
-/// What a list of documents has beside its items, as kubectl and ipamctl print it.
+/// The keys that a list has besides its items, as kubectl and ipamctl print it.
 const OF_A_LIST: &[&str] = &[
     "apiVersion",
     "kind",

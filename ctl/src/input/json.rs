@@ -1,5 +1,5 @@
-//! Streams JSON objects, each with its line: objects one after the other, an array, or a list with `items`. Only one is in
-//! memory.
+//! Streams objects from JSON input with their line numbers, one in memory at a time. The input is a sequence of objects, an array,
+//! or a list with `items`.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::Tree;
 
-/// Calls `each` with the line and the object of every row, until it says that this is enough.
+/// Calls `each` with the line and the object of every row, until it returns false.
 pub(crate) fn rows(
     source: impl Read,
     mut each: impl FnMut(u64, Value) -> bool,
@@ -30,7 +30,7 @@ pub(crate) fn rows(
     loop {
         match json.end() {
             Ok(()) => return Ok(()),
-            // There is a further text.
+            // Another JSON value follows.
             Err(error) if error.is_syntax() => match (&mut stream).deserialize(&mut json) {
                 Err(_) if stream.over => return Ok(()),
                 outcome => outcome?,
@@ -107,7 +107,7 @@ impl<'de, F: FnMut(u64, Value) -> bool> Visitor<'de> for &mut Rows<'_, F> {
                 }
                 _ if is_list => drop(access.next_value::<IgnoredAny>()?),
                 _ if fields.contains_key(&key) => {
-                    return Err(A::Error::custom(format_args!("{key:?} stands twice")));
+                    return Err(A::Error::custom(format_args!("{key:?} appears twice")));
                 }
                 _ => {
                     let Tree(value) = access.next_value()?;

@@ -1,11 +1,11 @@
-//! Lists with one entry per line, typed by people or printed by programs.
+//! Reads plain lists with one entry per line, such as the live owners for `reconcile`.
 
 use std::path::Path;
 
 use super::text;
 use crate::failure::Failure;
 
-/// The entries of a file. `right` says of an entry what is wrong with it; where one is wrong, the whole file is.
+/// The entries of a file. `right` validates an entry; if one is invalid, the whole file is refused.
 pub(crate) fn read(
     path: &Path,
     right: impl Fn(&str) -> Result<(), String>,
@@ -24,17 +24,16 @@ pub(crate) fn read(
     Ok(entries.into_iter().map(|(_, entry)| entry).collect())
 }
 
-/// Each with its line. Empty lines and those that begin with # are none; quotes around an entry and the dash of a YAML
-/// list are no part of it.
+/// The entries with their line numbers. Blank lines and `#` comments are skipped; quotes and a YAML list dash are removed.
 fn entries(text: &str) -> Result<Vec<(usize, String)>, String> {
     if text.trim_start().starts_with('[') {
-        // YAML has all arrays of JSON, and those without quotes.
+        // The YAML parser reads JSON arrays too, and arrays without quotes.
         let entries: Vec<String> = serde_saphyr::from_str(text)
-            .map_err(|error| format!("it begins with [ and is no array of texts: {error}"))?;
-        // A JSON text has no lines that mean anything.
+            .map_err(|error| format!("it begins with [ and is not an array of strings: {error}"))?;
+        // Line numbers mean nothing in JSON.
         return Ok(entries.into_iter().map(|entry| (1, entry)).collect());
     }
-    // A line may end with a return alone, which `str::lines` takes for a part of it.
+    // A line may end with a lone carriage return, which `str::lines` does not split at.
     let text = text.replace("\r\n", "\n");
     let lines = text.split(['\n', '\r']).enumerate();
     let lines = lines.map(|(index, line)| (index + 1, line.trim()));
@@ -51,7 +50,7 @@ fn entries(text: &str) -> Result<Vec<(usize, String)>, String> {
         let entry = inner.unwrap_or(text);
         if entry.contains([',', ';', '\t', '{']) {
             return Err(format!(
-                "line {line} is {text:?}; a list has one entry on a line"
+                "line {line} is {text:?}; a list has one entry per line"
             ));
         }
         entries.push((line, entry.to_owned()));

@@ -1,6 +1,6 @@
-//! Reads the files of all commands.
+//! Reads the input files of all commands: text, tables, workbooks, JSON and YAML.
 //!
-//! 1. [`text`] decodes a file, however it was saved, and names what is no text.
+//! 1. [`text`] decodes a file in any supported encoding, and recognizes binary files.
 //! 2. [`table`] splits text into rows, each with its line, and [`workbook`] reads the rows of a spreadsheet.
 //! 3. [`documents`] reads JSON and YAML as trees, [`json`] streams JSON objects, and [`list`] reads plain lists.
 //!

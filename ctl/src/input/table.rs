@@ -1,4 +1,4 @@
-//! Splits text into rows and cells, with any of the usual delimiters.
+//! A CSV reader that detects the delimiter and tracks line numbers.
 //!
 //! The rows are split here, because error messages need the line of a row and the place of an unclosed quote. CSV libraries give
 //! neither after CRLF and blank lines.
@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
 use api::plural::counted;
 
-/// What may divide cells.
+/// The supported delimiters.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// Bytes from which the delimiter is chosen.
 const HEAD_BYTES: usize = 1 << 16;
@@ -19,21 +19,21 @@ const ROW_BYTES_MAX: usize = 1 << 20;
 /// A row that is not blank.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Row {
-    /// Where it begins, from 1, as an editor counts.
+    /// The line on which it starts, from 1.
     pub(crate) line: u64,
-    /// Its cells. What stands outside of quotes has no spaces around it.
+    /// Its cells. Unquoted cells are trimmed.
     pub(crate) cells: Vec<String>,
 }
 
 impl Row {
-    /// Why it does not fit under so many headings: cells that say something stand beyond the last one. Spreadsheets fill up the
-    /// headings, so that a text with a delimiter has moved them.
+    /// The error if the row has non-empty cells beyond the last heading. Spreadsheets pad the header row, so such cells were
+    /// shifted by an unquoted delimiter.
     pub(crate) fn too_wide(&self, columns: usize) -> Option<String> {
         let beyond = self.cells.get(columns..).unwrap_or_default();
         let is_said = beyond.iter().any(|cell| !cell.is_empty());
         is_said.then(|| {
             format!(
-                "it has {}, and there are {}: is a text that contains the delimiter not in quotes?",
+                "it has {}, and there are {}: text that contains the delimiter must be in quotes",
                 counted(self.cells.len(), "cell"),
                 counted(columns, "column")
             )
@@ -50,13 +50,13 @@ struct Rows<R> {
     after_return: bool,
 }
 
-/// Where the reader stands in a cell.
+/// The parser's state within a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum At {
-    /// In one without quotes, or at its beginning.
+    /// In an unquoted cell, or at the start of a cell.
     Plain,
     Quoted,
-    /// Behind a quote that closes the cell, or is the first of two that mean one.
+    /// After a quote that either closes the cell or starts an escaped quote.
     Closing,
 }
 
@@ -76,7 +76,7 @@ impl<R: BufRead> Rows<R> {
                 return Ok(None);
             };
             self.source.consume(1);
-            // The line ended at the return already.
+            // The carriage return already ended the line.
             if !(std::mem::take(&mut self.after_return) && byte == b'\n') {
                 return Ok(Some(byte));
             }
@@ -131,7 +131,7 @@ impl<R: BufRead> Rows<R> {
                 (At::Closing, Some(_)) => {
                     return Err(wrong(
                         opened,
-                        "opens a quote, and text follows where it closes; write a quote in a cell twice",
+                        "has text after a closing quote; write a quote inside a cell as two quotes",
                     ));
                 }
                 (At::Plain, Some(byte)) => cell.push(byte),
@@ -142,7 +142,7 @@ impl<R: BufRead> Rows<R> {
 
 fn finished(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
     let text = String::from_utf8(cell)
-        .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is no text"))?;
+        .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not a text file"))?;
     Ok(if was_quoted {
         text
     } else {

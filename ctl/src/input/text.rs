@@ -1,4 +1,4 @@
-//! Decodes text files: UTF-8, UTF-16 from Windows, and the code pages of older spreadsheets.
+//! Decodes text files to UTF-8: from UTF-8, from UTF-16 as Windows writes it, and from legacy code pages.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -15,10 +15,10 @@ use crate::output;
 
 /// Bytes that are read at once.
 const READ_BYTES: usize = 1 << 16;
-/// Bytes that tell what a file is.
+/// The number of bytes used to detect the file type.
 const HEAD_BYTES: usize = 8;
 
-/// Beginnings of files that are no text, and what to do about them.
+/// Magic bytes of binary files, each with advice for the user.
 const NO_TEXT: &[(&[u8], &str)] = &[
     (
         b"PK\x03\x04",
@@ -35,21 +35,21 @@ const NO_TEXT: &[(&[u8], &str)] = &[
 
 /// How a file is encoded.
 enum Encoding {
-    /// UTF-8. `certain` where a mark says so, or where letters beyond ASCII were read in it.
+    /// UTF-8. It is `certain` after a byte order mark or a valid non-ASCII character.
     Utf8 { certain: bool },
-    /// The code page of Western Europe, which spreadsheets save CSV in: what is no UTF-8 and has no mark.
+    /// Windows-1252, the fallback for text that is not UTF-8 and has no byte order mark.
     Windows1252,
-    /// What its mark or its user says.
+    /// The encoding that the byte order mark or the user specifies.
     Stated(Decoder),
 }
 
-/// Bytes as UTF-8, without the mark at their beginning.
+/// A reader that yields UTF-8 without a byte order mark.
 pub(crate) struct Text<R> {
     source: R,
     encoding: Encoding,
-    /// Read, and not decoded.
+    /// Bytes that are not decoded yet.
     raw: Vec<u8>,
-    /// Of which `taken` bytes were given out.
+    /// Decoded text, of which `taken` bytes were returned.
     decoded: String,
     taken: usize,
     lines: u64,
@@ -58,12 +58,12 @@ pub(crate) struct Text<R> {
 }
 
 impl<R: Read> Text<R> {
-    /// Looks at the first bytes.
+    /// Detects the encoding from the first bytes.
     pub(crate) fn new(source: R) -> io::Result<Self> {
         Self::with(source, None)
     }
 
-    /// The same in an encoding that somebody has named; a mark in the file says more.
+    /// Uses the given encoding, unless the file has a byte order mark.
     pub(crate) fn with(
         mut source: R,
         named: Option<&'static encoding_rs::Encoding>,
@@ -107,7 +107,7 @@ impl<R: Read> Text<R> {
         })
     }
 
-    /// Set once it was read as Windows-1252, which nothing in it says.
+    /// A flag that is set once the reader falls back to Windows-1252.
     pub(crate) fn guessed(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.guessed)
     }
@@ -150,7 +150,7 @@ impl<R: Read> Text<R> {
             }
             Encoding::Windows1252 => {
                 let raw = mem::take(&mut self.raw);
-                // Of two such bytes UTF-8 makes a letter; in Western Europe hardly any word has them side by side.
+                // Two such bytes form a UTF-8 character, and are rarely adjacent in Windows-1252 text.
                 let is_other = |two: &[u8]| matches!(two, [0xc3..=0xf4, 0x80..=0xbf]);
                 if raw.windows(2).any(is_other) {
                     return Err(no_text(
@@ -163,7 +163,7 @@ impl<R: Read> Text<R> {
             Encoding::Utf8 { certain } => {
                 let (good, rest_is_wrong) = match str::from_utf8(&self.raw) {
                     Ok(text) => (text.len(), false),
-                    // The end of a letter may come with the next bytes.
+                    // The rest of the character may be in the next chunk.
                     Err(error) => (
                         error.valid_up_to(),
                         error.error_len().is_some() || self.ended,
@@ -208,8 +208,8 @@ fn no_text(told: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, told.into())
 }
 
-/// What to say of a file whose encoding nothing tells.
-pub(crate) const GUESSED: &str = "it is not UTF-8 and was read as Windows-1252; where letters are wrong, save it as UTF-8 or name its encoding (import --encoding)";
+/// The note for a file whose encoding was guessed.
+pub(crate) const GUESSED: &str = "it is not UTF-8 and was read as Windows-1252; if characters are wrong, save it as UTF-8 or name its encoding (import --encoding)";
 
 /// What a file is called in messages; `-` is stdin.
 pub(crate) fn named(path: &Path) -> String {
@@ -234,7 +234,7 @@ pub(crate) fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
 /// A whole file as text.
 pub(crate) fn whole(path: &Path) -> Result<String, Failure> {
     if path.is_dir() {
-        let reason = format!("{} is a directory; a file is wanted", path.display());
+        let reason = format!("{} is a directory, not a file", path.display());
         return Err(Failure::File(reason));
     }
     let wrong = |source| unreadable(path, source);
@@ -247,7 +247,7 @@ pub(crate) fn whole(path: &Path) -> Result<String, Failure> {
     Ok(whole)
 }
 
-/// The bytes of all files, where all are files.
+/// The total size of the files, if all are regular files.
 pub(crate) fn total_bytes<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<u64> {
     let sizes = files.into_iter().map(|path| fs::metadata(path).ok());
     sizes
@@ -255,7 +255,7 @@ pub(crate) fn total_bytes<'a>(files: impl IntoIterator<Item = &'a Path>) -> Opti
         .sum()
 }
 
-/// Why a file is not read: what is in it, or what kept it from being opened.
+/// The failure for a file with invalid content, or one that cannot be opened.
 pub(crate) fn unreadable(path: &Path, source: io::Error) -> Failure {
     let name = named(path);
     if source.kind() == io::ErrorKind::InvalidData {

@@ -1,16 +1,15 @@
-//! A document as a tree. A repeated key is an error, because the last value would win silently.
+//! Deserializes JSON and YAML into a `serde_json::Value`. A duplicate key is an error, because the last value would win silently.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// How YAML is read: by its version 1.2, where `no` and `on` are text. A file may be as long as one likes; what a
-/// few lines of it can be blown up to by aliases is bounded.
+/// The parser options: YAML 1.2, in which `no` and `on` are strings. The file size is unlimited, but alias expansion is bounded.
 fn options() -> serde_saphyr::Options {
     serde_saphyr::options! {
         strict_booleans: true,
-        // The tree refuses it, in words that are ours.
+        // `Tree` refuses duplicates, with our own message.
         duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins,
         budget: serde_saphyr::budget! {
             max_documents: usize::MAX,
@@ -21,12 +20,12 @@ fn options() -> serde_saphyr::Options {
     }
 }
 
-/// Every document of a text of YAML.
+/// Parses every document of a YAML text.
 pub(crate) fn from_yaml(text: &str) -> Result<Vec<Tree>, serde_saphyr::Error> {
     serde_saphyr::from_multiple_with_options(text, options())
 }
 
-/// A tree.
+/// A JSON value without duplicate keys.
 #[derive(Debug)]
 pub(crate) struct Tree(pub(crate) Value);
 
@@ -57,7 +56,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
         Ok(value.into())
     }
 
-    /// `24.0` is a whole number, as programs write it that have no others.
+    /// `24.0` is an integer, as written by programs that have only floats.
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
         if value.fract() == 0.0
             && (0.0..1e15).contains(&value)
@@ -67,7 +66,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
         }
         Number::from_f64(value)
             .map(Value::Number)
-            .ok_or_else(|| E::custom("a number that is none"))
+            .ok_or_else(|| E::custom("a number that is not finite"))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
@@ -102,7 +101,7 @@ impl<'de> Visitor<'de> for TreeVisitor {
         let mut fields = Map::new();
         while let Some(key) = access.next_key::<String>()? {
             if fields.contains_key(&key) {
-                return Err(A::Error::custom(format_args!("{key:?} stands twice")));
+                return Err(A::Error::custom(format_args!("{key:?} appears twice")));
             }
             let Tree(value) = access.next_value()?;
             fields.insert(key, value);

@@ -1,4 +1,4 @@
-//! Excel and OpenDocument workbooks, sheet by sheet, as rows of text.
+//! Reads the sheets of Excel and OpenDocument workbooks as rows of text.
 
 use std::collections::HashMap;
 use std::io::{self, Cursor, Read};
@@ -14,7 +14,7 @@ const BYTES_MAX: u64 = 256 << 20;
 /// The most text in a sheet, which may be compressed a thousand times.
 const TEXT_BYTES_MAX: usize = 1 << 30;
 
-/// Whether a file that begins so is a ZIP archive or a compound file, as all workbooks are.
+/// Whether these first bytes are those of a ZIP archive or a compound file, as in all workbooks.
 pub(crate) fn begins(head: &[u8]) -> bool {
     head.starts_with(b"PK\x03\x04") || head.starts_with(b"\xd0\xcf\x11\xe0")
 }
@@ -60,7 +60,7 @@ impl Workbook {
     /// The rows of a sheet that are not blank. A formula gives the result that was saved with it.
     pub(crate) fn rows(&mut self, name: &str) -> io::Result<Vec<Row>> {
         let mut collected = Collected::default();
-        // A range has room for every cell up to the last one, which may be far from all others.
+        // A `Range` allocates every cell up to the last one, which may be far from all others.
         if let Sheets::Xlsx(book) = &mut self.sheets {
             let mut cells = book.worksheet_cells_reader(name).map_err(invalid)?;
             let (mut has_formulas, mut has_results) = (false, false);

@@ -1,4 +1,4 @@
-//! Checks a document as the server would, before any node is asked.
+//! Validates a manifest document as the server would, before any request is sent.
 
 use allocator::name::Name;
 use api::Problem;
@@ -8,8 +8,7 @@ use serde_json::{Map, Value};
 use super::unwrapped::Opened;
 use super::{Document, DocumentLocation, Fault, Key, Kind, Paths, without_nulls};
 
-/// Checks every field; `tenant` is whose it is where it says nothing of it.
-/// The second is what was made of it, where it is of another system.
+/// Validates every field; `tenant` is the default tenant. Also returns how a document of another system was converted.
 pub(super) fn check(
     opened: Opened,
     tenant: Option<&Name>,
@@ -66,7 +65,7 @@ pub(super) fn check(
     }
 }
 
-/// The block that an object was shown with, as the fields that ask for it: what is made anew of a document has the same.
+/// The block in a document's status, as request fields, so that an object recreated from the document gets the same block.
 fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<String, Value> {
     let mut assigned = Map::new();
     let is_child = fields.get("parent").is_some_and(|parent| !parent.is_null());
@@ -84,7 +83,7 @@ fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<Stri
     assigned
 }
 
-/// What a problem says of the fields, each as the file writes it.
+/// The field errors of a problem, with each path as the file spells it.
 pub(crate) fn faults(place: &DocumentLocation, paths: &Paths, problem: &Problem) -> Vec<Fault> {
     let fields = problem.fields();
     if fields.is_empty() {
@@ -106,7 +105,7 @@ pub(crate) fn faults(place: &DocumentLocation, paths: &Paths, problem: &Problem)
         .collect()
 }
 
-/// Claims without a name are for single requests: a file is applied again.
+/// A manifest needs a claim name, because it may be applied again.
 fn required_name(
     place: &DocumentLocation,
     paths: &Paths,
@@ -117,7 +116,12 @@ fn required_name(
         Some(Value::String(text)) => {
             Name::new(text).map_err(|error| vec![wrong(place, &path, text, &error)])
         }
-        Some(_) => Err(vec![Fault::field(place, &path, "is no string", "a name")]),
+        Some(_) => Err(vec![Fault::field(
+            place,
+            &path,
+            "is not a string",
+            "a name",
+        )]),
         None => Err(vec![Fault::field(place, &path, "is missing", "a name")]),
     }
 }

@@ -1,14 +1,14 @@
-//! The forms of a document: flat as the API's objects, or with the metadata and spec of Kubernetes.
+//! Unwraps manifest documents, which are either flat API objects or have the Kubernetes envelope (`metadata` and `spec`).
 
 use serde_json::{Map, Value};
 
 use super::unwrapped::{Envelope, Metadata, Opened};
 use super::{DocumentLocation, Fault, Kind, Paths, milo};
 
-/// The `apiVersion`s that a document of ours may have.
+/// The accepted values of `apiVersion`.
 const API_VERSIONS: &[&str] = &["v1", "ipamd/v1"];
 
-/// What a server assigned, or keeps for itself.
+/// Server-assigned and server-internal metadata.
 const METADATA_IGNORED: &[&str] = &[
     "uid",
     "resourceVersion",
@@ -22,7 +22,7 @@ const METADATA_IGNORED: &[&str] = &[
     "ownerReferences",
 ];
 
-/// kubectl's own notes, which are longer than an annotation may be here.
+/// kubectl's own annotations, which exceed the size limit of annotations.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Takes a document out of its envelope.
@@ -30,7 +30,7 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
     let Value::Object(mut fields) = value else {
         return Err(vec![Fault {
             place,
-            text: "it is no object; allowed: the fields of a Tenant, Pool or Claim".to_owned(),
+            text: "it is not an object; allowed: the fields of a Tenant, Pool or Claim".to_owned(),
         }]);
     };
     let kind = taken_text(&place, &mut fields, "kind")?.unwrap_or_default();
@@ -74,7 +74,7 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
     })
 }
 
-/// What a document is that ipamctl or a node has printed: neither says so.
+/// Infers the kind of a document that ipamctl or a node printed without one.
 fn kind_shown(fields: &Map<String, Value>) -> Option<Kind> {
     let has = |field: &str| fields.contains_key(field);
     let shows = |field: &str| {
@@ -91,35 +91,38 @@ fn kind_shown(fields: &Map<String, Value>) -> Option<Kind> {
     }
 }
 
-/// What `apiVersion` or kind of another system a document has, in words.
+/// Describes the `apiVersion` or kind of another system's document.
 pub(crate) fn of_another(api_version: Option<&str>, kind: &str) -> Option<String> {
-    // Kubernetes' own first kinds have a version and no group.
+    // Core Kubernetes kinds have a version and no group.
     let (group, _) = api_version?.split_once('/').unwrap_or_default();
     let (system, way) = match (group, kind) {
         ("", "Node") => (
             "Kubernetes",
-            "make a Claim of each of its podCIDRs: name, pool and cidr",
+            "create a Claim for each of its podCIDRs: name, pool and cidr",
         ),
         ("crd.projectcalico.org" | "projectcalico.org", _) => (
             "Calico",
-            "its addresses are imported: ipamctl import --from calico",
+            "import its addresses: ipamctl import --from calico",
         ),
         ("whereabouts.cni.cncf.io", _) => (
             "whereabouts",
-            "its addresses are imported: ipamctl import --from whereabouts",
+            "import its addresses: ipamctl import --from whereabouts",
         ),
         ("controller.kubeslice.io", _) => (
             "KubeSlice",
-            "its subnets are imported: ipamctl import --from kubeslice",
+            "import its subnets: ipamctl import --from kubeslice",
         ),
-        ("ipam.metal3.io", _) => ("metal3", "make a Pool of its ranges"),
-        ("ipam.cluster.x-k8s.io", _) => ("Cluster API", "make a Pool of its addresses, or a Claim"),
+        ("ipam.metal3.io", _) => ("metal3", "create a Pool from its ranges"),
+        ("ipam.cluster.x-k8s.io", _) => (
+            "Cluster API",
+            "create a Pool from its addresses, or a Claim",
+        ),
         _ => return None,
     };
     Some(format!("is {kind:?} of {system}; {way}"))
 }
 
-/// A document of ours in the envelope: the namespace is the tenant.
+/// Unwraps an ipamd document. Its namespace is the tenant.
 fn ours(
     place: DocumentLocation,
     kind: Kind,
@@ -131,7 +134,7 @@ fn ours(
         return Err(vec![Fault::field(
             &place,
             field,
-            "is stated",
+            "is set",
             "none for a Tenant",
         )]);
     }
@@ -146,7 +149,7 @@ fn ours(
             field
         };
         let allowed = format!("metadata.{there}");
-        return Err(vec![Fault::field(&place, &path, "is stated", &allowed)]);
+        return Err(vec![Fault::field(&place, &path, "is set", &allowed)]);
     }
     let mut paths = Paths::default();
     for (field, path) in [
@@ -179,7 +182,7 @@ fn ours(
     })
 }
 
-/// Takes metadata and spec apart; `status` is ignored, anything else is a mistake.
+/// Splits the envelope into metadata and spec. `status` is ignored, and any other key is an error.
 fn unpacked(
     place: &DocumentLocation,
     mut fields: Map<String, Value>,
@@ -200,7 +203,12 @@ fn unpacked(
         Some(Value::String(namespace)) => Some(namespace),
         Some(_) => {
             let field = "metadata.namespace";
-            return Err(vec![Fault::field(place, field, "is no string", "a string")]);
+            return Err(vec![Fault::field(
+                place,
+                field,
+                "is not a string",
+                "a string",
+            )]);
         }
     };
     let known = Metadata {
@@ -238,7 +246,12 @@ fn taken_text(
     match fields.remove(field) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => Err(vec![Fault::field(place, field, "is no string", "a string")]),
+        Some(_) => Err(vec![Fault::field(
+            place,
+            field,
+            "is not a string",
+            "a string",
+        )]),
     }
 }
 
@@ -253,7 +266,7 @@ fn taken_object(
         Some(_) => Err(vec![Fault::field(
             place,
             field,
-            "is no object",
+            "is not an object",
             "an object",
         )]),
     }

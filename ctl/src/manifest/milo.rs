@@ -1,17 +1,17 @@
-//! Milo's kinds (`ipam.miloapis.com/v1alpha1`): an `IPPool` becomes a pool, an `IPClaim` a claim.
+//! Converts Milo's manifests (`ipam.miloapis.com/v1alpha1`): an `IPPool` becomes a pool, an `IPClaim` a claim.
 //!
-//! | there | here |
+//! | Milo | ipamd |
 //! |---|---|
 //! | project | tenant: the one of `--tenant`, or the one that `projectRef` names |
-//! | `metadata.namespace` of an `IPClaim` | a first part of its name, `frontend.web`; none for `default` |
-//! | `spec.cidr`, whose host bits are cleared there in silence | `cidrs`, cleared, which is said |
+//! | `metadata.namespace` of an `IPClaim` | a prefix of its name, `frontend.web`; none for `default` |
+//! | `spec.cidr`, whose host bits Milo clears silently | `cidrs`, cleared with a note |
 //! | `spec.parentPoolRef`, `spec.poolRef` | `parent`, `pool` |
-//! | `spec.allocation.strategy` and the bounds beside it | `strategy`, `minPrefixLength`, `maxPrefixLength` |
+//! | `spec.allocation.strategy` and the prefix length limits | `strategy`, `minPrefixLength`, `maxPrefixLength` |
 //! | `spec.visibility: shared` | `sharedWith: ["*"]`; any other is private |
 //! | `spec.ownerRef` | `owner`, as `namespace/kind/name` |
 //! | `spec.address` | `cidr`, a single address, or the block of `prefixLength` at it |
-//! | `spec.scope`, within which an address is unique | `space` of a pool, called like what the scope names |
-//! | `spec.className` | nothing: the pool and the block that `status` tells |
+//! | `spec.scope`, within which an address is unique | `space` of a pool, named after what the scope refers to |
+//! | `spec.className` | nothing: the pool and the block come from `status` |
 
 use allocator::prefix::Prefix;
 use serde_json::{Map, Value, json};
@@ -19,10 +19,10 @@ use serde_json::{Map, Value, json};
 use super::unwrapped::{Envelope, Opened};
 use super::{DocumentLocation, Fault, Kind, Paths};
 
-/// The group of its kinds.
+/// Milo's API group.
 pub(crate) const GROUP: &str = "ipam.miloapis.com/";
 
-/// The document is Milo's.
+/// Whether the document is one of Milo's.
 pub(super) fn is_its(api_version: Option<&str>, kind: &str) -> bool {
     match api_version {
         Some(version) => version.starts_with(GROUP),
@@ -30,7 +30,7 @@ pub(super) fn is_its(api_version: Option<&str>, kind: &str) -> bool {
     }
 }
 
-/// What a claim is called here: unique in its tenant, as there in its namespace.
+/// The claim's name in ipamd. It includes the namespace, so that it is unique in the tenant.
 pub(crate) fn claim_name(namespace: Option<&str>, name: &str) -> String {
     match namespace {
         None | Some("" | "default") => name.to_owned(),
@@ -38,7 +38,7 @@ pub(crate) fn claim_name(namespace: Option<&str>, name: &str) -> String {
     }
 }
 
-/// The space that stands for a scope: the names of what it refers to, by role.
+/// The space for a scope: the names that the scope refers to, ordered by role.
 pub(crate) fn space_of(scope: &Value) -> Option<String> {
     let names = scope
         .as_object()?
@@ -48,7 +48,7 @@ pub(crate) fn space_of(scope: &Value) -> Option<String> {
     (!names.is_empty()).then(|| names.join("."))
 }
 
-/// A document of Milo's out of its envelope.
+/// Unwraps and converts a Milo document.
 pub(super) fn open(
     place: DocumentLocation,
     kind: &str,
@@ -59,7 +59,7 @@ pub(super) fn open(
         "IPClaim" => Conversion::new(place, envelope).claim(),
         other => {
             let problem = format!("is {other:?}");
-            let allowed = "IPPool, IPClaim: what else there is in Milo has no counterpart";
+            let allowed = "IPPool, IPClaim: Milo's other kinds have no counterpart";
             Err(vec![Fault::field(&place, "kind", &problem, allowed)])
         }
     }
@@ -164,7 +164,7 @@ impl Conversion {
         )
     }
 
-    /// Host bits are cleared there without a word; here it is said.
+    /// Milo clears host bits silently; this reports it.
     fn cidr(&mut self) {
         let cidr = match self.spec.remove("cidr") {
             None | Some(Value::Null) => return,
@@ -174,7 +174,7 @@ impl Conversion {
         let masked = cidr.split_once('/').and_then(|(address, length)| {
             Prefix::around(address.parse().ok()?, length.parse().ok()?)
         });
-        // Text that is no CIDR is told by the check of the field.
+        // Field validation reports text that is not a CIDR.
         let cidr = match masked.map(|prefix| prefix.to_string()) {
             Some(masked) if masked != cidr => {
                 self.remarks.push(format!("cidr {cidr} became {masked}"));
@@ -236,7 +236,7 @@ impl Conversion {
         self.set("poolSelector", "spec.poolSelector", Some(selector.into()));
     }
 
-    /// The widest part first.
+    /// The outermost part comes first.
     fn owner(&mut self) {
         if !self.spec.contains_key("ownerRef") {
             return;
@@ -262,7 +262,7 @@ impl Conversion {
         self.set("owner", "spec.ownerRef", key);
     }
 
-    /// A single address. Its length stands beside it there, which would say the same again here.
+    /// A single address. Milo has its prefix length in a separate field, which is redundant in ipamd.
     fn address(&mut self) {
         let Some(address) = self.spec.remove("address").filter(|value| !value.is_null()) else {
             return;
@@ -276,7 +276,7 @@ impl Conversion {
             let single = Prefix::single(single);
             let length = length.and_then(|length| u8::try_from(length).ok());
             let around = length.and_then(|length| Prefix::around(single.first(), length));
-            // A block begins with its address; another one is told by the check of the field.
+            // Field validation reports an address that is not the start of its block.
             match (around, length) {
                 (Some(around), _) if around.first() == single.first() => {
                     Value::from(around.to_string())
@@ -285,16 +285,16 @@ impl Conversion {
                 _ => Value::from(single.to_string()),
             }
         });
-        // Text that is no address is told by the check of the field.
+        // Field validation reports text that is not an address.
         self.set("cidr", "spec.address", Some(cidr.unwrap_or(address)));
     }
 
-    /// A class finds the pool there. Here it is the one in which the claim has its block.
+    /// Milo finds the pool by class. ipamd uses the pool in which the claim has its block.
     fn class(&mut self) {
         if let Some(space) = self.spec.remove("scope").and_then(|scope| space_of(&scope)) {
             self.remarks
                 .push(format!(
-                "scope {space} is not looked at, since a claim is in the space of its pool: 'ipamctl import --from milo' finds the pool by its scope"
+                "scope {space} is ignored, because a claim is in the space of its pool: 'ipamctl import --from milo' finds the pool by its scope"
             ));
         }
         let Some(class) = self

@@ -1,4 +1,4 @@
-//! Documents that describe tenants, pools and claims: read from files, checked, and ordered.
+//! Manifests for `ipamctl apply`: reads, validates and orders documents that describe tenants, pools and claims.
 //!
 //! 1. All documents are checked before any node is asked. All errors are reported at once, with file, document and field.
 //! 2. Only what a server assigned (`status`, a `uid`) is ignored. An unknown field is an error.
@@ -25,7 +25,7 @@ use crate::output;
 pub(crate) use check::faults;
 pub(crate) use envelope::of_another;
 
-/// What a document describes; the order is that of their making.
+/// The kind of a document, in creation order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) enum Kind {
     /// A tenant.
@@ -47,14 +47,14 @@ impl Kind {
     }
 }
 
-/// Where a document stands.
+/// The location of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DocumentLocation {
     /// The file as it was named; `stdin` for `-`.
     pub(crate) file: String,
     /// Its number in the file, from 1.
     pub(crate) document: usize,
-    /// Its number in a list, from 1, where it stands in one.
+    /// Its position in a list, from 1, if it is in one.
     pub(crate) item: Option<usize>,
 }
 
@@ -68,19 +68,19 @@ impl fmt::Display for DocumentLocation {
     }
 }
 
-/// What an object is known by.
+/// The identity of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Key {
-    /// What it is.
+    /// Its kind.
     pub(crate) kind: Kind,
-    /// Its tenant; for a tenant itself.
+    /// Its tenant; for a tenant, its own name.
     pub(crate) tenant: Name,
     /// Its name.
     pub(crate) name: Name,
 }
 
 impl Key {
-    /// That of a pool; `None` where a name is none.
+    /// The key of a pool; `None` if a name is invalid.
     pub(crate) fn pool(tenant: &str, name: &str) -> Option<Self> {
         Some(Self {
             kind: Kind::Pool,
@@ -99,26 +99,26 @@ impl fmt::Display for Key {
     }
 }
 
-/// A document that was checked.
+/// A validated document.
 #[derive(Debug, Clone)]
 pub(crate) struct Document {
-    /// Where it stands.
+    /// Its location.
     pub(crate) place: DocumentLocation,
-    /// What it describes.
+    /// The object that it describes.
     pub(crate) key: Key,
     /// The fields of the API, and `null` for those that are to be reset.
     pub(crate) fields: Map<String, Value>,
-    /// The block that it was shown with, as fields.
+    /// The block in its status, as request fields.
     pub(crate) assigned: Map<String, Value>,
-    /// How the file writes them.
+    /// The paths of the fields in the file.
     pub(crate) paths: Paths,
 }
 
-/// How a block was asked for, which the block itself says again.
+/// Request fields that the allocated block makes redundant.
 const ASKED: &[&str] = &["prefixLength", "cidr", "within", "poolSelector"];
 
 impl Document {
-    /// The fields of a new object: one that is to be reset is absent.
+    /// The fields for creating the object, without those that are `null`.
     pub(crate) fn creation(&self) -> Value {
         let mut fields = without_nulls(&self.fields);
         if let (Value::Object(fields), false) = (&mut fields, self.assigned.is_empty()) {
@@ -128,8 +128,8 @@ impl Document {
         fields
     }
 
-    /// The fields as a merge patch of an object as it is shown. Where it has the block that the document was shown with, how
-    /// either was asked for makes no difference.
+    /// The fields as a merge patch for an existing object. If the object has the block in the document's status, the way in which
+    /// either was requested is ignored.
     pub(crate) fn patch(&self, shown: &Value) -> Map<String, Value> {
         let mut patch = self.fields.clone();
         let status = &shown["status"];
@@ -144,7 +144,7 @@ impl Document {
         patch
     }
 
-    /// The same of a pool that is drained, without that.
+    /// The document of a drained pool, without the drain.
     pub(crate) fn undrained(&self) -> Option<Self> {
         let is_drained = self.fields.get("drain") == Some(&Value::Bool(true));
         let mut open = (self.key.kind == Kind::Pool && is_drained).then(|| self.clone())?;
@@ -152,7 +152,7 @@ impl Document {
         Some(open)
     }
 
-    /// The pool that it takes its block from, where it names one.
+    /// The pool that it allocates from, if it names one.
     pub(crate) fn source(&self) -> Option<Key> {
         let field = match self.key.kind {
             Kind::Tenant => return None,
@@ -171,12 +171,12 @@ impl Document {
     }
 }
 
-/// How a file writes the fields of the API: `prefixLength` may stand as `spec.prefixLength`.
+/// Maps API fields to their paths in the file: `prefixLength` may be `spec.prefixLength`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Paths(Vec<(&'static str, String)>);
 
 impl Paths {
-    /// A field stands at that path; the empty field is the beginning of all that were not added before.
+    /// Records the path of a field. The empty field sets the prefix for all fields that were not added before.
     pub(crate) fn add(&mut self, field: &'static str, path: impl Into<String>) {
         self.0.push((field, path.into()));
     }
@@ -195,17 +195,17 @@ impl Paths {
     }
 }
 
-/// A field that is not as it should be.
+/// A validation error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// Where it stands.
+    /// The location of the document.
     pub(crate) place: DocumentLocation,
-    /// The field as the file writes it, what is wrong and what is allowed; or a sentence.
+    /// The message: usually the field's path, the error and the allowed values.
     pub(crate) text: String,
 }
 
 impl Fault {
-    /// A field that is not as it should be.
+    /// An error for an invalid field.
     pub(crate) fn field(
         place: &DocumentLocation,
         field: &str,
@@ -219,17 +219,16 @@ impl Fault {
     }
 }
 
-/// What was read of files.
+/// The documents that were read from files.
 #[derive(Debug)]
 pub(crate) struct Loaded {
-    /// In the order of their making.
+    /// In creation order.
     pub(crate) documents: Vec<Document>,
     /// The names of the files without any document.
     pub(crate) empty: Vec<String>,
 }
 
-/// Reads the files, checks all documents and puts them in order. `tenant` is whose the pools and claims are
-/// that say nothing of it.
+/// Reads the files, validates all documents and orders them. `tenant` is the default tenant of pools and claims.
 pub(crate) fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, Failure> {
     let read::Contents { documents, empty } = read::all(files)?;
     let total = documents.len();
@@ -256,7 +255,7 @@ pub(crate) fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, F
     })
 }
 
-/// The same of a text that is in no file.
+/// Reads documents from a text instead of files.
 pub(crate) fn of_text(text: &str, tenant: Option<&Name>) -> Result<Vec<Document>, Vec<String>> {
     let mut raw = Vec::new();
     read::documents("text", text, &mut raw).map_err(|failure| vec![failure.to_string()])?;
@@ -270,7 +269,7 @@ pub(crate) fn of_text(text: &str, tenant: Option<&Name>) -> Result<Vec<Document>
         .collect())
 }
 
-/// The fields of the API that an item of a listing comes to, not checked yet; or all that is wrong with it.
+/// Converts a list item to API fields without validating them, or returns all its errors.
 pub(crate) fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
     let place = DocumentLocation {
         file: String::new(),
@@ -278,7 +277,7 @@ pub(crate) fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
         item: None,
     };
     let mut item = item.clone();
-    // It has its name: what that was made of says nothing more.
+    // The name is already resolved.
     if let Some(Value::Object(metadata)) = item.get_mut("metadata") {
         metadata.remove("generateName");
     }
@@ -291,12 +290,12 @@ pub(crate) fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
     }
 }
 
-/// What is to be said of documents.
+/// Prints the notes and errors of documents.
 #[derive(Debug, Default)]
 struct Judged {
     documents: Vec<Document>,
     faults: Vec<Fault>,
-    /// What documents of other systems became.
+    /// Prints how documents of other systems were converted.
     notes: Vec<String>,
 }
 
@@ -322,7 +321,7 @@ fn judge(raw: Vec<(DocumentLocation, Value)>, tenant: Option<&Name>) -> Judged {
     judged
 }
 
-/// The same without what is `null`, at any depth.
+/// Removes `null` values at any depth.
 fn without_nulls(fields: &Map<String, Value>) -> Value {
     let kept = fields.iter().filter(|(_, value)| !value.is_null());
     kept.map(|(field, value)| {

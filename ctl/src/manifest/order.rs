@@ -1,10 +1,10 @@
-//! Orders documents, and finds objects that are described twice.
+//! Sorts manifest documents by dependency, and finds objects that are described twice.
 
 use std::collections::BTreeMap;
 
 use super::{Document, Fault, Key, Kind};
 
-/// Documents that describe what another one describes, each with where the first stands.
+/// An error for each duplicate document, with the location of the first.
 pub(super) fn twice(documents: &[Document]) -> Vec<Fault> {
     let mut first: BTreeMap<&Key, &Document> = BTreeMap::new();
     let mut faults = Vec::new();
@@ -22,8 +22,8 @@ pub(super) fn twice(documents: &[Document]) -> Vec<Fault> {
     faults
 }
 
-/// Tenants, then pools with parents before their children, then claims; else as they stand. Pools whose
-/// parents go in a circle come last of the pools: none of them can be made, which the server says of each.
+/// Sorts tenants first, then pools with parents before children, then claims, and otherwise keeps the order. Pools whose parents
+/// form a cycle come last among the pools, and the server refuses each.
 pub(super) fn sorted(mut documents: Vec<Document>) -> Vec<Document> {
     let parents: BTreeMap<Key, Option<Key>> = documents
         .iter()

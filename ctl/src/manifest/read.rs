@@ -1,4 +1,4 @@
-//! Reads documents from files and directories.
+//! Reads manifest documents from files and directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use crate::input::documents::of_text;
 use crate::input::text::{named, unreadable, whole};
 use crate::output;
 
-/// What a file of a directory must end in.
+/// The file extensions that are read in a directory.
 const ENDINGS: &[&str] = &["yaml", "yml", "json", "jsonl"];
 
-/// What files contain.
+/// The documents in some files.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     pub(super) documents: Vec<(DocumentLocation, Value)>,
@@ -33,7 +33,7 @@ impl Contents {
     }
 }
 
-/// Every document of the files, and of the files in directories (by name, not below them).
+/// Reads every document of the files, and of the files directly in the directories, in name order.
 pub(super) fn all(files: &[PathBuf]) -> Result<Contents, Failure> {
     let mut found = Contents::default();
     for file in files {
@@ -61,7 +61,7 @@ fn inside(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
                 .iter()
                 .any(|known| ending.eq_ignore_ascii_case(known))
         });
-        // What macOS writes beside a file on other disks is no document.
+        // Skip the `._` metadata files that macOS writes on other file systems.
         let name = path.file_name().map(|name| name.to_string_lossy());
         if name.is_some_and(|name| name.starts_with("._")) {
             continue;
@@ -75,7 +75,7 @@ fn inside(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
             others.push(name);
         }
     }
-    // What a selector finds and no file describes is pruned: whoever believes that a file is read has to know.
+    // Name the ignored files: `--prune` would delete the objects that they describe.
     others.retain(|name| !name.starts_with('.'));
     if !others.is_empty() {
         others.sort();

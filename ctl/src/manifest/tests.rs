@@ -4,7 +4,7 @@ use expect_test::{Expect, expect};
 
 use super::*;
 
-/// The documents in order, what other systems' became, and all faults.
+/// The ordered documents, the conversion notes and all errors.
 fn check(text: &str, expected: &Expect) {
     let mut raw = Vec::new();
     read::documents("f.yaml", text, &mut raw).unwrap();
@@ -190,11 +190,11 @@ metadata: {name: i}
             fault f.yaml, document 5: name is missing; allowed: a name
             fault f.yaml, document 6: kind is "Network"; allowed: Tenant, Pool, Claim, or Milo's IPPool, IPClaim
             fault f.yaml, document 7: apiVersion is "apps/v1"; allowed: v1, ipamd/v1
-            fault f.yaml, document 8: it is no object; allowed: the fields of a Tenant, Pool or Claim
-            fault f.yaml, document 9: spec.name is stated; allowed: metadata.name
+            fault f.yaml, document 8: it is not an object; allowed: the fields of a Tenant, Pool or Claim
+            fault f.yaml, document 9: spec.name is set; allowed: metadata.name
             fault f.yaml, document 12: spec.reservations has no counterpart; allowed: cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, scope
             fault f.yaml, document 13: spec.ipFamily is the string "IPv5"; allowed: IPv4, IPv6
-            fault f.yaml, document 14: kind is "IPClass"; allowed: IPPool, IPClaim: what else there is in Milo has no counterpart
+            fault f.yaml, document 14: kind is "IPClass"; allowed: IPPool, IPClaim: Milo's other kinds have no counterpart
             fault f.yaml, document 11: tenant twice is also described in f.yaml, document 10
         "#]],
     );

@@ -1,36 +1,36 @@
-//! A document without its envelope.
+//! The intermediate form of a manifest document, after its Kubernetes envelope is removed and before it is validated.
 
 use serde_json::{Map, Value};
 
 use super::{DocumentLocation, Kind, Paths};
 
-/// A document out of its envelope, not checked yet.
+/// An unwrapped document that is not validated yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Opened {
-    /// Where it stands.
+    /// Its location.
     pub(crate) place: DocumentLocation,
-    /// What it describes.
+    /// Its kind.
     pub(crate) kind: Kind,
-    /// Its tenant, where it states one.
+    /// Its tenant, if it names one.
     pub(crate) tenant: Option<String>,
     /// The fields of the API.
     pub(crate) fields: Map<String, Value>,
-    /// How the file writes them.
+    /// The paths of the fields in the file.
     pub(crate) paths: Paths,
-    /// What was made of it, where it is of another system.
+    /// How it was converted, if it is from another system.
     pub(crate) became: Option<String>,
 }
 
-/// The parts of an envelope that say something.
+/// The relevant parts of an envelope.
 #[derive(Debug)]
 pub(super) struct Envelope {
     pub(super) metadata: Metadata,
     pub(super) spec: Map<String, Value>,
-    /// What the server said of it.
+    /// The server-assigned status.
     pub(super) status: Value,
 }
 
-/// What of the metadata says something.
+/// The relevant metadata.
 #[derive(Debug)]
 pub(super) struct Metadata {
     pub(super) name: Option<Value>,

@@ -1,11 +1,11 @@
-//! Spans of time as kubectl writes them: `5s`, `3m12s`, `4h`, `2d3h`.
+//! Formats durations as kubectl does: `5s`, `3m12s`, `4h`, `2d3h`.
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const YEAR: u64 = 365 * DAY;
 
-/// A span of seconds: the two largest units while the first is small, else the first alone.
+/// Formats seconds with the two largest units while the first is small, else with the first alone.
 pub(crate) fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -19,7 +19,7 @@ pub(crate) fn span(seconds: u64) -> String {
     }
 }
 
-/// How long ago that was; a time to come is 0 seconds ago, since clocks differ.
+/// The age of a timestamp. A future time counts as 0 seconds, because clocks differ.
 pub(crate) fn since(then_ms: u64, now_ms: u64) -> String {
     span(now_ms.saturating_sub(then_ms) / 1_000)
 }

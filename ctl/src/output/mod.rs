@@ -1,4 +1,4 @@
-//! Prints data: as a table, as the API's JSON or YAML, or as names.
+//! Prints command results as a table, as JSON or YAML, or as names.
 
 pub(crate) mod age;
 mod rows;
@@ -38,7 +38,7 @@ pub(crate) trait Row: Serialize {
     }
 }
 
-/// A cell of what may be absent.
+/// A cell for an optional value.
 pub(crate) fn shown(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
 }
@@ -57,7 +57,7 @@ struct Document<'a, T> {
     revision: Option<u64>,
 }
 
-/// Where data goes, and in which form.
+/// The output stream and format.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Output {
     format: Format,
@@ -65,12 +65,12 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    /// The form in which data is printed.
+    /// The output format.
     pub(crate) fn format(self) -> Format {
         self.format
     }
 
-    /// To stdout; with colour only on a terminal whose user does not object.
+    /// Prints to stdout, with color only on a terminal and without `NO_COLOR`.
     pub(crate) fn new(format: Format) -> Self {
         let no_color = env::var_os("NO_COLOR");
         Self {
@@ -89,12 +89,12 @@ impl Output {
         write(&text)
     }
 
-    /// A list; an empty one is told on stderr, since it prints nothing.
+    /// Prints a list. An empty list is noted on stderr, since it prints nothing.
     pub(crate) fn list<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), Failure> {
         self.items(items, revision, |shown| shown.rows(items))
     }
 
-    /// A list over all tenants: the tenant stands before all else.
+    /// Prints a list across all tenants, with the tenant as the first column.
     pub(crate) fn list_all<T: Row>(
         self,
         items: &[T],
@@ -121,7 +121,7 @@ impl Output {
         write(&text)
     }
 
-    /// A document that has a text of its own for people.
+    /// Prints a document that has its own human-readable text.
     pub(crate) fn document<T: Serialize>(
         self,
         item: &T,
@@ -172,13 +172,13 @@ impl Output {
     }
 }
 
-/// Text that is data in itself, such as a completion script.
+/// Prints raw text, such as a completion script.
 pub(crate) fn write(text: &str) -> Result<(), Failure> {
-    // One who reads no more has seen enough: `ipamctl claim list | head`.
+    // A closed pipe is not an error: `ipamctl claim list | head`.
     write_next(text).map(|_| ())
 }
 
-/// One of many things that come one after the other; whether anybody still reads them.
+/// Prints one item of a stream, and returns whether stdout is still open.
 pub(crate) fn write_next(text: &str) -> Result<bool, Failure> {
     let mut stdout = io::stdout().lock();
     match stdout
@@ -194,13 +194,13 @@ pub(crate) fn write_next(text: &str) -> Result<bool, Failure> {
     }
 }
 
-/// A remark beside the data, on stderr. What others wrote in it cannot act on the terminal.
+/// Prints a note on stderr, with control characters escaped.
 pub(crate) fn note(text: &str) {
-    // When stderr is gone there is nobody to tell.
+    // A failure to write to stderr cannot be reported.
     writeln!(io::stderr().lock(), "{}", printable(text)).ok();
 }
 
-/// Whether `NO_COLOR` says so: by any value but an empty one (no-color.org).
+/// Whether `NO_COLOR` is set to a non-empty value (no-color.org).
 fn objects(no_color: Option<&OsStr>) -> bool {
     no_color.is_some_and(|value| !value.is_empty())
 }

@@ -1,4 +1,4 @@
-//! The table columns of each kind of object.
+//! Defines the table columns for each kind of API object.
 
 use allocator::name::Name;
 use allocator::view::Purpose;
@@ -154,7 +154,7 @@ impl Row for Allocation {
             .or(self.child.as_ref())
             .map(ToString::to_string);
         let other = self.tenant.as_ref();
-        // Of what is withheld, a list over all tenants tells the pool's.
+        // For a reserved block, a list across all tenants shows the pool's tenant.
         let other = other.filter(|_| self.purpose != Purpose::Reservation);
         let holder = own.or_else(|| other.map(|tenant| format!("tenant {tenant}")));
         vec![
@@ -181,7 +181,7 @@ fn age_of(since: Time, now_ms: u64) -> String {
     age::since(since.0, now_ms)
 }
 
-/// How long there is until then; empty where there is no end.
+/// The time remaining; empty if there is no expiry.
 fn until(end: Option<Time>, now_ms: u64) -> String {
     end.map_or_else(String::new, |end| age::since(now_ms, end.0))
 }

@@ -1,4 +1,4 @@
-//! Makes texts of others safe to print on a terminal.
+//! Escapes untrusted text before it is printed on a terminal.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Tables as kubectl prints them: upper-case titles, columns three spaces apart, no lines.
+//! Formats tables as kubectl does: upper-case headings, three spaces between columns, no borders.
 
 use std::borrow::Cow;
 
@@ -16,7 +16,7 @@ pub(crate) struct Column {
     pub(crate) title: &'static str,
     /// Only in wide tables.
     pub(crate) wide: bool,
-    /// In others, too, as soon as a row has something to show in it.
+    /// Also in other tables, if any row has a value in it.
     pub(crate) filled: bool,
 }
 
@@ -38,7 +38,7 @@ pub(crate) const fn wide_column(title: &'static str) -> Column {
     }
 }
 
-/// A column of wide tables, and of those in which it says something.
+/// A column of wide tables, and of other tables if it has a value.
 pub(crate) const fn filled_column(title: &'static str) -> Column {
     Column {
         title,
@@ -47,7 +47,7 @@ pub(crate) const fn filled_column(title: &'static str) -> Column {
     }
 }
 
-/// The columns of a table: those of every one, then those of wide ones, then those that are shown also where they are filled.
+/// The columns of a table: regular ones, then wide ones, then those that appear if they have a value.
 macro_rules! columns {
     ($($title:literal)* $(; wide $($wide:literal)*)? $(; filled $($filled:literal)*)?) => {
         &[
@@ -59,7 +59,7 @@ macro_rules! columns {
 }
 pub(crate) use columns;
 
-/// The table, with its titles; columns for wide tables only where `wide`.
+/// Renders the table with its headings. Wide columns are included only if `wide` is set.
 pub(crate) fn render(columns: &[Column], rows: &[Vec<String>], wide: bool, colour: bool) -> String {
     let shown: Vec<usize> = (0..columns.len())
         .filter(|index| {
@@ -125,7 +125,7 @@ fn line(cells: &[&str], widths: &[usize], colour: bool) -> String {
     line
 }
 
-/// Phases in colour: what is well in green, what needs somebody in red.
+/// Colors phases: green if healthy, red if they need attention.
 fn painted(text: &str) -> String {
     let code = match text {
         "Ready" | "Allocated" | "InUse" | "voter" | "leader" => "32",

@@ -1,4 +1,4 @@
-//! Pools as an indented tree.
+//! Prints a pool and its child pools as an indented tree.
 
 use api::views::TreeNode;
 
@@ -15,15 +15,15 @@ pub(crate) struct TreeRows {
 }
 
 impl TreeRows {
-    /// The tree as a table; HELD is what claims really hold, in it and below.
+    /// The tree as a table. HELD counts what claims hold in the pool and its descendants.
     pub(crate) fn render(root: &TreeNode, wide: bool) -> String {
         let mut rows = Self::default();
         rows.push(root, "", "");
         table::render(COLUMNS, &rows.rows, wide, false)
     }
 
-    /// `branch` stands before the node's own name, `indent` before those of its children. Pools nest
-    /// at most 16 deep, which bounds the recursion.
+    /// `branch` is the prefix of the node's own name, and `indent` that of its children. Pools nest at most 16 deep, which bounds
+    /// the recursion.
     fn push(&mut self, node: &TreeNode, branch: &str, indent: &str) {
         let tenant = || {
             node.tenant

@@ -1,4 +1,4 @@
-//! Lists over all tenants, their filters, and changes of the members that are tried.
+//! Tests lists across all tenants, their filters, and dry runs of membership changes.
 
 use expect_test::expect;
 use serde_json::{Value, json};

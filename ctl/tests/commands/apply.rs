@@ -1,4 +1,4 @@
-//! `apply` and `plan`: what is asked of a node, in which order, and what is told of it.
+//! Tests `apply` and `plan`: their requests, the order of those, and their output.
 
 use std::io::Write as _;
 
@@ -137,7 +137,7 @@ async fn pruning_asks_first_and_deletes_what_was_found_children_before_parents()
     let line = format!("apply -f {} --prune -l app", file.path().display());
     let outcome = acme(&node, &line).await;
     assert_eq!(outcome.code, 2, "{}", outcome.stderr);
-    outcome.says("claim acme/gone is in no file");
+    outcome.says("claim acme/gone is not in any file");
     assert!(
         node.asked().iter().all(|line| line.starts_with("GET ")),
         "{:?}",
@@ -423,7 +423,7 @@ async fn a_file_that_became_empty_prunes_nothing() {
             let line = format!("{command} -f {files} --prune -l app");
             let outcome = acme(&node, &line).await;
             assert_eq!(outcome.code, 1, "{text}: {}", outcome.stderr);
-            outcome.says("b.yaml: --prune would delete what was described there");
+            outcome.says("b.yaml: --prune would delete the objects that it described");
         }
     }
     assert!(node.asked().is_empty(), "{:?}", node.asked());

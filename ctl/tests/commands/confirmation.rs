@@ -1,4 +1,4 @@
-//! What is never destroyed by a slip of the pen.
+//! Tests that destructive commands need confirmation and refuse empty selectors.
 
 use super::mock_node::Node;
 use super::{acme, run_words};
@@ -6,10 +6,10 @@ use super::{acme, run_words};
 #[tokio::test]
 async fn an_empty_selector_destroys_nothing() {
     let node = Node::start([]).await;
-    // The twin: one that is none would be asked for.
+    // For comparison, a non-empty selector gets as far as the prompt.
     let found = acme(&node, "claim release -l app --yes").await;
     assert_eq!((found.code, node.asked().len()), (4, 1), "{}", found.stderr);
-    // What -l "$UNSET" makes of it would be everything.
+    // `-l "$UNSET"` would match everything.
     for words in [
         ["claim", "release", "-l", "", "--yes"].as_slice(),
         &["claim", "release", "-l", " ", "--yes"],

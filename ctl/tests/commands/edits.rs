@@ -1,4 +1,4 @@
-//! Edits: which patch is sent, and what is said of it.
+//! Tests the `edit` commands: the patches that they send, and their output.
 
 use api::Problem;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The exit codes that scripts see, each at least once.
+//! Tests every exit code at least once.
 
 use std::process::Stdio;
 

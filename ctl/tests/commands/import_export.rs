@@ -1,4 +1,4 @@
-//! `export` and `import`: what is asked of a node, what is written where, and what is told of each row.
+//! Tests `export` and `import` against a mock node: requests, output and the report for each row.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -94,13 +94,13 @@ async fn rows_are_claimed_in_one_batch_and_told_by_their_lines() {
     expect![[r#"
         error: rows, line 5: 10.0.0.1/8 for bad: ttlSeconds is the string "soon"; allowed: a whole number from 0 to 4294967295 (invalid_field)
         error: rows, line 4: 10.0.0.9/32 for import-10.0.0.9-32: 10.0.0.9/32 is held. (address_taken)
-        1 row skipped: it is held as a Reservation
+        1 row skipped: its purpose is Reservation
         error: 2 of 5 failed
     "#]].assert_eq(&outcome.stderr.replace(&name, "rows"));
     expect![[r#"
         file,line,name,cidr,outcome,code,detail
         rows,5,bad,10.0.0.1/8,refused,invalid_field,"ttlSeconds is the string ""soon""; allowed: a whole number from 0 to 4294967295"
-        rows,6,,,skipped,,it is held as a Reservation
+        rows,6,,,skipped,,its purpose is Reservation
         rows,4,import-10.0.0.9-32,10.0.0.9/32,refused,address_taken,10.0.0.9/32 is held.
     "#]].assert_eq(
         &std::fs::read_to_string(report.path())
@@ -409,7 +409,7 @@ async fn slices_of_two_namespaces_with_one_subnet_are_told_how_to_stand_apart() 
     let path = printed.path().display();
     let outcome = acme(&node, &format!("import --from kubeslice --pool p {path}")).await;
     assert_eq!(outcome.code, 5, "{}", outcome.stderr);
-    outcome.says("make a pool with --space two");
+    outcome.says("create a pool with --space two");
 }
 
 #[tokio::test]

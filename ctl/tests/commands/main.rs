@@ -1,4 +1,4 @@
-//! `ipamctl` as a process: what it asks, what it prints where, and its exit codes.
+//! End-to-end tests of the `ipamctl` binary against a mock node: requests, output and exit codes.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod all_tenants;
@@ -30,7 +30,7 @@ struct Outcome {
 }
 
 impl Outcome {
-    /// It is told on stderr.
+    /// Asserts that stderr contains the text.
     #[track_caller]
     fn says(&self, text: &str) {
         assert!(self.stderr.contains(text), "{text}: {}", self.stderr);

@@ -1,4 +1,4 @@
-//! A node that answers by a table and notes what it was asked.
+//! A mock ipamd node that answers from a table and records its requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -25,8 +25,8 @@ impl Drop for Node {
 }
 
 impl Node {
-    /// Answers `METHOD path?query` by the table; what is not in it is `not_found`. A line that stands there
-    /// more than once is answered in turn, and then as the last time.
+    /// Answers `METHOD path?query` from the table, and anything else with `not_found`. Repeated entries are used in order, and the
+    /// last one is reused.
     pub(crate) async fn start<'a>(table: impl IntoIterator<Item = (&'a str, u16, Value)>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
@@ -80,7 +80,7 @@ impl Node {
         Self { url, asked, server }
     }
 
-    /// What it was asked, bodies included.
+    /// The recorded requests, with their bodies.
     pub(crate) fn asked(&self) -> Vec<String> {
         self.asked.lock().unwrap().clone()
     }

@@ -1,4 +1,4 @@
-//! A cluster that serves no longer is waited for once, not once for each of many things.
+//! Tests that bulk commands wait for an unavailable cluster once, not once per object.
 
 use std::fmt::Write as _;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! What owners hold: what is asked, and what is said of it.
+//! Tests `owner release`, `pool delete --cascade` and `reconcile`: their requests and output.
 
 use serde_json::{Value, json};
 
@@ -280,7 +280,7 @@ async fn a_live_set_that_was_not_understood_releases_nothing() {
         let command = format!("reconcile -f {} --label a=b {way}", live.display());
         let outcome = acme(&other, &command).await;
         assert_eq!(outcome.code, 1, "{way}: {}", outcome.stderr);
-        outcome.says("nobody in the file holds anything");
+        outcome.says("no entry in the file holds a block");
     }
     assert!(other.asked().iter().all(|asked| asked.starts_with(&dry)));
 

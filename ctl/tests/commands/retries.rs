@@ -1,4 +1,5 @@
-//! Fences that nobody stated are told, so that a command whose outcome is not known can be sent again as it was.
+//! Tests that commands print the generation, revision or epoch that they chose, so that they can be retried safely after an unknown
+//! outcome.
 
 use api::Problem;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! `ipamctl cluster backup`: the state of the whole cluster as one file.
+//! `ipamctl cluster backup`: downloads the cluster's state into one file and verifies its checksum.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use crate::progress::Progress;
 /// The checksum that ends a backup.
 const CHECKSUM: usize = 4;
 
-/// How the names of backups in a folder begin and end; between them is the time, so that their order is that of the time.
+/// The prefix and suffix of backup file names. The time is between them, so names sort chronologically.
 const NAME: (&str, &str) = ("ipamd-", ".backup");
 
 pub(super) async fn backup(
@@ -27,7 +27,10 @@ pub(super) async fn backup(
 ) -> Result<(), Failure> {
     if !target.is_dir() {
         if keep.is_some() {
-            let reason = format!("--keep is for a folder, and {} is none", target.display());
+            let reason = format!(
+                "--keep needs a directory, and {} is not one",
+                target.display()
+            );
             return Err(Failure::Usage(reason));
         }
         return save(context, target).await;
@@ -43,7 +46,7 @@ pub(super) async fn backup(
     })
 }
 
-/// Deletes all backups of a folder but the newest.
+/// Deletes all but the newest backups in a directory.
 fn delete_old(folder: &Path, keep: usize) -> io::Result<()> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
@@ -69,14 +72,14 @@ async fn save(context: &Context, path: &Path) -> Result<(), Failure> {
         copy(context, &mut io::stdout().lock(), failed).await?;
         return Ok(());
     }
-    // Under another name until it is whole: an older backup stays as long.
+    // Write to a temporary name, so that an older backup survives until this one is complete.
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(".part");
     let unfinished = PathBuf::from(unfinished);
     // A service manager or a Job ends a backup with this signal; by default it would leave the file behind.
     let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
     let mut options = File::options();
-    // It tells who is where, and has what is kept of each token.
+    // A backup has all allocations and the hashes of all tokens.
     options.write(true).create(true).truncate(true).mode(0o600);
     let mut file = options.open(&unfinished).map_err(failed)?;
     let unfinished = RemovedOnDrop(unfinished);
@@ -102,14 +105,14 @@ impl Drop for RemovedOnDrop {
     }
 }
 
-/// Copies it piece by piece and compares its checksum; its size.
+/// Streams the backup, verifies its checksum and returns its size.
 async fn copy(
     context: &Context,
     to: &mut impl Write,
     failed: impl Fn(io::Error) -> Failure,
 ) -> Result<u64, Failure> {
     let progress = Progress::of_unknown_length();
-    progress.tell("the node copies its state".to_owned());
+    progress.tell("the node is copying its state".to_owned());
     let mut backup = context.client.backup_show().await?;
     progress.end();
     let progress = Progress::of_bytes(backup.size());
@@ -128,7 +131,7 @@ async fn copy(
     progress.end();
     if held != sum.to_le_bytes() {
         return Err(Failure::File(
-            "the backup was damaged on its way: its checksum does not match; try again".to_owned(),
+            "the backup was damaged in transit: its checksum does not match; try again".to_owned(),
         ));
     }
     to.write_all(&held)

@@ -1,4 +1,4 @@
-//! `ipamctl cluster correct-time`
+//! `ipamctl cluster correct-time`: sets the cluster's time back after a host's clock ran ahead.
 
 use crate::args::Destroy;
 use crate::confirm::confirm;
@@ -9,7 +9,7 @@ pub(super) async fn run(context: &Context, destroy: Destroy) -> Result<(), Failu
     let mut result = context.client.with_dry_run().time_correct().await?.body;
     if result.step_seconds > 0 && !destroy.dry_run.dry_run {
         let what = format!(
-            "the cluster's time will be set back by {} s to {}, and its history redated",
+            "the cluster's time will be set back by {} s to {}, and the timestamps in its history corrected",
             result.step_seconds, result.time
         );
         let date = &result.time.to_string()[..10];

@@ -1,4 +1,4 @@
-//! `ipamctl cluster digest`: whether all nodes have the same state.
+//! `ipamctl cluster digest`: compares the state hashes of all nodes at one revision.
 
 use api::scalar::Hex128;
 use api::views::{Cluster, Digest};
@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{self, Column, Row, columns};
 
-/// The digest of one node, or why it has none to show.
+/// One node's digest, or why it has none.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct NodeDigest {
@@ -22,7 +22,7 @@ struct NodeDigest {
 impl Row for NodeDigest {
     const COLUMNS: &'static [Column] = columns!("ENDPOINT" "REVISION" "INDEX" "DIGEST" "ERROR");
 
-    /// An endpoint without one has a line all the same, so that lines and endpoints can be paired.
+    /// An endpoint without a digest still gets a line, so that lines and endpoints correspond.
     fn name(&self) -> String {
         let digest = self.digest.map(|shown| shown.digest.to_string());
         digest.unwrap_or_else(|| "-".to_owned())
@@ -40,10 +40,9 @@ impl Row for NodeDigest {
     }
 }
 
-/// Each node is asked on its own, all for the same revision. One that does not answer takes nothing
-/// away from what the others answer.
+/// Asks each node separately for the same revision. A node that does not answer does not affect the others' results.
 pub(super) async fn digest(context: &Context, revision: Option<u64>) -> Result<(), Failure> {
-    // What is wrong with the node is told when it is asked for its digest.
+    // The node's error is reported when it is asked for its digest.
     let cluster = context.client.cluster_show().await.ok();
     let endpoints = nodes(context, cluster.map(|answer| answer.body).as_ref());
     let mut revision = revision;
@@ -85,7 +84,7 @@ pub(super) async fn digest(context: &Context, revision: Option<u64>) -> Result<(
     }
 }
 
-/// The endpoints that were given; where that is one, those of all members that have told theirs.
+/// The given endpoints. If only one was given, the endpoints that all members advertise.
 pub(super) fn nodes(context: &Context, cluster: Option<&Cluster>) -> Vec<String> {
     let given = &context.settings.endpoints;
     let ([one], Some(cluster)) = (given.as_slice(), cluster) else {
@@ -97,9 +96,8 @@ pub(super) fn nodes(context: &Context, cluster: Option<&Cluster>) -> Vec<String>
     std::iter::once(one.clone()).chain(others).collect()
 }
 
-/// A node's digest at a revision, else at its latest one. That is asked for by its number, too: the
-/// digest moves on with the clock while the revision stays, and only the one at the first entry with
-/// the revision can be compared.
+/// A node's digest at a revision, by default its latest. The latest is also requested by number: the digest changes with the clock
+/// while the revision stays the same, so only the digest at the revision's first entry is comparable.
 async fn digest_of(
     context: &Context,
     endpoint: &str,

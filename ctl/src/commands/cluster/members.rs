@@ -1,4 +1,4 @@
-//! Members come, go and lead: each with one command that waits until it is done.
+//! Adds and replaces cluster members, and transfers leadership. Each command waits until the change is complete.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ pub(super) async fn replace(context: &Context, replace: MemberReplace) -> Result
     let old = cluster.members.into_iter().find(|member| member.id == id);
     let old = old.ok_or_else(|| {
         Failure::NotThere(format!(
-            "node {id} is no member; 'ipamctl cluster add {id} --address HOST:PORT --voter' adds it"
+            "node {id} is not a member; 'ipamctl cluster add {id} --address HOST:PORT --voter' adds it"
         ))
     })?;
     let what = format!(
@@ -107,15 +107,15 @@ async fn join(
     });
     let cluster = promoted.await?.body;
     let seconds = begun.elapsed().as_secs_f64();
-    output::note(&format!("member {id} votes, after {seconds:.1} s"));
+    output::note(&format!("member {id} is a voter, after {seconds:.1} s"));
     if let Some(note) = note {
         output::note(&note);
     }
     Ok(cluster)
 }
 
-/// Asks until the cluster no longer refuses for a reason that passes, and says once what is waited for. If the time runs
-/// out, the steps before stay done: `rest` is the command for the others.
+/// Retries while the cluster refuses for a transient reason, and prints once what it is waiting for. After a timeout, the earlier
+/// steps remain done; `rest` is the command that performs the others.
 async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
     until: Instant,
     waiting: &str,
@@ -133,7 +133,7 @@ async fn until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
         };
         if Instant::now() >= until {
             output::note(&format!(
-                "stopped {waiting}; go on later with 'ipamctl cluster {rest}'"
+                "stopped {waiting}; continue later with 'ipamctl cluster {rest}'"
             ));
             return Err(error.into());
         }
@@ -149,7 +149,7 @@ fn is_unresolved(detail: &str) -> bool {
     detail.contains(Member::NAME_UNRESOLVED)
 }
 
-/// A refusal that may pass by itself.
+/// Whether a refusal is transient.
 fn passing(error: &Error) -> Option<&Problem> {
     match error {
         Error::Refused(problem) => {
@@ -170,14 +170,14 @@ pub(super) async fn transfer(
     };
     let cluster = context.writer(dry_run).member_lead(id).await?.body;
     output::note(&if dry_run.dry_run {
-        format!("member {id} would be asked to lead (dry run)")
+        format!("member {id} would become the leader (dry run)")
     } else {
         format!("member {id} leads")
     });
     show(context, &cluster)
 }
 
-/// The voter beside the leader that has most of the log.
+/// The voter, other than the leader, with the most complete log.
 fn furthest(cluster: &Cluster) -> Result<u64, Failure> {
     let others = cluster
         .members

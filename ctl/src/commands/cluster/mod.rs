@@ -1,4 +1,4 @@
-//! `ipamctl cluster …`
+//! `ipamctl cluster`: dispatches the subcommands, and implements member removal, version upgrades and state rebuilds.
 
 mod backup;
 mod correct_time;
@@ -74,7 +74,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
     }
 }
 
-/// Says what became of a member, or would.
+/// Reports a membership change, or what a dry run would change.
 fn tell(id: u64, done: &str, hint: &str, dry_run: DryRun) {
     output::note(&if dry_run.dry_run {
         format!("member {id} would be {done} (dry run)")
@@ -88,7 +88,7 @@ async fn upgrade(context: &Context, destroy: Destroy) -> Result<(), Failure> {
     let before = context.client.cluster_show().await?.body.state_version;
     // Scripts written for 0.2.0 run this command without --yes.
     if !destroy.is_confirmed() && io::stdin().is_terminal() {
-        // The cluster's refusal comes before the question.
+        // Check that the cluster would accept it before prompting.
         let trial = context.writer(DryRun { dry_run: true });
         let newest = newest_known(&trial.cluster_upgrade().await?.body);
         let what = format!(
@@ -101,7 +101,7 @@ async fn upgrade(context: &Context, destroy: Destroy) -> Result<(), Failure> {
     output::note(&if before == Some(newest) {
         format!("state version {newest} is already active")
     } else if dry_run.dry_run {
-        format!("state version {newest} would be switched on (dry run)")
+        format!("state version {newest} would be activated (dry run)")
     } else {
         format!("state version {newest} is active")
     });
@@ -114,7 +114,7 @@ fn newest_known(cluster: &Cluster) -> u32 {
     known.max().or(cluster.state_version).unwrap_or_default()
 }
 
-/// Pause between two questions whether a state is there.
+/// The polling interval while a state is being rebuilt.
 const REBUILT_YET: Duration = Duration::from_millis(500);
 
 async fn rebuild(context: &Context, id: u64, dry_run: DryRun) -> Result<(), Failure> {

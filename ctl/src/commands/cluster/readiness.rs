@@ -1,4 +1,4 @@
-//! What the nodes themselves say is wrong: their `/readyz`, for `ipamctl cluster status`.
+//! Collects each node's `/readyz` reasons and warnings for `ipamctl cluster status`.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use tokio::time::timeout;
 use super::digest::nodes;
 use crate::context::Context;
 
-/// A node that hangs holds the status up for no longer.
+/// The timeout per node, so that a hung node does not block the status.
 const WITHIN: Duration = Duration::from_secs(1);
 
-/// A line for each reason and each warning. Nodes that do not answer say nothing here: when the leader last heard a
-/// member is in the status, and this machine may not reach all of them.
+/// One line per reason and per warning. Unreachable nodes are omitted: this host may not be able to reach all of them, and the
+/// status already shows when the leader last heard from each.
 pub(super) async fn said(context: &Context, cluster: &Cluster) -> Vec<String> {
     let mut asked = JoinSet::new();
     for endpoint in nodes(context, Some(cluster)) {

@@ -10,7 +10,7 @@ pub(super) fn show(context: &Context, cluster: &Cluster) -> Result<(), Failure> 
     show_with(context, cluster, &[])
 }
 
-/// With what the nodes themselves say.
+/// Prints the status, with each node's readiness.
 pub(super) fn show_with(
     context: &Context,
     cluster: &Cluster,
@@ -62,11 +62,11 @@ fn text(cluster: &Cluster, said: &[String], wide: bool) -> String {
     )
 }
 
-/// A member that was not heard for longer is worth a look.
+/// A member that has been silent for longer gets a warning.
 const SILENCE_MS: u64 = 10_000;
-/// A voter that was not heard for longer does not count for a majority. Members report every second.
+/// A voter that has been silent for longer does not count towards the quorum. Members report every second.
 const QUORUM_SILENCE_MS: u64 = 3_000;
-/// A member that lacks more entries is worth a look.
+/// A member that lags by more entries gets a warning.
 const LAG: u64 = 10_000;
 
 /// What is wrong, and what to do about it.
@@ -79,12 +79,12 @@ fn advice(cluster: &Cluster) -> Vec<String> {
             .last_contact_ms
             .is_some_and(|ms| ms <= QUORUM_SILENCE_MS)
     });
-    // A node goes on naming the last leader after the majority is gone.
+    // A node still names the last leader after the quorum is lost.
     let has_quorum = heard.count() * 2 > voters;
     let mut advice = Vec::new();
     if cluster.cluster_id.is_none() {
         advice.push(
-            "This node is in no cluster yet. A new one forms once all named members run, if none of them has data."
+            "This node is not in a cluster yet. A new cluster forms once all listed members are running, if none of them has data."
                 .to_owned(),
         );
     } else if !has_quorum && voters > 0 {
@@ -135,7 +135,7 @@ fn advice_on(member: &Member, cluster: &Cluster, has_quorum: bool) -> Option<Str
         let replace = has_quorum
             .then(|| format!(" If its disk or machine is lost: ipamctl cluster replace {id}"));
         return Some(format!(
-            "Node {id} was not heard for {}: see whether it runs, and its log.{}",
+            "Node {id} has not responded for {}: check that it is running, and check its log.{}",
             age::span(ms / 1_000),
             replace.unwrap_or_default()
         ));
@@ -143,14 +143,15 @@ fn advice_on(member: &Member, cluster: &Cluster, has_quorum: bool) -> Option<Str
     let lag = cluster.last_log_index.saturating_sub(member.matched_index?);
     if lag > LAG {
         return Some(format!(
-            "Node {id} lacks {lag} entries. If they become more, its disk or network is too slow."
+            "Node {id} is {lag} entries behind. If the lag grows, its disk or network is too slow."
         ));
     }
-    (member.role == MemberRole::Learner)
-        .then(|| format!("Node {id} has caught up and does not vote: ipamctl cluster promote {id}"))
+    (member.role == MemberRole::Learner).then(|| {
+        format!("Node {id} has caught up and is not a voter: ipamctl cluster promote {id}")
+    })
 }
 
-/// Which version of the state is active, since when, and whether there is a newer one.
+/// The active state version, when it was activated, and whether a newer one is available.
 fn state(cluster: &Cluster, active: u32) -> String {
     let since = cluster.state_version_revision;
     let since = since.map_or_else(String::new, |revision| {
@@ -162,7 +163,7 @@ fn state(cluster: &Cluster, active: u32) -> String {
         .map(|member| member.knows_state_version);
     let known = known.min().flatten().filter(|known| *known > active);
     let newer = known.map_or_else(String::new, |known| {
-        format!("; all members know version {known}: 'ipamctl cluster upgrade' switches it on")
+        format!("; all members support version {known}: 'ipamctl cluster upgrade' activates it")
     });
     format!("State:    version {active}{since}{newer}\n")
 }
@@ -232,7 +233,7 @@ mod tests {
         expect![[r#"
             Cluster:  00000000000000000000000000000007
             Leader:   node 1, term 3
-            State:    version 1; all members know version 2: 'ipamctl cluster upgrade' switches it on
+            State:    version 1; all members support version 2: 'ipamctl cluster upgrade' activates it
             Seen by:  node 1, applied 39 of 40, revision 17
 
             ID   ROLE      ADDRESS         MATCHED   CONTACT     KNOWS       VERSION   HTTP
@@ -250,7 +251,7 @@ mod tests {
 
             ID   ROLE   ADDRESS   MATCHED   CONTACT   KNOWS   VERSION
 
-            This node is in no cluster yet. A new one forms once all named members run, if none of them has data.
+            This node is not in a cluster yet. A new cluster forms once all listed members are running, if none of them has data.
             http://10.0.0.1:7400 is not ready: waiting
         "#]]
         .assert_eq(&format!(

@@ -1,4 +1,4 @@
-//! The lease file of ISC dhcpd, as `dhcpd.leases(5)` describes it: a log of blocks, for IPv4 and IPv6.
+//! Parses ISC dhcpd lease files (`dhcpd.leases(5)`), for IPv4 and IPv6.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
@@ -109,7 +109,7 @@ impl Block {
             ["ends", "epoch", seconds] => seconds.clone_into(&mut self.expire),
             ["ends", _weekday, date, time] => {
                 let end = format!("{}T{time}Z", date.replace('/', "-")).parse::<Time>();
-                let end = end.map_err(|_| wrong(line, "has an end that is not a time"))?;
+                let end = end.map_err(|_| wrong(line, "has an invalid end time"))?;
                 self.expire = (end.0 / 1_000).to_string();
             }
             _ => {}

@@ -1,4 +1,5 @@
-//! Kea keeps one log of leases in several files. Its lease file cleanup moves older lines to `.1`, `.2` and `.completed`.
+//! Finds all files of a Kea lease log. Kea's lease file cleanup moves older leases to files that end in `.1`, `.2` and
+//! `.completed`.
 
 use std::fs::File;
 use std::io::Read;

@@ -1,4 +1,4 @@
-//! Files with one record a line: `hosts(5)` and the leases of dnsmasq (`src/lease.c`).
+//! Parses hosts files (`hosts(5)`) and dnsmasq lease files (dnsmasq's `src/lease.c`), which have one record per line.
 
 use std::io::{self, BufRead};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use super::{LEASES, each_line, first_lines, wrong};
 use crate::import::grid::{Grid, Origin, within_limit};
 use crate::import::headings::meaning;
 
-/// Lines of dnsmasq's file that are no leases.
+/// Lines of a dnsmasq file that are not leases.
 const NO_LEASES: [&str; 3] = ["duid", "vendorclass", "agent-info"];
 
 pub(super) fn begins_hosts(head: &str) -> bool {

@@ -1,4 +1,5 @@
-//! Adapters that turn other systems' files into tables. They decide nothing about addresses.
+//! Adapters that convert lease files, hosts files and cloud JSON into tables for import. They do not decide which addresses are in
+//! use.
 
 mod dhcpd;
 pub(super) mod kea;
@@ -16,7 +17,7 @@ const LEASES: [&str; 5] = ["address", "hostname", "hwaddr", "state", "expire"];
 /// Reads a file of one format.
 pub(super) type Adapter = fn(&Arc<str>, &mut dyn BufRead) -> io::Result<Vec<Grid>>;
 
-/// The adapter for a text file that is no table, by its beginning.
+/// Chooses the adapter for a text file from its beginning; `None` for a table.
 pub(super) fn recognize(head: &str) -> Option<Adapter> {
     if dhcpd::begins(head) {
         Some(dhcpd::read)

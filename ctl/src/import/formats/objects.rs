@@ -1,4 +1,4 @@
-//! Lists of JSON objects, as the CLIs of clouds print them, become tables with the keys as headings.
+//! Converts lists of JSON objects, as cloud CLIs print them, into tables with the keys as headings.
 //!
 //! A nested object adds columns (`addressSpace.addressPrefixes`). A nested list of objects with addresses is a table of its own.
 

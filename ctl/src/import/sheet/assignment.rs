@@ -1,4 +1,4 @@
-//! Which entry gets which addresses.
+//! An interval map that assigns each imported address to exactly one entry.
 
 use std::collections::BTreeMap;
 
@@ -25,12 +25,12 @@ impl Assignment {
         all.map(|(&(_, first), &(last, holder))| (Span { first, last }, holder))
     }
 
-    /// The parts of a span that nobody has.
+    /// The unassigned parts of a span.
     pub(super) fn gaps(&self, space: u32, span: Span) -> Vec<Span> {
         without(span, self.within(space, span).map(|(span, _)| span))
     }
 
-    /// Gives a holder the parts of a span that nobody has.
+    /// Assigns the unassigned parts of a span to a holder.
     pub(super) fn fill(&mut self, space: u32, span: Span, holder: u32) {
         for gap in self.gaps(space, span) {
             self.0.insert((space, gap.first), (gap.last, holder));

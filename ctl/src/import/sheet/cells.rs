@@ -1,4 +1,4 @@
-//! Reads the addresses of one row, and decides whether they are in use.
+//! Reads the addresses in one row of an imported table, and decides whether they are in use.
 
 use allocator::prefix::{Prefix, address_number};
 
@@ -14,10 +14,10 @@ use crate::output::joined;
 
 /// Why a row outside of a table is skipped.
 pub(in crate::import) const OUTSIDE: &str = "it is not under any headings";
-/// A smaller number is no time since 1970 at which a lease could end, but its duration or a spreadsheet's date.
+/// A smaller number is not a Unix time, but a lease duration or a spreadsheet's date serial.
 const EXPIRY_MIN: u64 = 100_000_000;
 
-/// What a row does with some addresses. If several rows want one, the role that comes first here gets it.
+/// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     Network,
@@ -57,7 +57,7 @@ pub(super) struct Part {
     pub(super) column: usize,
 }
 
-/// Why a row itself becomes nothing. It may still name a gateway.
+/// Why a row is not imported. It may still name a gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Unused {
     /// It says that its addresses are free.
@@ -120,7 +120,7 @@ impl Table {
             (_, Some(why)) => Some(Unused::Free(why)),
             (None, None) => Some(Unused::Skipped("it has no address".to_owned())),
             (Some(own), None) if !is_network && !self.has_holder(cells, own) => {
-                Some(Unused::Skipped("nothing says who has it".to_owned()))
+                Some(Unused::Skipped("it names no holder".to_owned()))
             }
             (Some(_), None) => None,
         };
@@ -237,7 +237,7 @@ impl Table {
             let is_mistyped =
                 cell.starts_with(|first: char| first.is_ascii_digit()) && cell.contains('.');
             if spans.is_empty() && is_mistyped && own.is_some_and(|own| own.role == Role::Network) {
-                return Err(format!("the gateway {cell:?} is no address"));
+                return Err(format!("the gateway {cell:?} is not an address"));
             }
             parts.extend(spans.into_iter().map(|span| Part {
                 role: Role::Gateway,
@@ -340,7 +340,7 @@ impl Table {
         let end =
             seconds(cells.first(&Meaning::Expires)).filter(|end| self.is_kea || *end >= EXPIRY_MIN);
         if end.is_some_and(|end| end.saturating_mul(1_000) <= clock::now_ms()) {
-            return Some("its lease is over".to_owned());
+            return Some("its lease has expired".to_owned());
         }
         let words = if cells.first(&Meaning::Name).is_empty() {
             Meaning::Description
@@ -452,7 +452,7 @@ fn read_network(
             (_, several) => {
                 let blocks = joined(several).replace(',', ", ");
                 return Err(format!(
-                    "{cell} is no single network: write a row for each of {blocks}"
+                    "{cell} is not a single network: write a row for each of {blocks}"
                 ));
             }
         };

@@ -1,4 +1,4 @@
-//! Turns a row into requests for exact blocks.
+//! Converts a row of an imported table into claim requests for exact blocks.
 
 use std::collections::BTreeSet;
 
@@ -109,7 +109,7 @@ impl Sheets {
                 (Role::Extra, Fate::SameAs(_) | Fate::Dropped) => {
                     asked.push(skipped("another row has the same addresses"));
                 }
-                (_, _) => asked.push(skipped("its address is in no pool")),
+                (_, _) => asked.push(skipped("its address is not in any pool")),
             }
         }
         asked

@@ -1,4 +1,4 @@
-//! Decides what each column of a table means: by `--column`, else by its heading and its content.
+//! Classifies the columns of an imported table: by `--column`, else by heading and content.
 //!
 //! 1. Content overrules a known heading: `Subnet` may hold masks, and `network` URLs.
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
@@ -16,7 +16,7 @@ use crate::import::headings::{self, Meaning, RESERVING, has, has_word, plain};
 use crate::import::octets;
 use crate::import::sanitize_names::name_of;
 
-/// Cells of a column from which its content is judged.
+/// The number of cells per column that are sampled.
 const SAMPLE: usize = 2_000;
 
 /// What gave a column its meaning.

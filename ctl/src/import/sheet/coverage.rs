@@ -1,4 +1,4 @@
-//! Looks at every cell again, for addresses in a pool that the import would leave free.
+//! Audits every cell of an import for addresses that lie in a pool and would stay free.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(in crate::import) struct Finding {
 }
 
 impl Finding {
-    /// What to tell the user; nothing if no address is left.
+    /// The message for the user; `None` if no address is left.
     pub(in crate::import) fn message(&self) -> Option<String> {
         let Self {
             heading, advice, ..
@@ -214,7 +214,7 @@ fn finding(table: &Table, column: usize, stops: bool) -> Finding {
         "Write it in full, or give it a row of its own".to_owned()
     } else if stops {
         format!(
-            "Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Instead of reserved, it may be gateway, or first or last of a range",
+            "Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
             harmless_field(table, column)
         )
     } else {

@@ -1,5 +1,5 @@
-//! Names the pools and claims of rows. A name that several rows have gets the address appended, and so do the further blocks of
-//! a row. A row without a name is called by its block.
+//! Chooses the names of imported pools and claims. A name that several rows have gets the address appended, and so do the further
+//! blocks of a row. A row without a name is named after its block.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};

@@ -1,4 +1,4 @@
-//! Lays out the pools of an import: the networks that have rows, and the subnets that hosts are written with.
+//! Plans the pools of an import: networks that have rows, and subnets that the hosts' masks imply.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -234,7 +234,7 @@ impl Sheets {
         }
     }
 
-    /// The request for a pool. One that is not divided further hands out only what a host can use.
+    /// The request for a pool. A pool without children allocates only addresses that a host can use.
     fn pool(&self, block: Prefix, network: &Network, is_leaf: bool, pools: &mut Pools) -> Asked {
         let entry = &self.entries[network.entry];
         let space = &self.spaces[entry.space as usize];

@@ -1,4 +1,4 @@
-//! What the words in a cell say about whether an address is in use.
+//! Recognizes status words in cells, such as "free" or "reserved", which show whether an address is in use.
 
 use crate::import::address;
 use crate::import::headings::{has, plain};

@@ -1,4 +1,4 @@
-//! A table with the meanings of its columns, and the names, descriptions and labels of its rows.
+//! An imported table with classified columns, which yields the name, description and labels of each row.
 //!
 //! If two columns have the same meaning, the first that says something counts. The other one becomes a label with its heading as
 //! the key. Descriptions are joined.
@@ -20,7 +20,7 @@ use crate::import::sanitize_names::name_of;
 
 /// The DHCP server goes on renewing them: a claim that ended with its lease would free an address in use.
 const LEASES_STAY: &str =
-    "the ends of leases are not taken over: a claim stays until it is released";
+    "lease expiry times are not imported: each claim lasts until it is released";
 
 #[derive(Debug)]
 pub(super) struct Table {
@@ -279,7 +279,7 @@ impl Table {
         }
         if !guessed.is_empty() {
             remarks.push(format!(
-                "columns read by their content: {}",
+                "columns recognized by their content: {}",
                 guessed.join(", ")
             ));
         }

@@ -67,7 +67,8 @@ fn a_teams_sheet() {
             6 claim {"cidr":"10.1.2.1/32","labels":{"port":"1/0/1","vlan":"12"},"name":"Router"}
             7 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.5/32","labels":{"vlan":"12"},"name":"Drucker-10.1.2.5"}
             8 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.6/32","description":"Farbe","labels":{"vlan":"12"},"name":"Drucker-10.1.2.6"}
-            9 skipped: nothing says who has it"#]],
+            9 skipped: it names no holder
+            10 wrong: "10.1.2.300" is not an address, a network or a range FIRST-LAST"#]],
     );
 }
 
@@ -110,7 +111,8 @@ fn a_range_is_held_and_a_network_where_one_is_wanted() {
         &expect![[r#"
             stop: f, line 4: "10.41.0.9-10.41.0.7" ends before it begins. Correct or delete the row
             2 claim {"cidr":"10.41.0.80/28","description":"DHCP","name":"import-10.41.0.80-28"}
-            3 skipped: nothing says who has it"#]],
+            3 skipped: it names no holder
+            4 wrong: "10.41.0.9-10.41.0.7" ends before it begins"#]],
     );
     check(
         "Start address,End address,Description\n10.41.0.80/24,10.41.0.95/24,DHCP\n10.41.0.7/24,,one\n",
@@ -122,8 +124,8 @@ fn a_range_is_held_and_a_network_where_one_is_wanted() {
     check(
         "Subnet,Comment\n10.42.0.0-10.42.0.255,Lab\n10.43.0.0-10.43.0.99,odd\n",
         &expect![[r#"
-            stop: f, line 3: 10.43.0.0-10.43.0.99 is no single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row
-            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}"#]],
+            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}
+            3 wrong: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30"#]],
     );
 }
 
@@ -136,10 +138,10 @@ fn who_has_an_address_is_told_by_more_than_a_name() {
             2 claim {"cidr":"10.1.1.1/32","labels":{"vlan":"30"},"name":"gw"}
             3 claim {"cidr":"10.1.1.2/32","labels":{"vlan":"30"},"name":"import-10.1.1.2-32"}
             4 claim {"cidr":"10.1.1.3/32","labels":{"vlan":"30"},"name":"import-10.1.1.3-32"}
-            5 skipped: nothing says who has it
+            5 skipped: it names no holder
             6 skipped: its state is Not in use
             7 skipped: it is free
-            8 skipped: nothing says who has it"#]],
+            8 skipped: it names no holder"#]],
     );
     check(
         "CIDR,Hostname,Comment\n10.1.1.0/24,Office,\n10.1.1.0,,network\n10.1.1.5,pc1,\n10.1.1.255,,broadcast\n",
@@ -157,7 +159,7 @@ fn who_has_an_address_is_told_by_more_than_a_name() {
         "address,duid,valid_lifetime,expire,subnet_id,pref_lifetime,lease_type,iaid,prefix_len,fqdn_fwd,fqdn_rev,hostname,hwaddr,state,user_context,hwtype,hwaddr_source,pool_id\n\
          2001:db8:1::,00:01,3600,4102444800,1,1800,2,7,56,0,0,pd6,,0,,,,0\n2001:db8::9,00:02,3600,4102444800,1,1800,0,7,128,0,0,pc,,0,,,,0\n",
         &expect![[r#"
-            f: the ends of leases are not taken over: a claim stays until it is released
+            f: lease expiry times are not imported: each claim lasts until it is released
             2 claim {"cidr":"2001:db8:1::/56","labels":{"duid":"00:01"},"name":"pd6"}
             3 claim {"cidr":"2001:db8::9/128","labels":{"duid":"00:02"},"name":"pc"}"#]],
     );
@@ -170,6 +172,7 @@ fn a_text_whose_comma_moves_the_cells_is_refused() {
         &expect![[r#"
             stop: f, line 3: it has 5 cells, and there are 4 columns: is a text that contains the delimiter not in quotes?. Correct or delete the row
             2 claim {"cidr":"10.1.0.6/32","description":"old, spare","name":"w1"}
+            3 wrong: it has 5 cells, and there are 4 columns: text that contains the delimiter must be in quotes
             4 claim {"cidr":"10.1.0.8/32","name":"w3"}"#]],
     );
 }
@@ -180,7 +183,7 @@ fn a_device_names_its_address_where_nothing_else_does() {
         "Device,IP Address,Owner\nap-1,10.1.0.6,n/a\nN/A,10.1.0.7,#N/A\n",
         &expect![[r#"
             2 claim {"cidr":"10.1.0.6/32","name":"ap-1"}
-            3 skipped: nothing says who has it"#]],
+            3 skipped: it names no holder"#]],
     );
     check(
         "Device,IP Address,Hostname\nswitch-1,10.1.0.6,pc-1\n",
@@ -225,7 +228,7 @@ fn headings_in_german_and_unknown_ones() {
         &expect![[r#"
             2 pool {"cidrs":["10.6.0.0/24"],"description":"Büro","labels":{"vlan":"7"},"name":"net-10.6.0.0-24","usableOnly":true}
             3 claim {"annotations":{"writtenName":"Drucker Süd"},"cidr":"10.6.0.3/32","description":"2. OG","name":"Drucker-Sud"}
-            4 skipped: nothing says who has it"#]],
+            4 skipped: it names no holder"#]],
     );
     // Decomposed, as macOS writes it, and as typed without the letter.
     for device in ["Gera\u{308}t", "Geraet", "GER\u{c4}T"] {
@@ -239,7 +242,7 @@ fn headings_in_german_and_unknown_ones() {
             f: ignored columns: Kamera; --column 'HEADING=label:KEY' imports one
             2 claim {"cidr":"10.6.0.3/32","labels":{"vlan":"7"},"name":"import-10.6.0.3-32"}
             3 claim {"cidr":"10.6.0.4/32","name":"import-10.6.0.4-32"}
-            4 skipped: nothing says who has it"#]],
+            4 skipped: it names no holder"#]],
     );
 }
 
@@ -298,12 +301,12 @@ fn exports_of_other_systems() {
          10.5.0.2,aa:01,,3600,4102444800,1,0,0,pc-2,0,,0\n10.5.0.3,aa:02,,3600,4102444800,1,0,0,pc-3,0,,0\n\
          10.5.0.2,aa:09,,3600,4102444801,1,0,0,pc-9,0,,0\n10.5.0.3,aa:02,,0,4102444801,1,0,0,pc-3,2,,0\n10.5.0.4,aa:04,,3600,100,1,0,0,old,0,,0\n",
         &expect![[r#"
-            f: the ends of leases are not taken over: a claim stays until it is released
+            f: lease expiry times are not imported: each claim lasts until it is released
             2 skipped: a later line has the same lease
             3 skipped: a later line has the same lease
             4 claim {"cidr":"10.5.0.2/32","labels":{"mac":"aa:09"},"name":"pc-9"}
             5 skipped: its state is expired
-            6 skipped: its lease is over"#]],
+            6 skipped: its lease has expired"#]],
     );
     check(
         "#TYPE Microsoft.Management.Infrastructure.CimInstance#root/Microsoft/Windows/DHCP/DhcpServerv4Lease\n\
@@ -311,7 +314,7 @@ fn exports_of_other_systems() {
          \"10.6.0.7\",\"10.6.0.0\",\"Active\",\"00-15\",\"nb-7.example.org\",\"12/24/2026 9:00:00 AM\"\n\
          \"10.6.0.8\",\"10.6.0.0\",\"Expired\",\"00-16\",\"nb-8\",\"\"\n",
         &expect![[r#"
-            f: the ends of leases are not taken over: a claim stays until it is released
+            f: lease expiry times are not imported: each claim lasts until it is released
             3 claim {"cidr":"10.6.0.7/32","labels":{"mac":"00-15"},"name":"nb-7.example.org"}
             4 skipped: its state is Expired"#]],
     );

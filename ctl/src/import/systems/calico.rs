@@ -1,5 +1,5 @@
-//! Calico: `kubectl get ipamblocks.crd.projectcalico.org -o json`. Each allocated address becomes a claim with the owner
-//! `NODE/HANDLE`.
+//! Imports Calico's IPAM blocks (`kubectl get ipamblocks.crd.projectcalico.org -o json`). Each allocated address becomes a claim
+//! with the owner `NODE/HANDLE`.
 
 use allocator::prefix::{Prefix, address_number, address_of_number};
 use serde_json::Value;
@@ -18,7 +18,7 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
     let cidr = text(spec, &["cidr"]);
     let Ok(block) = cidr.parse::<Prefix>() else {
         return vec![ParsedRow::Wrong(format!(
-            "spec.cidr is {cidr:?}, which is no block"
+            "spec.cidr is {cidr:?}, which is not a CIDR"
         ))];
     };
     let host = text(spec, &["affinity"])
@@ -57,8 +57,8 @@ fn address_claim(single: Prefix, host: &str, attribute: &Value) -> ParsedRow {
     if handle.is_empty() && !attribute["releasedAt"].is_null() {
         return ParsedRow::Skipped(format!("{} was released", single.first()));
     }
-    // Migrated clusters have the container and its interface in a handle, as host-local wrote them; Calico reads up to the
-    // return as well.
+    // After a migration from host-local, a handle has the container and its interface on two lines. Calico also reads only the
+    // first.
     let handle = handle.split('\r').next().unwrap_or_default();
     let node = match of("node") {
         "" => host,

@@ -1,12 +1,9 @@
-//! host-local: a node's directory (`/var/lib/cni/networks`) or that of one network. It has a file for each address, with the
-//! id of the
-//! container and the interface.
+//! Imports the state of the host-local CNI plugin: a host's `/var/lib/cni/networks`, or one network's directory in it. Each address
+//! has a file with the container ID and the interface.
 //!
-//! Claims get the names and owners that the CNI plugin uses, so that the plugin finds the addresses of existing containers. A
-//! name
-//! is `cni.` and 40 hex digits of SHA-256 over network, node, container, interface and the number of the address among those
-//! of the
-//! interface, separated by NUL.
+//! Claims get the names and owners that `ipam-cni` uses, so that it finds the addresses of existing containers. A name is `cni.`
+//! and 40 hex digits of the SHA-256 of network, host, container, interface and the address's index on that interface, separated by
+//! NUL.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -22,26 +19,26 @@ use crate::failure::Failure;
 use crate::import::parsed_row::ParsedRow;
 use crate::input::text::unreadable;
 
-/// What holds an address there.
+/// The container and interface that hold an address.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Holder {
     container: String,
     interface: String,
 }
 
-/// Reads the directory; `each` gets the file and what it says, until it wants no more.
+/// Reads the directory, and calls `each` with every file and its parsed row until it returns false.
 pub(in crate::import) fn read(
     folder: &Path,
     node: &str,
     mut each: impl FnMut(Arc<str>, ParsedRow) -> bool,
 ) -> Result<(), Failure> {
-    // "." is a network of the name that the directory has; a link keeps the name that it was given by.
+    // "." takes the directory's name as the network name; a symlink keeps its own name.
     let folder = match folder.file_name() {
         Some(_) => folder,
         None => &fs::canonicalize(folder).map_err(|source| unreadable(folder, source))?,
     };
     if folder.file_name().is_none() {
-        let reason = format!("{} has no name that a network could have", folder.display());
+        let reason = format!("{} does not have a valid network name", folder.display());
         return Err(Failure::Usage(reason));
     }
     let mut networks = vec![folder.to_owned()];
@@ -82,7 +79,7 @@ fn one(
     let mut held: BTreeMap<Holder, Vec<(Address, Arc<str>)>> = BTreeMap::new();
     for path in entries(folder)? {
         let address = name_of(&path).and_then(|name| name.parse::<Address>().ok());
-        // Beside the addresses there are a lock and notes of the last one given.
+        // The directory also has a lock file and the last reserved addresses.
         let Some(address) = address.filter(|_| path.is_file()) else {
             continue;
         };
@@ -90,10 +87,10 @@ fn one(
         let file: Arc<str> = path.display().to_string().into();
         let mut words = text.split_whitespace();
         let Some(container) = words.next() else {
-            // What a power failure leaves behind there.
+            // A power failure can leave an empty file.
             if each(
                 file,
-                ParsedRow::Skipped("it is empty: nobody is known to hold it".to_owned()),
+                ParsedRow::Skipped("it is empty, so its holder is unknown".to_owned()),
             ) {
                 continue;
             }

@@ -1,4 +1,5 @@
-//! `KubeSlice`: `kubectl get sliceipams -A -o json`. Each cluster's subnet becomes a claim `NAMESPACE.SLICE.CLUSTER`.
+//! Imports `KubeSlice`'s subnets (`kubectl get sliceipams -A -o json`). Each cluster's subnet becomes a claim
+//! `NAMESPACE.SLICE.CLUSTER`.
 //!
 //! Slices in two namespaces may have the same name and subnets. If there is a routing domain with the name of the namespace, its
 //! pools are used.
@@ -23,7 +24,7 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         .flatten()
         .map(|subnet| {
             let cluster = text(subnet, &["clusterName"]);
-            // A kept subnet belongs to nobody who could claim it.
+            // A released subnet has no holder.
             if text(subnet, &["status"]) == "Released" {
                 return ParsedRow::Skipped(format!("cluster {cluster} has left slice {slice}"));
             }

@@ -1,4 +1,5 @@
-//! Milo: `kubectl get ipclaims -A -o json`. Each becomes the claim that `apply` makes of it, with its present block.
+//! Imports Milo's claims (`kubectl get ipclaims -A -o json`). Each becomes the claim that `apply` would create, with its current
+//! block.
 
 use serde_json::Value;
 
@@ -19,7 +20,7 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         ("IPClaim", _) => {}
         _ => return vec![other_kind(item)],
     }
-    // What it has says more than how it was asked for: the class, and the scope whose addresses are a space of their own.
+    // The allocated block replaces the class of the request. The scope becomes a space.
     let mut item = item.clone();
     let mut space = None;
     if let Some(Value::Object(spec)) = item.get_mut("spec") {
@@ -31,7 +32,7 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         Ok(fields) => fields,
         Err(wrong) => return vec![ParsedRow::Wrong(wrong)],
     };
-    // The block that it has says its length.
+    // The block implies the prefix length.
     fields.remove("prefixLength");
     fields.insert("cidr".to_owned(), cidr.into());
     let found = text(item, &["status", "poolRef", "name"]);

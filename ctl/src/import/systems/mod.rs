@@ -1,4 +1,4 @@
-//! Allocations of other systems as claims for exact blocks.
+//! Converts the allocations of other IPAM systems (`import --from`) into claims for exact blocks.
 //!
 //! The input is what `kubectl get … -o json` prints, or the directory of host-local. The same object always gets the same name.
 
@@ -14,7 +14,7 @@ use super::parsed_row::ParsedRow;
 use super::sanitize_names;
 use crate::manifest::milo::GROUP;
 
-/// Another system.
+/// A system to import from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Foreign {
     /// Milo's claims.
@@ -27,7 +27,7 @@ pub(super) enum Foreign {
     Whereabouts,
     /// host-local's directory on a node.
     HostLocal {
-        /// The node that it is from.
+        /// The host that the directory is from.
         node: String,
     },
 }
@@ -44,12 +44,12 @@ pub(super) fn claims(from: &Foreign, item: &Value) -> Vec<ParsedRow> {
         Foreign::Kubeslice => kubeslice::claims(item),
         Foreign::Calico => calico::claims(item),
         Foreign::Whereabouts => whereabouts::claims(item),
-        // A directory is no object.
+        // A directory has no objects.
         Foreign::HostLocal { .. } => Vec::new(),
     }
 }
 
-/// A claim with what is known of it; what is empty is not.
+/// A claim with these fields; empty ones are omitted.
 fn claim(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str)]) -> Map<String, Value> {
     let labels = labels.iter().filter(|(_, value)| !value.is_empty());
     let labels: Map<String, Value> = labels
@@ -69,7 +69,7 @@ fn claim(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str)]) -> Map<St
     fields
 }
 
-/// It is of another kind than is read here.
+/// Skips an object of another kind.
 fn other_kind(item: &Value) -> ParsedRow {
     let (kind, version) = (text(item, &["kind"]), text(item, &["apiVersion"]));
     ParsedRow::OfOtherKind(match version {
@@ -79,7 +79,7 @@ fn other_kind(item: &Value) -> ParsedRow {
 }
 
 impl Foreign {
-    /// The group of its kinds, as far as it is the same in all its releases.
+    /// The part of its API group that is the same in all its releases.
     fn group(&self) -> &'static str {
         match self {
             Self::Milo => GROUP,
@@ -91,7 +91,7 @@ impl Foreign {
         }
     }
 
-    /// How the file is made that is read here.
+    /// The command that produces the input file.
     pub(super) fn dump(&self) -> &'static str {
         match self {
             Self::Milo => "kubectl get ipclaims -A -o json",
@@ -103,13 +103,13 @@ impl Foreign {
     }
 }
 
-/// The text at that place; empty where there is none.
+/// The string at that path; empty if there is none.
 fn text<'a>(item: &'a Value, path: &[&str]) -> &'a str {
     let at = path.iter().fold(item, |at, field| &at[*field]);
     at.as_str().unwrap_or_default()
 }
 
-/// The parts that are not empty, the widest first.
+/// Joins the parts that are not empty, the outermost first.
 fn owner(parts: &[&str]) -> String {
     let parts: Vec<&str> = parts
         .iter()

@@ -112,7 +112,7 @@ fn calico() {
         {"cidr":"fd00::41/128","labels":{"node":"worker-2"},"name":"calico.fd00::41","owner":"worker-2/h"}
         wrong: allocations[2] lies outside of 192.168.0.0/31
         skipped: the block is deleted
-        wrong: spec.cidr is "nowhere", which is no block
+        wrong: spec.cidr is "nowhere", which is not a CIDR
         skipped: it is of kind IPPool"#]],
     );
 }
@@ -140,9 +140,9 @@ fn whereabouts() {
         {"cidr":"10.56.217.1/32","labels":{"container":"6e3c","interface":"net1","namespace":"default","pod":"web-0"},"name":"10.56.217.0-24.10.56.217.1","owner":"default/web-0/net1"}
         {"cidr":"10.56.217.171/32","labels":{"container":"77ab","namespace":"default","pod":"web-1"},"name":"10.56.217.0-24.10.56.217.171","owner":"default/web-1"}
         {"cidr":"10.56.217.255/32","labels":{"container":"88cd"},"name":"10.56.217.0-24.10.56.217.255","owner":"88cd"}
-        wrong: allocations["x"] is no offset from 10.56.217.0
+        wrong: allocations["x"] is not an offset from 10.56.217.0
         {"cidr":"2001:db8::1:0:0/128","labels":{"container":"a","interface":"net2","namespace":"ns","pod":"p"},"name":"net-2001-db8---64.2001:db8::1:0:0","owner":"ns/p/net2"}
-        wrong: spec.range is "ten", which is no CIDR
+        wrong: spec.range is "ten", which is not a CIDR
         skipped: it is of kind OverlappingRangeIPReservation"#]],
     );
 }
@@ -174,12 +174,12 @@ fn host_local_is_the_directory_of_a_node_or_of_a_network() {
     };
     let whole = read(folder.path());
     expect![[r#"
-        10.244.0.4 skipped: it is empty: nobody is known to hold it
+        10.244.0.4 skipped: it is empty, so its holder is unknown
         10.244.0.3 {"cidr":"10.244.0.3/32","labels":{"container":"77ab","network":"podnet","node":"node-7"},"name":"cni.a3e16c07fdc076b63beeea8f67d0873156f24e2c","owner":"node-7/podnet/77ab"}
         10.244.0.2 {"cidr":"10.244.0.2/32","labels":{"container":"9f3c","interface":"eth0","network":"podnet","node":"node-7"},"name":"cni.af621e1ed00359a7f9fc76b3fc71993b898183de","owner":"node-7/podnet/9f3c/eth0"}
         fd00::2 {"cidr":"fd00::2/128","labels":{"container":"9f3c","interface":"eth0","network":"podnet","node":"node-7"},"name":"cni.8088da7c2d2a1893cc0d6a5c128779bbed051f82","owner":"node-7/podnet/9f3c/eth0"}"#]].assert_eq(&whole);
     assert_eq!(read(&network), whole);
-    // As "." is where one stands in it: the network has its name all the same.
+    // A path that ends in "." still yields the network's name.
     fs::create_dir(network.join("sub")).unwrap();
     assert_eq!(read(&network.join("sub").join("..")), whole);
     let root = host_local::read(std::path::Path::new("/"), "n", |_, _| true).unwrap_err();

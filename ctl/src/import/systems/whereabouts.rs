@@ -1,5 +1,5 @@
-//! whereabouts: `kubectl get ippools.whereabouts.cni.cncf.io -A -o json`. Each reservation becomes a claim; its key is the
-//! offset from the first address of the range.
+//! Imports whereabouts' pools (`kubectl get ippools.whereabouts.cni.cncf.io -A -o json`). Each reservation becomes a claim; its key
+//! is the offset from the first address of the range.
 
 use allocator::prefix::{Address, Family, Prefix, address_number, address_of_number};
 use serde_json::Value;
@@ -20,7 +20,7 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         .and_then(|(first, _)| first.parse::<Address>().ok());
     let Some(first) = first else {
         return vec![ParsedRow::Wrong(format!(
-            "spec.range is {range:?}, which is no CIDR"
+            "spec.range is {range:?}, which is not a CIDR"
         ))];
     };
     let reservations = item["spec"]["allocations"].as_object();
@@ -29,7 +29,9 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         .flatten()
         .map(|(offset, reservation)| match at(first, offset) {
             Some(single) => reserved(pool, single, reservation),
-            None => ParsedRow::Wrong(format!("allocations[{offset:?}] is no offset from {first}")),
+            None => ParsedRow::Wrong(format!(
+                "allocations[{offset:?}] is not an offset from {first}"
+            )),
         })
         .collect()
 }

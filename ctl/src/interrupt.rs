@@ -10,9 +10,9 @@ static EDITORS: AtomicUsize = AtomicUsize::new(0);
 
 /// While this guard exists, Ctrl-C is left to the editor.
 #[derive(Debug)]
-pub(crate) struct TerminalLent(());
+pub(crate) struct EditorGuard(());
 
-impl TerminalLent {
+impl EditorGuard {
     /// Leaves Ctrl-C to an editor.
     pub(crate) fn lend() -> Self {
         EDITORS.fetch_add(1, Ordering::SeqCst);
@@ -28,7 +28,7 @@ impl TerminalLent {
     }
 }
 
-impl Drop for TerminalLent {
+impl Drop for EditorGuard {
     fn drop(&mut self) {
         EDITORS.fetch_sub(1, Ordering::SeqCst);
     }

@@ -83,7 +83,7 @@ impl ConfigFile {
 
 /// The environment variables. An empty one counts as unset.
 #[derive(Debug, Default)]
-struct Variables {
+struct Environment {
     /// `IPAMCTL_ENDPOINTS`, separated by commas.
     endpoints: Vec<String>,
     /// `IPAMCTL_TENANT`
@@ -98,7 +98,7 @@ struct Variables {
     context: Option<String>,
 }
 
-impl Variables {
+impl Environment {
     fn read(value_of: impl Fn(&str) -> Option<OsString>) -> Result<Self, Failure> {
         let given = |name: &str| value_of(name).filter(|value| !value.is_empty());
         let text = |name: &str| match given(name).map(OsString::into_string) {
@@ -137,7 +137,7 @@ impl Settings {
             Some(path) => read_config(&path)?,
             None => ConfigFile::default(),
         };
-        let variables = Variables::read(|name| env::var_os(name))?;
+        let variables = Environment::read(|name| env::var_os(name))?;
         let named = global.context.as_ref().or(variables.context.as_ref());
         let place = file.place(named.map(String::as_str))?;
         Self::resolve(global, &variables, &place)
@@ -145,7 +145,7 @@ impl Settings {
 
     fn resolve(
         global: &Global,
-        variables: &Variables,
+        variables: &Environment,
         file: &ClusterConfig,
     ) -> Result<Self, Failure> {
         let endpoints = [&global.endpoint, &variables.endpoints, &file.endpoints]
@@ -374,7 +374,7 @@ mod tests {
     #[test]
     fn switches_win_over_the_file_and_the_file_over_the_default() {
         let full = "endpoints = [\"http://a:1\", \"http://b:1\"]\ntenant = \"acme\"";
-        let unset = Variables::default();
+        let unset = Environment::default();
         let from_file = Settings::resolve(&global(), &unset, &file(full)).unwrap();
         assert_eq!(from_file.endpoints, ["http://a:1", "http://b:1"]);
         assert_eq!(from_file.tenant().unwrap().as_str(), "acme");
@@ -399,8 +399,8 @@ mod tests {
         assert_eq!(nothing.tenant().unwrap_err().exit_code(), 2);
     }
 
-    fn variables(set: &[(&str, &str)]) -> Result<Variables, Failure> {
-        Variables::read(|name| {
+    fn variables(set: &[(&str, &str)]) -> Result<Environment, Failure> {
+        Environment::read(|name| {
             let found = set.iter().find(|(set, _)| *set == name);
             found.map(|(_, value)| OsString::from(value))
         })
@@ -438,7 +438,7 @@ mod tests {
             fs::write(&path, bad).unwrap();
             assert_eq!(read_config(&path).unwrap_err().exit_code(), 1, "{bad}");
         }
-        let unset = Variables::default();
+        let unset = Environment::default();
         let odd = Settings::resolve(&global(), &unset, &file("tenant = \"a b\"")).unwrap_err();
         assert_eq!(odd.exit_code(), 1);
     }

@@ -24,7 +24,7 @@ const ROWS_MAX: usize = 1_000_000;
 
 /// Which allocations to list; `None` matches everything.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Wanted {
+pub(crate) struct HistoryFilter {
     pub(crate) tenant: Option<Name>,
     pub(crate) cidr: Option<Prefix>,
     pub(crate) space: Option<Name>,
@@ -37,7 +37,7 @@ pub(crate) struct Wanted {
 /// The allocations in the order in which they began, and what the archive covers.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Listed {
+pub(crate) struct HistoryResult {
     pub(crate) items: Vec<Archived>,
     /// Whether the list was truncated at the limit.
     #[serde(skip)]
@@ -61,7 +61,7 @@ pub(crate) struct Archived {
 }
 
 struct Allocations<'a> {
-    wanted: &'a Wanted,
+    wanted: &'a HistoryFilter,
     /// Substrings that a matching line contains, so that most other lines need not be parsed.
     needles: Vec<Finder<'static>>,
     /// Keyed by generation. A restore starts a new row for an allocation, because it may have ended in the lost cluster.
@@ -69,7 +69,7 @@ struct Allocations<'a> {
     more: bool,
 }
 
-pub(crate) fn history(directory: &Path, wanted: &Wanted) -> Result<Listed, Failure> {
+pub(crate) fn history(directory: &Path, wanted: &HistoryFilter) -> Result<HistoryResult, Failure> {
     let (timeline, found) = scan(directory, Moment::Time(u64::MAX), || {
         Allocations::new(wanted)
     })?;
@@ -82,7 +82,7 @@ pub(crate) fn history(directory: &Path, wanted: &Wanted) -> Result<Listed, Failu
         item.end_unknown = item.holding.to.is_none() && !is_current;
     }
     items.sort_by_key(|item| item.holding.from);
-    Ok(Listed {
+    Ok(HistoryResult {
         items,
         more: found.more,
         history_since: timeline.since(),
@@ -91,7 +91,7 @@ pub(crate) fn history(directory: &Path, wanted: &Wanted) -> Result<Listed, Failu
     })
 }
 
-impl Wanted {
+impl HistoryFilter {
     fn passes(&self, held: &LoggedAllocation) -> bool {
         let is = |wanted: &Option<Name>, name: &Name| {
             wanted.as_ref().is_none_or(|wanted| wanted == name)
@@ -146,7 +146,7 @@ impl Wanted {
 }
 
 impl<'a> Allocations<'a> {
-    fn new(wanted: &'a Wanted) -> Self {
+    fn new(wanted: &'a HistoryFilter) -> Self {
         let names = [&wanted.tenant, &wanted.space, &wanted.claim, &wanted.pool];
         let names = names.into_iter().flatten().map(Name::as_str);
         let texts = names.chain(wanted.owner.as_deref());

@@ -24,11 +24,11 @@ pub(super) struct EventHead {
 
 /// Parses the leading fields of lines. It caches the last date, which most lines share.
 #[derive(Debug, Default)]
-pub(super) struct Heads {
+pub(super) struct HeadParser {
     date: Option<([u8; 10], u64)>,
 }
 
-impl Heads {
+impl HeadParser {
     /// `None` unless the line is an event or a snapshot's row exactly as the archiver writes it.
     pub(super) fn parse<'a>(&mut self, line: &'a [u8]) -> Option<Head<'a>> {
         let mut rest = line.strip_suffix(b"}")?;

@@ -26,7 +26,7 @@ const KEPT_BYTES_MAX: usize = 48 << 20;
 
 /// The lookup request.
 #[derive(Debug, Clone)]
-pub(crate) struct Question {
+pub(crate) struct LookupRequest {
     pub(crate) tenant: Name,
     pub(crate) space: Name,
     pub(crate) cidr: Prefix,
@@ -36,7 +36,7 @@ pub(crate) struct Question {
 /// The lookup result. It matches a cluster's, but has only the holder's labels and description instead of the whole claim.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Found {
+pub(crate) struct LookupResult {
     #[serde(flatten)]
     pub(crate) lookup: Lookup,
     #[serde(skip_serializing_if = "Labels::is_empty")]
@@ -51,7 +51,7 @@ pub(crate) struct Found {
 
 /// A line that is kept. Its buffer is used again when a later line replaces it.
 #[derive(Debug, Default)]
-struct Kept {
+struct CachedLine {
     seq: u64,
     at_ms: u64,
     line: Vec<u8>,
@@ -73,12 +73,12 @@ enum Slot {
 const SLOTS: [Slot; 4] = [Slot::Before, Slot::Begin, Slot::After, Slot::Row];
 
 struct Places<'a> {
-    question: &'a Question,
+    question: &'a LookupRequest,
     /// Matches the tenant as the owner of a pool, of a holder or of an event.
     tenant: [Finder<'static>; 2],
     is_tenant_known: bool,
-    run: HashMap<Vec<u8>, [Kept; 4]>,
-    all: BTreeMap<Vec<u8>, Vec<(Slot, Kept)>>,
+    run: HashMap<Vec<u8>, [CachedLine; 4]>,
+    all: BTreeMap<Vec<u8>, Vec<(Slot, CachedLine)>>,
     bytes: usize,
 }
 
@@ -107,7 +107,7 @@ enum Verdict {
 
 /// # Errors
 /// [`Failure::NotThere`] if the archive does not prove an answer.
-pub(crate) fn lookup(directory: &Path, question: &Question) -> Result<Found, Failure> {
+pub(crate) fn lookup(directory: &Path, question: &LookupRequest) -> Result<LookupResult, Failure> {
     let (timeline, mut places) = scan(directory, question.at, || Places::new(question))?;
     places.end_run();
     if !places.is_tenant_known {
@@ -173,11 +173,11 @@ pub(crate) fn lookup(directory: &Path, question: &Question) -> Result<Found, Fai
 
 /// The answer for one space, or why there is none.
 fn answer(
-    question: &Question,
+    question: &LookupRequest,
     space: &Name,
     verdicts: &[(Prefix, Verdict)],
     position: &Position,
-) -> Result<Found, String> {
+) -> Result<LookupResult, String> {
     let held = verdicts.iter().filter_map(|(_, verdict)| match verdict {
         Verdict::Held(evidence) => Some(&**evidence),
         Verdict::Silent | Verdict::Unknown(_) => None,
@@ -240,7 +240,7 @@ fn answer(
         warning: is_unconfirmed.then(|| warning.to_owned()),
         revision: holder.map_or(0, |held| held.revision),
     };
-    Ok(Found {
+    Ok(LookupResult {
         lookup,
         labels: holder
             .map(|held| held.allocation.labels.clone())
@@ -344,7 +344,7 @@ fn verdict_inside(evidence: &[Evidence], segment: &Segment, seq: u64) -> Verdict
     Verdict::Held(Box::new(held))
 }
 
-fn pool_ref(question: &Question, tenant: &Name, name: &Name) -> PoolRef {
+fn pool_ref(question: &LookupRequest, tenant: &Name, name: &Name) -> PoolRef {
     PoolRef {
         tenant: (*tenant != question.tenant).then(|| tenant.to_string()),
         name: name.to_string(),
@@ -352,7 +352,7 @@ fn pool_ref(question: &Question, tenant: &Name, name: &Name) -> PoolRef {
 }
 
 impl Evidence {
-    fn parse((slot, kept): &(Slot, Kept)) -> Result<Self, Failure> {
+    fn parse((slot, kept): &(Slot, CachedLine)) -> Result<Self, Failure> {
         let damaged = || Failure::File(format!("record {} of the archive is damaged", kept.seq));
         let (_, record) = Record::parse(&kept.line).ok_or_else(damaged)?;
         let (event, allocation, actor) = match &record {
@@ -394,7 +394,7 @@ impl Evidence {
         earlier
     }
 
-    fn view(&self, question: &Question) -> Allocation {
+    fn view(&self, question: &LookupRequest) -> Allocation {
         let held = self.allocation.clone();
         let is_child = held.purpose == Purpose::Child;
         Allocation {
@@ -420,7 +420,7 @@ impl Evidence {
 }
 
 impl<'a> Places<'a> {
-    fn new(question: &'a Question) -> Self {
+    fn new(question: &'a LookupRequest) -> Self {
         let finder = |key| Finder::new(&format!("\"{key}\":\"{}\"", question.tenant)).into_owned();
         Self {
             question,
@@ -451,7 +451,7 @@ impl Collector for Places<'_> {
             if !self.names_tenant(place) {
                 return Ok(());
             }
-            self.bytes += 2 * (place.len() + size_of::<[Kept; 4]>());
+            self.bytes += 2 * (place.len() + size_of::<[CachedLine; 4]>());
             self.run.insert(place.to_vec(), Default::default());
         }
         let slots = self.run.get_mut(place).expect("it was inserted");

@@ -22,5 +22,5 @@ mod timeline;
 mod writer;
 
 pub(crate) use follow::run;
-pub(crate) use history::{Wanted, history};
-pub(crate) use lookup::{Found, Question, lookup};
+pub(crate) use history::{HistoryFilter, history};
+pub(crate) use lookup::{LookupRequest, LookupResult, lookup};

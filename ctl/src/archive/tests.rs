@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::record::{Marker, Record};
 use super::writer::Writer;
-use super::{Question, Wanted, history, lookup};
+use super::{HistoryFilter, LookupRequest, history, lookup};
 
 const TODAY: u64 = 1_790_035_200_000;
 const DAY: u64 = 86_400;
@@ -90,7 +90,7 @@ impl Archive {
     /// The holder of an address at each of these seconds: its name, `-` or `?`.
     fn holders(&self, address: u8, seconds: &[u64]) -> String {
         let holder = |second: &u64| {
-            let question = Question {
+            let question = LookupRequest {
                 tenant: Name::new("t").unwrap(),
                 space: Name::new("default").unwrap(),
                 cidr: format!("10.0.0.{address}/32").parse().unwrap(),
@@ -232,7 +232,7 @@ fn across_a_gap_only_a_later_record_proves_a_holder() {
     );
     archive.snapshot(&[], 400);
     assert_eq!(archive.holders(1, &[350]), "-");
-    let listed = history(archive.0.path(), &Wanted::default()).unwrap();
+    let listed = history(archive.0.path(), &HistoryFilter::default()).unwrap();
     let listed = serde_json::to_value(listed).unwrap();
     assert_eq!(listed["items"][0]["endUnknown"], true);
     assert_eq!(listed["items"][1]["to"], json!(time(300)));

@@ -12,7 +12,7 @@ use api::scalar::Time;
 
 use super::checkpoint::Checkpoint;
 use super::files;
-use super::line::{Head, Heads};
+use super::line::{Head, HeadParser};
 use super::record::{Corrected, Gap, GapReason, Marker, Record, SKEW_MS, redated};
 use crate::failure::Failure;
 use crate::output;
@@ -185,7 +185,7 @@ impl Timeline {
     }
 
     fn read(&mut self, path: &Path, collector: &mut impl Collector) -> Result<(), Failure> {
-        let (mut heads, mut canonical, mut damaged) = (Heads::default(), Vec::new(), 0_u64);
+        let (mut heads, mut canonical, mut damaged) = (HeadParser::default(), Vec::new(), 0_u64);
         files::read_lines(path, 0, &mut |line, is_terminated| {
             if let Some(head) = heads.parse(line.trim_ascii_end()).filter(|_| is_terminated) {
                 return self.line(head, line, collector);

@@ -9,7 +9,7 @@ use api::scalar::Time;
 use api::views::Allocation;
 
 use super::allocation::{facts, render};
-use crate::archive::{self, Found, Question, Wanted};
+use crate::archive::{self, HistoryFilter, LookupRequest, LookupResult};
 use crate::args::{Format, History};
 use crate::failure::Failure;
 use crate::output::{self, Output, shown};
@@ -20,7 +20,7 @@ pub(super) fn question(
     cidr: Prefix,
     space: Option<&Name>,
     at: &str,
-) -> Result<Question, Failure> {
+) -> Result<LookupRequest, Failure> {
     let time = || at.parse().map(|Time(ms)| Moment::Time(ms));
     let at = at
         .parse()
@@ -32,7 +32,7 @@ pub(super) fn question(
             ))
         })?;
     let default = || Name::new("default").expect("it is a name");
-    Ok(Question {
+    Ok(LookupRequest {
         tenant: tenant.clone(),
         space: space.cloned().unwrap_or_else(default),
         cidr,
@@ -43,7 +43,7 @@ pub(super) fn question(
 pub(super) async fn lookup(
     output: Output,
     directory: PathBuf,
-    question: Question,
+    question: LookupRequest,
 ) -> Result<(), Failure> {
     let found = interruptible(move || archive::lookup(&directory, &question)).await?;
     let holder = found
@@ -66,7 +66,7 @@ pub(super) async fn history(
     asked: &History,
 ) -> Result<(), Failure> {
     let tenant = (!asked.all_tenants).then(|| settings.tenant().cloned());
-    let wanted = Wanted {
+    let wanted = HistoryFilter {
         tenant: tenant.transpose()?,
         cidr: asked.cidr,
         space: asked.space.clone(),
@@ -104,7 +104,7 @@ fn note_coverage(since: Option<Time>, until: Option<Time>) {
     ));
 }
 
-fn text(found: &Found) -> String {
+fn text(found: &LookupResult) -> String {
     let mut lines = facts(&found.lookup);
     if found.lookup.pools.is_empty() && !found.lookup.held_in_part {
         // An archive does not know the blocks of root pools.

@@ -15,14 +15,14 @@ use crate::settings::config_path;
 
 /// A cluster, as it is listed.
 #[derive(Debug, Serialize)]
-struct Listed {
+struct ClusterRow {
     name: String,
     current: bool,
     endpoints: String,
     tenant: String,
 }
 
-impl Row for Listed {
+impl Row for ClusterRow {
     const COLUMNS: &'static [Column] = columns!("NAME" "CURRENT" "ENDPOINTS" "TENANT"; wide);
 
     fn name(&self) -> String {
@@ -99,14 +99,14 @@ fn list(file: &DocumentMut, format: Format) -> Result<(), Failure> {
         let text = item.and_then(Item::as_str);
         text.unwrap_or_default().to_owned()
     };
-    let listed: Vec<Listed> = contexts
+    let listed: Vec<ClusterRow> = contexts
         .into_iter()
         .flat_map(|contexts| contexts.iter())
         .map(|(name, item)| {
             let endpoints = item.get("endpoints").and_then(Item::as_array);
             let endpoints = endpoints.into_iter().flat_map(|urls| urls.iter());
             let endpoints: Vec<&str> = endpoints.filter_map(|url| url.as_str()).collect();
-            Listed {
+            ClusterRow {
                 current: current(file) == Some(name),
                 name: name.to_owned(),
                 endpoints: endpoints.join(","),

@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use crate::args::DryRun;
 use crate::failure::Failure;
 use crate::input::{Tree, from_yaml};
-use crate::interrupt::TerminalLent;
+use crate::interrupt::EditorGuard;
 use crate::output;
 
 /// Fields that the API merges by key. All others are replaced as a whole.
@@ -72,7 +72,7 @@ impl Draft {
                 .arg(path)
                 .status()
         };
-        let lent = TerminalLent::lend();
+        let lent = EditorGuard::lend();
         let ended = tokio::task::spawn_blocking(run).await;
         lent.take_back().await;
         let ended = ended.unwrap_or_else(|error| Err(io::Error::other(error)));

@@ -129,15 +129,15 @@ impl Row for Step {
 
 /// What a plan does to an object.
 #[derive(Debug)]
-enum Done {
-    Made,
+enum PlannedChange {
+    Created,
     /// With the top-level fields that differ.
     Edited(BTreeSet<String>),
 }
 
 /// The objects that a plan creates or edits.
 #[derive(Debug, Default)]
-pub(super) struct Planned(BTreeMap<Key, Done>);
+pub(super) struct Planned(BTreeMap<Key, PlannedChange>);
 
 /// Pool fields that determine its capacity.
 const SPACE: &[&str] = &["cidrs", "exclude", "usableOnly", "gateway", "subnet"];
@@ -153,8 +153,10 @@ impl Planned {
     /// Notes what a step does to an object.
     pub(super) fn note(&mut self, key: Key, step: &Step) {
         let done = match step.action {
-            Action::Create => Done::Made,
-            Action::Change => Done::Edited(step.changed_fields().map(str::to_owned).collect()),
+            Action::Create => PlannedChange::Created,
+            Action::Change => {
+                PlannedChange::Edited(step.changed_fields().map(str::to_owned).collect())
+            }
             Action::Unchanged | Action::Delete | Action::Failed => return,
         };
         self.0.insert(key, done);
@@ -217,13 +219,15 @@ impl Planned {
     }
 
     fn makes(&self, key: &Key) -> bool {
-        matches!(self.0.get(key), Some(Done::Made))
+        matches!(self.0.get(key), Some(PlannedChange::Created))
     }
 
     fn edits(&self, key: &Key, fields: &[&str]) -> bool {
         match self.0.get(key) {
-            Some(Done::Edited(changed)) => fields.iter().any(|field| changed.contains(*field)),
-            Some(Done::Made) | None => false,
+            Some(PlannedChange::Edited(changed)) => {
+                fields.iter().any(|field| changed.contains(*field))
+            }
+            Some(PlannedChange::Created) | None => false,
         }
     }
 }

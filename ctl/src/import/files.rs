@@ -10,9 +10,9 @@ use tokio::sync::mpsc::{Receiver, channel};
 use super::formats::kea;
 use super::grid::Grid;
 use super::parsed_row::ParsedRow;
-use super::read::{self, Reading};
+use super::read::{self, ReadOptions};
 use super::step::RowRef;
-use super::systems::Foreign;
+use super::systems::SourceSystem;
 use crate::args::{Import, Source};
 use crate::failure::Failure;
 use crate::input::text::total_bytes;
@@ -55,10 +55,10 @@ impl Opened {
             .transpose()?;
         let (files, notes) = with_siblings(&import.files);
         let progress = match (&from, total_bytes(files.iter().map(PathBuf::as_path))) {
-            (Some(Foreign::HostLocal { .. }), _) | (_, None) => Progress::of_unknown_length(),
+            (Some(SourceSystem::HostLocal { .. }), _) | (_, None) => Progress::of_unknown_length(),
             (_, Some(bytes)) => Progress::of_bytes(bytes),
         };
-        let reading = Arc::new(Reading {
+        let reading = Arc::new(ReadOptions {
             from,
             tenant: tenant.clone(),
             columns: import.columns.clone(),
@@ -134,7 +134,7 @@ fn with_siblings(named: &[PathBuf]) -> (Vec<PathBuf>, Vec<String>) {
 }
 
 /// Starts to read a file. The thread ends when nobody wants more rows.
-fn start(path: PathBuf, reading: Arc<Reading>) -> Receiver<Read> {
+fn start(path: PathBuf, reading: Arc<ReadOptions>) -> Receiver<Read> {
     let (to, rows) = channel(ROWS_AHEAD_MAX);
     std::thread::spawn(move || {
         let each = |place, said| to.blocking_send(Read::Row(place, said)).is_ok();
@@ -148,20 +148,20 @@ fn broke_off() -> Failure {
     Failure::File("reading a file was interrupted".to_owned())
 }
 
-fn foreign(source: Source, node: Option<&str>) -> Result<Foreign, Failure> {
+fn foreign(source: Source, node: Option<&str>) -> Result<SourceSystem, Failure> {
     Ok(match (source, node) {
-        (Source::HostLocal, Some(node)) => Foreign::HostLocal {
+        (Source::HostLocal, Some(node)) => SourceSystem::HostLocal {
             node: node.to_owned(),
         },
-        (Source::HostLocal, None) => Foreign::HostLocal { node: host_name()? },
+        (Source::HostLocal, None) => SourceSystem::HostLocal { node: host_name()? },
         (_, Some(_)) => {
             let reason = "--node applies only to --from host-local".to_owned();
             return Err(Failure::Usage(reason));
         }
-        (Source::Milo, None) => Foreign::Milo,
-        (Source::Kubeslice, None) => Foreign::Kubeslice,
-        (Source::Calico, None) => Foreign::Calico,
-        (Source::Whereabouts, None) => Foreign::Whereabouts,
+        (Source::Milo, None) => SourceSystem::Milo,
+        (Source::Kubeslice, None) => SourceSystem::Kubeslice,
+        (Source::Calico, None) => SourceSystem::Calico,
+        (Source::Whereabouts, None) => SourceSystem::Whereabouts,
     })
 }
 

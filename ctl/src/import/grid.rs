@@ -171,7 +171,7 @@ pub(super) fn divide(
             || (current > 0
                 && !is_data
                 && !kinds.contains_key(&first)
-                && headings::stand_again(&cells, stated))
+                && headings::is_header_row(&cells, stated))
             || (current > 0
                 && !is_data
                 && is_after_gap

@@ -298,7 +298,7 @@ pub(super) fn score(head: &[Row], stated: &[(String, String)]) -> (usize, usize)
 }
 
 /// Whether a row without addresses has the known headings of another table.
-pub(super) fn stand_again(cells: &[String], stated: &[(String, String)]) -> bool {
+pub(super) fn is_header_row(cells: &[String], stated: &[(String, String)]) -> bool {
     let known = match known(cells, stated) {
         // Without one for addresses, it takes more to be sure.
         0 => Some(cells.iter().filter_map(|cell| meaning(cell)).count()).filter(|count| *count > 2),

@@ -92,6 +92,6 @@ pub(super) fn held(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedR
         Some(_) => {}
         None => return ParsedRow::Wrong("cidr is missing".to_owned()),
     }
-    sanitize_names::made_possible(&mut fields);
+    sanitize_names::sanitize_fields(&mut fields);
     ParsedRow::Claim(fields)
 }

@@ -18,9 +18,9 @@ use super::address::Span;
 use super::files::{Opened, Streams};
 use super::parsed_row::ParsedRow;
 use super::pool_requests::{self, NewPool};
-use super::pools::Known;
+use super::pools::PoolBlock;
 use super::sanitize_names::named_by_block;
-use super::sheet::{Asked, Finding, Sheets};
+use super::sheet::{Finding, RowRequest, Sheets};
 use super::spaces::Spaces;
 use super::step::{RowRef, Step};
 use crate::args::Import;
@@ -29,7 +29,7 @@ use crate::failure::Failure;
 use crate::progress::Progress;
 
 /// Rows between two updates of the progress.
-const ROWS_TOLD: usize = 500;
+const PROGRESS_ROWS: usize = 500;
 
 /// The steps of an import that were not taken yet.
 pub(crate) struct Plan<'a> {
@@ -216,7 +216,7 @@ impl<'a> Plan<'a> {
 
     fn show_progress(&self) {
         let rows = self.streamed_rows + self.table_row;
-        if rows % ROWS_TOLD == 1 {
+        if rows % PROGRESS_ROWS == 1 {
             self.progress.tell(counted(rows, "row"));
         }
     }
@@ -251,11 +251,11 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    async fn take_asked(&mut self, asked: Asked) -> Result<(), Failure> {
+    async fn take_asked(&mut self, asked: RowRequest) -> Result<(), Failure> {
         match asked {
-            Asked::Pool(place, fields) => drop(self.check_pool(place, fields)?),
-            Asked::Row(place, said) => self.take(place, said).await?,
-            Asked::Step(step) => self.ready.push_back(step),
+            RowRequest::Pool(place, fields) => drop(self.check_pool(place, fields)?),
+            RowRequest::Row(place, said) => self.take(place, said).await?,
+            RowRequest::Step(step) => self.ready.push_back(step),
         }
         Ok(())
     }
@@ -323,7 +323,7 @@ impl<'a> Plan<'a> {
             self.spaces.pools.add(
                 &space,
                 block,
-                Known::planned(&new.pool.name, usable_of, gateway),
+                PoolBlock::planned(&new.pool.name, usable_of, gateway),
             );
         }
         Ok(())

@@ -8,7 +8,7 @@ use api::views::Pool;
 
 /// One block of a pool.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
+pub(super) struct PoolBlock {
     pub(super) name: String,
     /// The gateway, if the pool reserves it.
     pub(super) gateway: Option<Address>,
@@ -20,7 +20,7 @@ pub(super) struct Known {
     pub(super) is_declared: bool,
 }
 
-impl Known {
+impl PoolBlock {
     pub(super) fn planned(name: &str, usable_of: Option<Prefix>, gateway: Option<Address>) -> Self {
         Self {
             name: name.to_owned(),
@@ -55,12 +55,12 @@ impl Known {
     }
 
     /// Why the pool reserves an address, if it does.
-    pub(super) fn withholds(&self, address: Address) -> Option<&'static str> {
-        let found = self.withheld().find(|(withheld, _)| *withheld == address);
+    pub(super) fn reserves(&self, address: Address) -> Option<&'static str> {
+        let found = self.reserved().find(|(reserved, _)| *reserved == address);
         found.map(|(_, what)| what)
     }
 
-    fn withheld(&self) -> impl Iterator<Item = (Address, &'static str)> {
+    fn reserved(&self) -> impl Iterator<Item = (Address, &'static str)> {
         let subnet = self
             .usable_of
             .filter(|subnet| subnet.length() + 1 < subnet.family().bits());
@@ -77,10 +77,10 @@ impl Known {
 /// The blocks of a tenant's pools, by space.
 #[derive(Debug, Default)]
 pub(super) struct Pools {
-    spaces: BTreeMap<Name, BTreeMap<Prefix, Known>>,
+    spaces: BTreeMap<Name, BTreeMap<Prefix, PoolBlock>>,
     names: BTreeSet<String>,
     /// The blocks of the pool that `--pool` names, as far as they can be read.
-    forced: Option<Vec<(Prefix, Known)>>,
+    forced: Option<Vec<(Prefix, PoolBlock)>>,
 }
 
 impl Pools {
@@ -88,12 +88,14 @@ impl Pools {
     pub(super) fn set(&mut self, space: &Name, pools: &[Pool]) {
         self.names
             .extend(pools.iter().map(|pool| pool.name.to_string()));
-        self.spaces
-            .insert(space.clone(), pools.iter().flat_map(Known::of).collect());
+        self.spaces.insert(
+            space.clone(),
+            pools.iter().flat_map(PoolBlock::of).collect(),
+        );
     }
 
     pub(super) fn force(&mut self, pool: Option<&Pool>) {
-        self.forced = Some(pool.into_iter().flat_map(Known::of).collect());
+        self.forced = Some(pool.into_iter().flat_map(PoolBlock::of).collect());
     }
 
     pub(super) fn is_forced(&self) -> bool {
@@ -101,7 +103,7 @@ impl Pools {
     }
 
     /// Adds a planned pool, unless another one has the block.
-    pub(super) fn add(&mut self, space: &Name, block: Prefix, pool: Known) {
+    pub(super) fn add(&mut self, space: &Name, block: Prefix, pool: PoolBlock) {
         self.names.insert(pool.name.clone());
         self.spaces
             .entry(space.clone())
@@ -127,7 +129,7 @@ impl Pools {
     }
 
     /// The pool that has exactly this block.
-    pub(super) fn at(&self, space: &Name, block: Prefix) -> Option<&Known> {
+    pub(super) fn at(&self, space: &Name, block: Prefix) -> Option<&PoolBlock> {
         self.spaces.get(space)?.get(&block)
     }
 
@@ -136,7 +138,7 @@ impl Pools {
     }
 
     /// The pools of a space.
-    pub(super) fn of(&self, space: &Name) -> impl Iterator<Item = &Known> {
+    pub(super) fn of(&self, space: &Name) -> impl Iterator<Item = &PoolBlock> {
         self.spaces
             .get(space)
             .into_iter()
@@ -144,7 +146,7 @@ impl Pools {
     }
 
     /// The smallest pool that contains or equals `block`.
-    pub(super) fn innermost(&self, space: &Name, block: Prefix) -> Option<(Prefix, &Known)> {
+    pub(super) fn innermost(&self, space: &Name, block: Prefix) -> Option<(Prefix, &PoolBlock)> {
         let pools = self.spaces.get(space)?;
         // It is usually the preceding entry.
         let before = pools.range(..=block).next_back()?;
@@ -155,7 +157,7 @@ impl Pools {
     }
 
     /// The pool that a block is claimed from: that of `--pool` if it has the block, else the innermost.
-    pub(super) fn around(&self, space: &Name, block: Prefix) -> Option<(Prefix, &Known)> {
+    pub(super) fn around(&self, space: &Name, block: Prefix) -> Option<(Prefix, &PoolBlock)> {
         let forced = self
             .forced
             .iter()
@@ -170,16 +172,18 @@ impl Pools {
         &self,
         space: &Name,
         block: Prefix,
-    ) -> impl Iterator<Item = (&Prefix, &Known)> {
+    ) -> impl Iterator<Item = (&Prefix, &PoolBlock)> {
         let pools = self.spaces.get(space).into_iter();
         pools.flat_map(move |pools| pools.range(block..=Prefix::single(block.last())))
     }
 
     /// Addresses that the pools of a block reserve.
-    pub(super) fn withheld(&self, space: &Name, block: Prefix) -> impl Iterator<Item = Address> {
+    pub(super) fn reserved(&self, space: &Name, block: Prefix) -> impl Iterator<Item = Address> {
         let inside = self.inside(space, block).map(|(_, pool)| pool);
         let pools = inside.chain(self.around(space, block).map(|(_, pool)| pool));
-        pools.flat_map(Known::withheld).map(|(address, _)| address)
+        pools
+            .flat_map(PoolBlock::reserved)
+            .map(|(address, _)| address)
     }
 
     /// Halves a block until no part has a smaller pool in it.
@@ -214,7 +218,7 @@ mod tests {
             known.add(
                 &space,
                 block.parse().unwrap(),
-                Known::planned(name, None, None),
+                PoolBlock::planned(name, None, None),
             );
         }
         for (block, expected) in [

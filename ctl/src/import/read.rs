@@ -18,7 +18,7 @@ use super::native_format;
 use super::octets::Octets;
 use super::parsed_row::{ALLOCATIONS_SAY_LESS, ParsedRow, held};
 use super::step::RowRef;
-use super::systems::{self, Foreign};
+use super::systems::{self, SourceSystem};
 use crate::failure::Failure;
 use crate::input::table::{HEAD_ROWS, Row, Table};
 use crate::input::text::{self, GUESSED, Text, unreadable};
@@ -31,8 +31,8 @@ const BUFFER_BYTES: usize = 1 << 16;
 
 /// The options for reading files.
 #[derive(Debug)]
-pub(super) struct Reading {
-    pub(super) from: Option<Foreign>,
+pub(super) struct ReadOptions {
+    pub(super) from: Option<SourceSystem>,
     /// The tenant of the imported claims.
     pub(super) tenant: Name,
     /// The headings of `--column`, with their fields.
@@ -50,10 +50,10 @@ type Each<'a> = &'a mut dyn FnMut(u64, ParsedRow) -> bool;
 /// Reads a file. Rows that are streamed go to `each`; the tables are returned.
 pub(super) fn read(
     path: &Path,
-    reading: &Reading,
+    reading: &ReadOptions,
     mut each: impl FnMut(RowRef, ParsedRow) -> bool,
 ) -> Result<Vec<Grid>, Failure> {
-    if let Some(Foreign::HostLocal { node }) = &reading.from {
+    if let Some(SourceSystem::HostLocal { node }) = &reading.from {
         systems::host_local::read(path, node, |file, said| each(RowRef::new(&file, 0), said))?;
         return Ok(Vec::new());
     }
@@ -64,7 +64,7 @@ pub(super) fn read(
     }
     let wrong = |error| unreadable(path, error);
     let mut each = |line, said| each(RowRef::new(&name, line), said);
-    let counted = Counted {
+    let counted = CountingReader {
         source: text::open(path)?,
         read: Arc::clone(&reading.bytes),
     };
@@ -97,7 +97,7 @@ fn peek(mut source: impl Read, count: usize) -> io::Result<(Vec<u8>, impl Read)>
 fn sheets(
     name: &str,
     mut book: Workbook,
-    reading: &Reading,
+    reading: &ReadOptions,
     each: Each<'_>,
 ) -> Result<Vec<Grid>, Failure> {
     let mut names = book.names();
@@ -147,7 +147,7 @@ fn sheets(
 pub(super) fn one(
     path: &Path,
     source: impl Read,
-    reading: &Reading,
+    reading: &ReadOptions,
     each: Each<'_>,
 ) -> Result<Vec<Grid>, Failure> {
     let (head, source) = peek(source, BUFFER_BYTES).map_err(|error| unreadable(path, error))?;
@@ -183,7 +183,7 @@ fn contents(
     path: &Path,
     head: &str,
     mut source: impl BufRead,
-    reading: &Reading,
+    reading: &ReadOptions,
     each: Each<'_>,
 ) -> Result<Vec<Grid>, Failure> {
     let name: Arc<str> = text::named(path).into();
@@ -239,7 +239,7 @@ fn contents(
 fn table(
     path: &Path,
     source: impl Read,
-    reading: &Reading,
+    reading: &ReadOptions,
     each: Each<'_>,
 ) -> Result<Vec<Grid>, Failure> {
     let (name, stated): (Arc<str>, _) = (text::named(path).into(), &reading.columns);
@@ -336,7 +336,7 @@ fn is_yaml(path: &Path, head: &[u8]) -> bool {
 }
 
 /// Converts an object to rows, passes them on, and returns whether more are wanted.
-fn said(item: Value, reading: &Reading, mut each: impl FnMut(ParsedRow) -> bool) -> bool {
+fn said(item: Value, reading: &ReadOptions, mut each: impl FnMut(ParsedRow) -> bool) -> bool {
     match &reading.from {
         None => each(document(item, &reading.tenant)),
         Some(from) => systems::claims(from, &item).into_iter().all(each),
@@ -403,12 +403,12 @@ fn pool(mut fields: Map<String, Value>) -> ParsedRow {
 }
 
 /// Counts the bytes read, for the progress bar.
-struct Counted<R> {
+struct CountingReader<R> {
     source: R,
     read: Arc<AtomicU64>,
 }
 
-impl<R: Read> Read for Counted<R> {
+impl<R: Read> Read for CountingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.source.read(buffer)?;
         let more = u64::try_from(count).unwrap_or_default();
@@ -425,7 +425,7 @@ mod tests {
 
     fn read(text: &str) -> String {
         let mut told = Vec::new();
-        let reading = Reading {
+        let reading = ReadOptions {
             from: None,
             tenant: Name::new("acme").unwrap(),
             columns: Vec::new(),

@@ -72,7 +72,7 @@ pub(super) fn behind_name(cidr: &str) -> String {
 }
 
 /// Replaces an invalid name or owner with a valid one.
-pub(super) fn made_possible(fields: &mut Map<String, Value>) {
+pub(super) fn sanitize_fields(fields: &mut Map<String, Value>) {
     let is_name = |text: &str| Name::new(text).is_ok();
     let is_owner = |text: &str| Owner::new(text).is_ok();
     possible(fields, "name", WRITTEN_NAME, is_name, name_of);
@@ -158,7 +158,7 @@ mod tests {
             ("name".to_owned(), json!("Büro 7")),
             ("owner".to_owned(), json!("it")),
         ]);
-        made_possible(&mut fields);
+        sanitize_fields(&mut fields);
         assert_eq!(
             Value::from(fields),
             json!({ "name": "Buro-7", "owner": "it", "annotations": { "writtenName": "Büro 7" } })

@@ -24,7 +24,7 @@ pub(super) struct Spaces<'a> {
 
 /// Where a row belongs.
 #[derive(Debug)]
-pub(super) struct Where {
+pub(super) struct Placement {
     /// The space in which its pool is found.
     pub(super) space: Name,
     /// An unused space that would separate the row from those it collides with.
@@ -91,13 +91,13 @@ impl<'a> Spaces<'a> {
     pub(super) async fn place(
         &mut self,
         fields: &mut Map<String, Value>,
-    ) -> Result<Where, Failure> {
+    ) -> Result<Placement, Failure> {
         let mut named = |field: &str| match fields.remove(field) {
             Some(Value::String(space)) => Name::new(&space).ok(),
             _ => None,
         };
         let [stated, scope, namespace] = ["space", "scope", "spaceIfThere"].map(&mut named);
-        let of = |space| Where {
+        let of = |space| Placement {
             space,
             apart: None,
             remark: None,
@@ -112,7 +112,7 @@ impl<'a> Spaces<'a> {
             return Ok(default());
         };
         let names_pool = fields.contains_key("pool") || fields.contains_key("poolSelector");
-        let apart = Where {
+        let apart = Placement {
             apart: Some(own.clone()),
             ..default()
         };
@@ -136,6 +136,6 @@ impl<'a> Spaces<'a> {
         let remark = is_new.then(|| {
             format!("there is no space {own}: claims of that scope go to the pool that they name")
         });
-        Ok(Where { remark, ..apart })
+        Ok(Placement { remark, ..apart })
     }
 }

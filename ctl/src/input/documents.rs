@@ -6,7 +6,7 @@ use super::tree::{Tree, from_yaml};
 
 /// One document, or an item of a list.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Found {
+pub(crate) struct ParsedDocument {
     /// The number of the document in the text, from 1.
     pub(crate) document: usize,
     /// Its position in a list, from 1, if it is in one.
@@ -18,7 +18,7 @@ pub(crate) struct Found {
 ///
 /// # Errors
 /// The text is neither JSON nor YAML.
-pub(crate) fn of_text(text: &str) -> Result<Vec<Found>, String> {
+pub(crate) fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
     let trees: Vec<Tree> = if text.trim_start().starts_with(['{', '[']) {
         let texts = serde_json::Deserializer::from_str(text).into_iter();
         let trees: Result<_, serde_json::Error> = texts.collect();
@@ -40,12 +40,19 @@ pub(crate) fn of_text(text: &str) -> Result<Vec<Found>, String> {
     for (index, Tree(value)) in trees.enumerate() {
         let document = index + 1;
         match items(value) {
-            Ok(items) => found.extend(items.into_iter().enumerate().map(|(index, value)| Found {
-                document,
-                item: Some(index + 1),
-                value,
-            })),
-            Err(value) => found.push(Found {
+            Ok(items) => {
+                found.extend(
+                    items
+                        .into_iter()
+                        .enumerate()
+                        .map(|(index, value)| ParsedDocument {
+                            document,
+                            item: Some(index + 1),
+                            value,
+                        }),
+                )
+            }
+            Err(value) => found.push(ParsedDocument {
                 document,
                 item: None,
                 value,

@@ -52,7 +52,7 @@ struct Rows<R> {
 
 /// The parser's state within a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum At {
+enum CellState {
     /// In an unquoted cell, or at the start of a cell.
     Plain,
     Quoted,
@@ -86,7 +86,7 @@ impl<R: BufRead> Rows<R> {
     /// The next row, blank or not.
     fn next(&mut self) -> io::Result<Option<Row>> {
         let (line, mut cells) = (self.line, Vec::new());
-        let (mut cell, mut at, mut was_quoted) = (Vec::new(), At::Plain, false);
+        let (mut cell, mut at, mut was_quoted) = (Vec::new(), CellState::Plain, false);
         let (mut opened, mut bytes) = (line, 0);
         loop {
             let byte = self.byte()?;
@@ -98,43 +98,43 @@ impl<R: BufRead> Rows<R> {
                 ));
             }
             match (at, byte) {
-                (At::Quoted, None) => {
+                (CellState::Quoted, None) => {
                     return Err(wrong(opened, "opens a quote that is never closed"));
                 }
                 (_, None) if cells.is_empty() && cell.is_empty() && !was_quoted => return Ok(None),
-                (At::Quoted, Some(b'"')) => at = At::Closing,
-                (At::Quoted, Some(byte)) => {
+                (CellState::Quoted, Some(b'"')) => at = CellState::Closing,
+                (CellState::Quoted, Some(byte)) => {
                     self.line += u64::from(byte == b'\n');
                     cell.push(byte);
                 }
-                (At::Closing, Some(b'"')) => {
+                (CellState::Closing, Some(b'"')) => {
                     cell.push(b'"');
-                    at = At::Quoted;
+                    at = CellState::Quoted;
                 }
-                (At::Plain, Some(b'"'))
+                (CellState::Plain, Some(b'"'))
                     if cell.iter().all(u8::is_ascii_whitespace) && !was_quoted =>
                 {
                     cell.clear();
-                    (at, was_quoted, opened) = (At::Quoted, true, self.line);
+                    (at, was_quoted, opened) = (CellState::Quoted, true, self.line);
                 }
-                (At::Plain | At::Closing, Some(byte)) if byte == self.delimiter => {
+                (CellState::Plain | CellState::Closing, Some(byte)) if byte == self.delimiter => {
                     cells.push(finished(std::mem::take(&mut cell), was_quoted)?);
-                    (at, was_quoted) = (At::Plain, false);
+                    (at, was_quoted) = (CellState::Plain, false);
                 }
-                (At::Plain | At::Closing, None | Some(b'\n' | b'\r')) => {
+                (CellState::Plain | CellState::Closing, None | Some(b'\n' | b'\r')) => {
                     cells.push(finished(cell, was_quoted)?);
                     self.after_return = byte == Some(b'\r');
                     self.line += u64::from(byte.is_some());
                     return Ok(Some(Row { line, cells }));
                 }
-                (At::Closing, Some(b' ' | b'\t')) => {}
-                (At::Closing, Some(_)) => {
+                (CellState::Closing, Some(b' ' | b'\t')) => {}
+                (CellState::Closing, Some(_)) => {
                     return Err(wrong(
                         opened,
                         "has text after a closing quote; write a quote inside a cell as two quotes",
                     ));
                 }
-                (At::Plain, Some(byte)) => cell.push(byte),
+                (CellState::Plain, Some(byte)) => cell.push(byte),
             }
         }
     }

@@ -6,13 +6,13 @@ use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
 use serde_json::{Map, Value};
 
 use super::unwrapped::Opened;
-use super::{Document, DocumentLocation, Fault, Key, Kind, Paths, without_nulls};
+use super::{Document, DocumentLocation, Key, Kind, Paths, ValidationError, without_nulls};
 
 /// Validates every field; `tenant` is the default tenant. Also returns how a document of another system was converted.
 pub(super) fn check(
     opened: Opened,
     tenant: Option<&Name>,
-) -> Result<(Document, Option<String>), Vec<Fault>> {
+) -> Result<(Document, Option<String>), Vec<ValidationError>> {
     let Opened {
         place,
         kind,
@@ -30,7 +30,7 @@ pub(super) fn check(
         (_, Some(text)) => Name::new(text)
             .map_err(|error| vec![wrong(&place, &paths.of("tenant"), text, &error)])?,
         (_, None) => tenant.cloned().ok_or_else(|| {
-            vec![Fault::field(
+            vec![ValidationError::field(
                 &place,
                 &paths.of("tenant"),
                 "is missing",
@@ -84,10 +84,14 @@ fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<Stri
 }
 
 /// The field errors of a problem, with each path as the file spells it.
-pub(crate) fn faults(place: &DocumentLocation, paths: &Paths, problem: &Problem) -> Vec<Fault> {
+pub(crate) fn faults(
+    place: &DocumentLocation,
+    paths: &Paths,
+    problem: &Problem,
+) -> Vec<ValidationError> {
     let fields = problem.fields();
     if fields.is_empty() {
-        return vec![Fault {
+        return vec![ValidationError {
             place: place.clone(),
             text: format!("{} ({})", problem.detail, problem.code),
         }];
@@ -95,7 +99,7 @@ pub(crate) fn faults(place: &DocumentLocation, paths: &Paths, problem: &Problem)
     fields
         .iter()
         .map(|field| {
-            Fault::field(
+            ValidationError::field(
                 place,
                 &paths.of(&field.field),
                 &field.problem,
@@ -110,24 +114,34 @@ fn required_name(
     place: &DocumentLocation,
     paths: &Paths,
     fields: &Map<String, Value>,
-) -> Result<Name, Vec<Fault>> {
+) -> Result<Name, Vec<ValidationError>> {
     let path = paths.of("name");
     match fields.get("name") {
         Some(Value::String(text)) => {
             Name::new(text).map_err(|error| vec![wrong(place, &path, text, &error)])
         }
-        Some(_) => Err(vec![Fault::field(
+        Some(_) => Err(vec![ValidationError::field(
             place,
             &path,
             "is not a string",
             "a name",
         )]),
-        None => Err(vec![Fault::field(place, &path, "is missing", "a name")]),
+        None => Err(vec![ValidationError::field(
+            place,
+            &path,
+            "is missing",
+            "a name",
+        )]),
     }
 }
 
-fn wrong(place: &DocumentLocation, path: &str, text: &str, error: &dyn std::fmt::Display) -> Fault {
-    Fault {
+fn wrong(
+    place: &DocumentLocation,
+    path: &str,
+    text: &str,
+    error: &dyn std::fmt::Display,
+) -> ValidationError {
+    ValidationError {
         place: place.clone(),
         text: format!("{path} is {text:?}, which is {error}"),
     }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::unwrapped::{Envelope, Metadata, Opened};
-use super::{DocumentLocation, Fault, Kind, Paths, milo};
+use super::{DocumentLocation, Kind, Paths, ValidationError, milo};
 
 /// The accepted values of `apiVersion`.
 const API_VERSIONS: &[&str] = &["v1", "ipamd/v1"];
@@ -26,9 +26,9 @@ const METADATA_IGNORED: &[&str] = &[
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Takes a document out of its envelope.
-pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<Fault>> {
+pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<ValidationError>> {
     let Value::Object(mut fields) = value else {
-        return Err(vec![Fault {
+        return Err(vec![ValidationError {
             place,
             text: "it is not an object; allowed: the fields of a Tenant, Pool or Claim".to_owned(),
         }]);
@@ -44,18 +44,31 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
         "Tenant" => Kind::Tenant,
         "Pool" => Kind::Pool,
         "Claim" => Kind::Claim,
-        "" => kind_shown(&fields)
-            .ok_or_else(|| vec![Fault::field(&place, "kind", "is missing", allowed)])?,
+        "" => kind_shown(&fields).ok_or_else(|| {
+            vec![ValidationError::field(
+                &place,
+                "kind",
+                "is missing",
+                allowed,
+            )]
+        })?,
         other => {
             let problem = of_another(api_version.as_deref(), other);
             let problem = problem.unwrap_or_else(|| format!("is {other:?}"));
-            return Err(vec![Fault::field(&place, "kind", &problem, allowed)]);
+            return Err(vec![ValidationError::field(
+                &place, "kind", &problem, allowed,
+            )]);
         }
     };
     if let Some(version) = api_version.filter(|version| !API_VERSIONS.contains(&version.as_str())) {
         let problem = format!("is {version:?}");
         let allowed = API_VERSIONS.join(", ");
-        return Err(vec![Fault::field(&place, "apiVersion", &problem, &allowed)]);
+        return Err(vec![ValidationError::field(
+            &place,
+            "apiVersion",
+            &problem,
+            &allowed,
+        )]);
     }
     if fields.contains_key("metadata") || fields.contains_key("spec") {
         return ours(place, kind, fields);
@@ -127,11 +140,11 @@ fn ours(
     place: DocumentLocation,
     kind: Kind,
     fields: Map<String, Value>,
-) -> Result<Opened, Vec<Fault>> {
+) -> Result<Opened, Vec<ValidationError>> {
     let Envelope { metadata, spec, .. } = unpacked(&place, fields)?;
     if let (Kind::Tenant, Some(_)) = (kind, &metadata.namespace) {
         let field = "metadata.namespace";
-        return Err(vec![Fault::field(
+        return Err(vec![ValidationError::field(
             &place,
             field,
             "is set",
@@ -149,7 +162,9 @@ fn ours(
             field
         };
         let allowed = format!("metadata.{there}");
-        return Err(vec![Fault::field(&place, &path, "is set", &allowed)]);
+        return Err(vec![ValidationError::field(
+            &place, &path, "is set", &allowed,
+        )]);
     }
     let mut paths = Paths::default();
     for (field, path) in [
@@ -186,12 +201,12 @@ fn ours(
 fn unpacked(
     place: &DocumentLocation,
     mut fields: Map<String, Value>,
-) -> Result<Envelope, Vec<Fault>> {
+) -> Result<Envelope, Vec<ValidationError>> {
     let mut metadata = taken_object(place, &mut fields, "metadata")?;
     let spec = taken_object(place, &mut fields, "spec")?;
     let status = fields.remove("status").unwrap_or_default();
     if let Some(field) = fields.keys().next() {
-        return Err(vec![Fault::field(
+        return Err(vec![ValidationError::field(
             place,
             field,
             "is not a field",
@@ -203,7 +218,7 @@ fn unpacked(
         Some(Value::String(namespace)) => Some(namespace),
         Some(_) => {
             let field = "metadata.namespace";
-            return Err(vec![Fault::field(
+            return Err(vec![ValidationError::field(
                 place,
                 field,
                 "is not a string",
@@ -229,7 +244,7 @@ fn unpacked(
             spec,
             status,
         }),
-        Some(field) => Err(vec![Fault::field(
+        Some(field) => Err(vec![ValidationError::field(
             place,
             &format!("metadata.{field}"),
             "is not a field",
@@ -242,11 +257,11 @@ fn taken_text(
     place: &DocumentLocation,
     fields: &mut Map<String, Value>,
     field: &str,
-) -> Result<Option<String>, Vec<Fault>> {
+) -> Result<Option<String>, Vec<ValidationError>> {
     match fields.remove(field) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
-        Some(_) => Err(vec![Fault::field(
+        Some(_) => Err(vec![ValidationError::field(
             place,
             field,
             "is not a string",
@@ -259,11 +274,11 @@ fn taken_object(
     place: &DocumentLocation,
     fields: &mut Map<String, Value>,
     field: &str,
-) -> Result<Map<String, Value>, Vec<Fault>> {
+) -> Result<Map<String, Value>, Vec<ValidationError>> {
     match fields.remove(field) {
         None | Some(Value::Null) => Ok(Map::new()),
         Some(Value::Object(object)) => Ok(object),
-        Some(_) => Err(vec![Fault::field(
+        Some(_) => Err(vec![ValidationError::field(
             place,
             field,
             "is not an object",

@@ -17,7 +17,7 @@ use allocator::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use super::unwrapped::{Envelope, Opened};
-use super::{DocumentLocation, Fault, Kind, Paths};
+use super::{DocumentLocation, Kind, Paths, ValidationError};
 
 /// Milo's API group.
 pub(crate) const GROUP: &str = "ipam.miloapis.com/";
@@ -53,14 +53,16 @@ pub(super) fn open(
     place: DocumentLocation,
     kind: &str,
     envelope: Envelope,
-) -> Result<Opened, Vec<Fault>> {
+) -> Result<Opened, Vec<ValidationError>> {
     match kind {
         "IPPool" => Conversion::new(place, envelope).pool(),
         "IPClaim" => Conversion::new(place, envelope).claim(),
         other => {
             let problem = format!("is {other:?}");
             let allowed = "IPPool, IPClaim: Milo's other kinds have no counterpart";
-            Err(vec![Fault::field(&place, "kind", &problem, allowed)])
+            Err(vec![ValidationError::field(
+                &place, "kind", &problem, allowed,
+            )])
         }
     }
 }
@@ -72,7 +74,7 @@ struct Conversion {
     spec: Map<String, Value>,
     fields: Map<String, Value>,
     paths: Paths,
-    faults: Vec<Fault>,
+    faults: Vec<ValidationError>,
     remarks: Vec<String>,
     status: Value,
 }
@@ -101,7 +103,7 @@ impl Conversion {
         conversion
     }
 
-    fn pool(mut self) -> Result<Opened, Vec<Fault>> {
+    fn pool(mut self) -> Result<Opened, Vec<ValidationError>> {
         let name = self.name.clone();
         self.set("name", "metadata.name", name);
         self.cidr();
@@ -142,7 +144,7 @@ impl Conversion {
         )
     }
 
-    fn claim(mut self) -> Result<Opened, Vec<Fault>> {
+    fn claim(mut self) -> Result<Opened, Vec<ValidationError>> {
         let name = match &self.name {
             Some(Value::String(name)) => Some(claim_name(self.namespace.as_deref(), name).into()),
             other => other.clone(),
@@ -359,10 +361,15 @@ impl Conversion {
 
     fn refuse(&mut self, field: &str, problem: &str, allowed: &str) {
         self.faults
-            .push(Fault::field(&self.place, field, problem, allowed));
+            .push(ValidationError::field(&self.place, field, problem, allowed));
     }
 
-    fn finish(mut self, kind: Kind, from: &str, allowed: &str) -> Result<Opened, Vec<Fault>> {
+    fn finish(
+        mut self,
+        kind: Kind,
+        from: &str,
+        allowed: &str,
+    ) -> Result<Opened, Vec<ValidationError>> {
         let rest = std::mem::take(&mut self.spec);
         self.nothing_left("spec", &rest, allowed);
         if !self.faults.is_empty() {

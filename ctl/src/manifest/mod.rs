@@ -197,14 +197,14 @@ impl Paths {
 
 /// A validation error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct ValidationError {
     /// The location of the document.
     pub(crate) place: DocumentLocation,
     /// The message: usually the field's path, the error and the allowed values.
     pub(crate) text: String,
 }
 
-impl Fault {
+impl ValidationError {
     /// An error for an invalid field.
     pub(crate) fn field(
         place: &DocumentLocation,
@@ -292,15 +292,15 @@ pub(crate) fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
 
 /// Prints the notes and errors of documents.
 #[derive(Debug, Default)]
-struct Judged {
+struct Validation {
     documents: Vec<Document>,
-    faults: Vec<Fault>,
+    faults: Vec<ValidationError>,
     /// Prints how documents of other systems were converted.
     notes: Vec<String>,
 }
 
-fn judge(raw: Vec<(DocumentLocation, Value)>, tenant: Option<&Name>) -> Judged {
-    let mut judged = Judged::default();
+fn judge(raw: Vec<(DocumentLocation, Value)>, tenant: Option<&Name>) -> Validation {
+    let mut judged = Validation::default();
     for (place, value) in raw {
         if value["status"]["phase"] == "Released" {
             judged

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Document, Fault, Key, Kind};
+use super::{Document, Key, Kind, ValidationError};
 
 /// An error for each duplicate document, with the location of the first.
-pub(super) fn twice(documents: &[Document]) -> Vec<Fault> {
+pub(super) fn twice(documents: &[Document]) -> Vec<ValidationError> {
     let mut first: BTreeMap<&Key, &Document> = BTreeMap::new();
     let mut faults = Vec::new();
     for document in documents {
@@ -13,7 +13,7 @@ pub(super) fn twice(documents: &[Document]) -> Vec<Fault> {
             None => {
                 first.insert(&document.key, document);
             }
-            Some(other) => faults.push(Fault {
+            Some(other) => faults.push(ValidationError {
                 place: document.place.clone(),
                 text: format!("{} is also described in {}", document.key, other.place),
             }),

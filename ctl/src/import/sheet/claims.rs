@@ -11,18 +11,18 @@ use serde_json::{Map, Value};
 
 use super::assignment::without;
 use super::coverage::harmless_field;
-use super::{Entry, Fate, Role, Sheets, Unused, index};
+use super::{Disposition, Entry, Role, Sheets, Unused, index};
 use crate::import::address::{self, Span};
 use crate::import::grid::Origin;
 use crate::import::headings;
 use crate::import::parsed_row::ParsedRow;
 use crate::import::pools::Pools;
-use crate::import::sanitize_names::{WRITTEN_NAME, made_possible, note};
+use crate::import::sanitize_names::{WRITTEN_NAME, note, sanitize_fields};
 use crate::import::step::{RowRef, Step};
 
 /// What a row asks for, before its fields are checked.
 #[derive(Debug)]
-pub(in crate::import) enum Asked {
+pub(in crate::import) enum RowRequest {
     Pool(RowRef, Map<String, Value>),
     Row(RowRef, ParsedRow),
     Step(Step),
@@ -33,7 +33,9 @@ impl Sheets {
     pub(in crate::import) fn ranges(&self, row: usize) -> (&Name, Vec<Span>) {
         let entries = &self.entries[self.entries_of(index(row))];
         let space = entries.first().map_or(0, |entry| entry.space as usize);
-        let wanted = entries.iter().filter(|entry| entry.fate == Fate::Wanted);
+        let wanted = entries
+            .iter()
+            .filter(|entry| entry.disposition == Disposition::Wanted);
         let ranges = wanted.filter(|entry| entry.role.fills_gaps());
         (
             &self.spaces[space],
@@ -54,18 +56,18 @@ impl Sheets {
         pools: &Pools,
         held: &[Allocation],
         tenant: &Name,
-    ) -> Vec<Asked> {
+    ) -> Vec<RowRequest> {
         let (table, within) = self.table(index(row));
         let place = self.place(index(row));
         let mut asked = Vec::new();
         match (&table.native, self.unused.get(&index(row))) {
             (Some(native), _) if native.is_of_pools => {}
-            (Some(native), _) => asked.push(Asked::Row(
+            (Some(native), _) => asked.push(RowRequest::Row(
                 place.clone(),
                 native.read(&table.grid.row(within), tenant),
             )),
             (None, Some(Unused::Free(why) | Unused::Skipped(why))) if self.counts(row) => {
-                asked.push(Asked::Step(Step::skipped(place.clone(), why)));
+                asked.push(RowRequest::Step(Step::skipped(place.clone(), why)));
             }
             (None, _) => {}
         }
@@ -76,28 +78,28 @@ impl Sheets {
                 is_implied: entry.role.is_implied(),
                 ..place.clone()
             };
-            let skipped = |reason: &str| Asked::Step(Step::skipped(place.clone(), reason));
-            match (entry.role, entry.fate) {
-                (Role::Mentioned, Fate::Wanted) => {
+            let skipped = |reason: &str| RowRequest::Step(Step::skipped(place.clone(), reason));
+            match (entry.role, entry.disposition) {
+                (Role::Mentioned, Disposition::Wanted) => {
                     self.ask_mentioned(at, &place, pools, held, &mut asked)
                 }
                 (Role::Native | Role::Free | Role::Mentioned, _)
-                | (Role::Network, Fate::Wanted) => {}
-                (Role::Range | Role::Reserved, Fate::Wanted) => {
+                | (Role::Network, Disposition::Wanted) => {}
+                (Role::Range | Role::Reserved, Disposition::Wanted) => {
                     self.ask_range(at, &place, pools, held, &mut asked);
                 }
-                (_, Fate::Wanted) => {
+                (_, Disposition::Wanted) => {
                     let block = Prefix::single(entry.span.first);
                     let pool = pools.around(&self.spaces[entry.space as usize], block);
                     asked.push(
-                        match pool.and_then(|(_, pool)| pool.withholds(block.first())) {
+                        match pool.and_then(|(_, pool)| pool.reserves(block.first())) {
                             Some(what) => skipped(&format!("it is the {what} of its pool")),
                             None => self.claim(entry, place, block, self.name(entry, block, true)),
                         },
                     );
                 }
-                (Role::Network | Role::Host | Role::Range, Fate::SameAs(first)) => {
-                    asked.push(Asked::Step(Step::Skipped {
+                (Role::Network | Role::Host | Role::Range, Disposition::SameAs(first)) => {
+                    asked.push(RowRequest::Step(Step::Skipped {
                         place,
                         reason: "another row has the same addresses".to_owned(),
                         detail: Some(self.compare(&self.entries[first as usize], entry)),
@@ -106,7 +108,7 @@ impl Sheets {
                 (Role::Host, _) if address::is_special(entry.span.first) => {
                     asked.push(skipped("it is a loopback, link-local or multicast address"));
                 }
-                (Role::Extra, Fate::SameAs(_) | Fate::Dropped) => {
+                (Role::Extra, Disposition::SameAs(_) | Disposition::Dropped) => {
                     asked.push(skipped("another row has the same addresses"));
                 }
                 (_, _) => asked.push(skipped("its address is not in any pool")),
@@ -154,7 +156,7 @@ impl Sheets {
         place: &RowRef,
         pools: &Pools,
         held: &[Allocation],
-        asked: &mut Vec<Asked>,
+        asked: &mut Vec<RowRequest>,
     ) {
         let entry = &self.entries[at];
         let (address, block) = (entry.span.first, entry.span.enclosing());
@@ -164,12 +166,12 @@ impl Sheets {
                 && one.purpose != Purpose::Child
                 && one.phase != Phase::Released
         });
-        if is_allocated || pool.is_some_and(|(_, pool)| pool.withholds(address).is_some()) {
+        if is_allocated || pool.is_some_and(|(_, pool)| pool.reserves(address).is_some()) {
             return;
         }
         let (table, column) = (self.table(entry.row).0, entry.column as usize);
         let (heading, field) = (table.grid.heading(column), harmless_field(table, column));
-        asked.push(Asked::Step(Step::Note(format!(
+        asked.push(RowRequest::Step(Step::Note(format!(
             "{}: {address} is reserved because column {heading:?} mentions it; --column '{heading}={field}' leaves such addresses free",
             place.at()
         ))));
@@ -183,7 +185,7 @@ impl Sheets {
         place: &RowRef,
         pools: &Pools,
         held: &[Allocation],
-        asked: &mut Vec<Asked>,
+        asked: &mut Vec<RowRequest>,
     ) {
         let entry = &self.entries[at];
         let space = &self.spaces[entry.space as usize];
@@ -194,7 +196,7 @@ impl Sheets {
         let mut holes: Vec<Span> = others.map(|(span, _)| span).collect();
         holes.extend(
             pools
-                .withheld(space, entry.span.enclosing())
+                .reserved(space, entry.span.enclosing())
                 .map(Span::single),
         );
         holes.sort_by_key(|hole| hole.first);
@@ -247,17 +249,17 @@ impl Sheets {
             .collect();
         if let Some(example) = claims.first() {
             let (at, span, count) = (place.at(), entry.span, counted(claims.len(), "other claim"));
-            asked.push(Asked::Step(Step::Note(format!(
+            asked.push(RowRequest::Step(Step::Note(format!(
                 "{at}: {span} is claimed around {count} in it, such as {example}"
             ))));
         }
         if wanted.is_empty() {
-            asked.push(Asked::Step(Step::skipped(
+            asked.push(RowRequest::Step(Step::skipped(
                 place.clone(),
                 "other rows have all its addresses",
             )));
         } else if blocks.is_empty() {
-            asked.push(Asked::Step(Step::Exists(place.clone())));
+            asked.push(RowRequest::Step(Step::Exists(place.clone())));
         }
         asked.extend(
             blocks
@@ -266,7 +268,7 @@ impl Sheets {
         );
     }
 
-    fn claim(&self, entry: &Entry, place: RowRef, block: Prefix, name: String) -> Asked {
+    fn claim(&self, entry: &Entry, place: RowRef, block: Prefix, name: String) -> RowRequest {
         let (table, row) = self.table(entry.row);
         let mut fields = Map::new();
         if place.is_implied {
@@ -286,8 +288,8 @@ impl Sheets {
                 self.spaces[entry.space as usize].as_str().into(),
             );
         }
-        made_possible(&mut fields);
-        Asked::Row(place, ParsedRow::Claim(fields))
+        sanitize_fields(&mut fields);
+        RowRequest::Row(place, ParsedRow::Claim(fields))
     }
 }
 

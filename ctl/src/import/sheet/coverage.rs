@@ -169,7 +169,7 @@ impl Sheets {
         let gaps = self.taken.gaps(space, span).into_iter();
         let (_, pool) = gaps.flat_map(Span::blocks).find_map(|block| {
             let pool = pools.around(name, block);
-            pool.filter(|(_, pool)| !block.is_single() || pool.withholds(block.first()).is_none())
+            pool.filter(|(_, pool)| !block.is_single() || pool.reserves(block.first()).is_none())
         })?;
         if let Item::Network(block) = item {
             // It names a pool, or a network around pools or around the row.

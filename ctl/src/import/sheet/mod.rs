@@ -27,7 +27,7 @@ use allocator::prefix::Prefix;
 use assignment::Assignment;
 pub(super) use cells::OUTSIDE;
 use cells::{Role, Unused};
-pub(super) use claims::Asked;
+pub(super) use claims::RowRequest;
 pub(super) use coverage::Finding;
 use table::Table;
 
@@ -58,11 +58,11 @@ struct Entry {
     has_plain_name: bool,
     /// Another space has the same name and address, so the space is appended.
     has_space_in_name: bool,
-    fate: Fate,
+    disposition: Disposition,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Disposition {
     Wanted,
     /// This earlier entry has the same addresses.
     SameAs(u32),
@@ -161,7 +161,11 @@ impl Sheets {
     }
 
     /// Reads the rows and decides which gets which addresses. The new pools are added to `pools` and returned, parents first.
-    pub(super) fn plan(&mut self, pools: &mut Pools, stated: &[(String, String)]) -> Vec<Asked> {
+    pub(super) fn plan(
+        &mut self,
+        pools: &mut Pools,
+        stated: &[(String, String)],
+    ) -> Vec<RowRequest> {
         for table in 0..self.tables.len() {
             self.read(table);
         }
@@ -208,7 +212,7 @@ impl Sheets {
                     is_further: nth > 0,
                     has_plain_name: false,
                     has_space_in_name: false,
-                    fate: Fate::Wanted,
+                    disposition: Disposition::Wanted,
                 });
             }
         }
@@ -247,7 +251,9 @@ impl Sheets {
         let mut ranges = HashMap::new();
         for at in order {
             let entry = self.entries[at as usize];
-            if matches!(entry.role, Role::Network | Role::Free) || entry.fate == Fate::Dropped {
+            if matches!(entry.role, Role::Network | Role::Free)
+                || entry.disposition == Disposition::Dropped
+            {
                 continue;
             }
             let earlier = match entry.role {
@@ -257,18 +263,18 @@ impl Sheets {
                 }
                 _ => self.taken.holder(entry.space, entry.span.first),
             };
-            let fate = self.fate_by_pool(at as usize, pools);
-            let fate = earlier
-                .filter(|_| fate == Fate::Wanted)
-                .map_or(fate, Fate::SameAs);
-            if fate == Fate::Wanted {
+            let disposition = self.disposition_by_pool(at as usize, pools);
+            let disposition = earlier
+                .filter(|_| disposition == Disposition::Wanted)
+                .map_or(disposition, Disposition::SameAs);
+            if disposition == Disposition::Wanted {
                 self.taken.fill(entry.space, entry.span, at);
             }
-            self.entries[at as usize].fate = fate;
+            self.entries[at as usize].disposition = disposition;
         }
     }
 
-    fn fate_by_pool(&self, at: usize, pools: &Pools) -> Fate {
+    fn disposition_by_pool(&self, at: usize, pools: &Pools) -> Disposition {
         let entry = &self.entries[at];
         let pool_of = |entry: &Entry| {
             let first = Prefix::single(entry.span.first);
@@ -283,17 +289,17 @@ impl Sheets {
             Role::Host
                 if (address::is_special(first) || is_public()) && pool_of(entry).is_none() =>
             {
-                Fate::Outside
+                Disposition::Outside
             }
             Role::Extra | Role::Gateway | Role::Reserved if pool_of(entry).is_none() => {
-                Fate::Outside
+                Disposition::Outside
             }
             // A row that calls the address unused outweighs a comment.
             Role::Mentioned
                 if self.listed_free.holder(entry.space, first).is_some()
                     || !self.is_imported(entry.row, entry.space, Prefix::single(first), pools) =>
             {
-                Fate::Dropped
+                Disposition::Dropped
             }
             // Two addresses of one pool in a row may be the ends of a range.
             Role::Extra
@@ -308,12 +314,12 @@ impl Sheets {
                         && !matches!(other.role, Role::Gateway | Role::Mentioned)
                 });
                 if others.any(|other| pool_of(other) == pool_of(entry)) {
-                    Fate::Dropped
+                    Disposition::Dropped
                 } else {
-                    Fate::Wanted
+                    Disposition::Wanted
                 }
             }
-            _ => Fate::Wanted,
+            _ => Disposition::Wanted,
         }
     }
 

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashSet};
 use allocator::prefix::{Address, Prefix};
 use serde_json::{Map, json};
 
-use super::claims::{Asked, keep_written};
+use super::claims::{RowRequest, keep_written};
 use super::names::{dashed, pool_by_block};
-use super::{Entry, Fate, Role, Sheets, index};
+use super::{Disposition, Entry, Role, Sheets, index};
 use crate::import::address::{self, Span};
 use crate::import::headings::Meaning;
-use crate::import::pools::{Known, Pools, around};
+use crate::import::pools::{PoolBlock, Pools, around};
 use crate::import::sanitize_names::{name_of, note};
 use crate::import::step::Step;
 
@@ -76,7 +76,7 @@ impl Sheets {
                 entry.role = match entry.role {
                     // An export must import as it is.
                     Role::Mentioned => {
-                        entry.fate = Fate::Dropped;
+                        entry.disposition = Disposition::Dropped;
                         Role::Mentioned
                     }
                     _ if is_read && !is_of_pools => Role::Native,
@@ -87,7 +87,7 @@ impl Sheets {
         }
     }
 
-    pub(super) fn lay_out(&mut self, pools: &mut Pools) -> Vec<Asked> {
+    pub(super) fn lay_out(&mut self, pools: &mut Pools) -> Vec<RowRequest> {
         let mut networks = Networks::new();
         for at in 0..self.entries.len() {
             let entry = &mut self.entries[at];
@@ -102,7 +102,7 @@ impl Sheets {
                     .or_insert(new)
                     .entry;
                 if first != at {
-                    entry.fate = Fate::SameAs(index(first));
+                    entry.disposition = Disposition::SameAs(index(first));
                 }
             }
         }
@@ -221,8 +221,8 @@ impl Sheets {
             } else if let Some(network) = networks.get_mut(&(entry.space, block)) {
                 // A router that has a row of its own keeps its claim, unless the network's row names it.
                 let is_named = network.is_implied || self.entries[network.entry].row == entry.row;
-                let is_usable = Known::planned("", Some(block), None)
-                    .withholds(gateway)
+                let is_usable = PoolBlock::planned("", Some(block), None)
+                    .reserves(gateway)
                     .is_none();
                 if (is_named || !routers.contains(&(entry.space, entry.span)))
                     && is_usable
@@ -235,13 +235,19 @@ impl Sheets {
     }
 
     /// The request for a pool. A pool without children allocates only addresses that a host can use.
-    fn pool(&self, block: Prefix, network: &Network, is_leaf: bool, pools: &mut Pools) -> Asked {
+    fn pool(
+        &self,
+        block: Prefix,
+        network: &Network,
+        is_leaf: bool,
+        pools: &mut Pools,
+    ) -> RowRequest {
         let entry = &self.entries[network.entry];
         let space = &self.spaces[entry.space as usize];
         let mut place = self.place(entry.row);
         place.is_implied = network.is_implied;
         if pools.declare(space, block) {
-            return Asked::Step(Step::Exists(place));
+            return RowRequest::Step(Step::Exists(place));
         }
         let (table, row) = self.table(entry.row);
         let (mut fields, name, written) = if network.is_implied {
@@ -288,9 +294,9 @@ impl Sheets {
         pools.add(
             space,
             block,
-            Known::planned(&name, is_leaf.then_some(block), network.gateway),
+            PoolBlock::planned(&name, is_leaf.then_some(block), network.gateway),
         );
         pools.declare(space, block);
-        Asked::Pool(place, fields)
+        RowRequest::Pool(place, fields)
     }
 }

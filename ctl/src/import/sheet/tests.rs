@@ -7,14 +7,14 @@ use expect_test::{Expect, expect};
 use serde_json::Value;
 
 use super::*;
-use crate::import::read::{Reading, one};
+use crate::import::read::{ReadOptions, one};
 use crate::import::step::Step;
 
 pub(super) fn check(text: &str, expected: &Expect) {
     let stated = [("Switchport", "label:port"), ("Box", "label:device")]
         .map(|(heading, field)| (heading.to_owned(), field.to_owned()));
     let (tenant, space) = (Name::new("acme").unwrap(), Name::new("default").unwrap());
-    let reading = Reading {
+    let reading = ReadOptions {
         from: None,
         tenant: tenant.clone(),
         columns: stated.to_vec(),
@@ -36,13 +36,13 @@ pub(super) fn check(text: &str, expected: &Expect) {
     }
     told.extend(asked.into_iter().filter_map(|asked| {
         let (place, text) = match asked {
-            Asked::Pool(place, fields) => (place, format!("pool {}", Value::from(fields))),
-            Asked::Row(place, ParsedRow::Claim(fields)) => {
+            RowRequest::Pool(place, fields) => (place, format!("pool {}", Value::from(fields))),
+            RowRequest::Row(place, ParsedRow::Claim(fields)) => {
                 (place, format!("claim {}", Value::from(fields)))
             }
-            Asked::Row(place, ParsedRow::Wrong(why)) => (place, format!("wrong: {why}")),
-            Asked::Step(Step::Skipped { place, .. }) if place.is_implied => return None,
-            Asked::Step(Step::Skipped {
+            RowRequest::Row(place, ParsedRow::Wrong(why)) => (place, format!("wrong: {why}")),
+            RowRequest::Step(Step::Skipped { place, .. }) if place.is_implied => return None,
+            RowRequest::Step(Step::Skipped {
                 place,
                 reason,
                 detail,

@@ -16,7 +16,7 @@ use crate::manifest::milo::GROUP;
 
 /// A system to import from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Foreign {
+pub(super) enum SourceSystem {
     /// Milo's claims.
     Milo,
     /// `KubeSlice`'s dynamic IPAM.
@@ -33,19 +33,19 @@ pub(super) enum Foreign {
 }
 
 /// The claims of one object.
-pub(super) fn claims(from: &Foreign, item: &Value) -> Vec<ParsedRow> {
+pub(super) fn claims(from: &SourceSystem, item: &Value) -> Vec<ParsedRow> {
     // Several systems have an IPPool or an IPClaim.
     let version = text(item, &["apiVersion"]);
     if !version.is_empty() && !version.contains(from.group()) {
         return vec![other_kind(item)];
     }
     match from {
-        Foreign::Milo => milo::claims(item),
-        Foreign::Kubeslice => kubeslice::claims(item),
-        Foreign::Calico => calico::claims(item),
-        Foreign::Whereabouts => whereabouts::claims(item),
+        SourceSystem::Milo => milo::claims(item),
+        SourceSystem::Kubeslice => kubeslice::claims(item),
+        SourceSystem::Calico => calico::claims(item),
+        SourceSystem::Whereabouts => whereabouts::claims(item),
         // A directory has no objects.
-        Foreign::HostLocal { .. } => Vec::new(),
+        SourceSystem::HostLocal { .. } => Vec::new(),
     }
 }
 
@@ -65,7 +65,7 @@ fn claim(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str)]) -> Map<St
     if !labels.is_empty() {
         fields.insert("labels".to_owned(), labels.into());
     }
-    sanitize_names::made_possible(&mut fields);
+    sanitize_names::sanitize_fields(&mut fields);
     fields
 }
 
@@ -78,7 +78,7 @@ fn other_kind(item: &Value) -> ParsedRow {
     })
 }
 
-impl Foreign {
+impl SourceSystem {
     /// The part of its API group that is the same in all its releases.
     fn group(&self) -> &'static str {
         match self {

@@ -5,7 +5,7 @@ use expect_test::{Expect, expect};
 use super::*;
 
 /// The claims of each item of what kubectl printed.
-fn check(from: &Foreign, printed: &str, expected: &Expect) {
+fn check(from: &SourceSystem, printed: &str, expected: &Expect) {
     let printed: Value = serde_json::from_str(printed).unwrap();
     let items = printed["items"].as_array().unwrap();
     let told: Vec<String> = items
@@ -50,7 +50,7 @@ fn milo() {
         {"apiVersion": "ipam.metal3.io/v1alpha1", "kind": "IPClaim", "metadata": {"name": "host-0"}, "spec": {"pool": {"name": "p"}}}
     ]}"#;
     check(
-        &Foreign::Milo,
+        &SourceSystem::Milo,
         printed,
         &expect![[r#"
             {"cidr":"10.128.0.16/28","family":"IPv4","labels":{"app":"web"},"name":"frontend.web","owner":"frontend/Deployment/web","pool":{"name":"prod","tenant":"platform"}}
@@ -77,7 +77,7 @@ fn kubeslice() {
         {"kind": "SliceIpam", "metadata": {"name": "blue"}, "spec": {"sliceSubnet": "10.2.0.0/16"}, "status": {}}
     ]}"#;
     check(
-        &Foreign::Kubeslice,
+        &SourceSystem::Kubeslice,
         printed,
         &expect![[r#"
             {"cidr":"10.1.0.0/24","formerly":"red.worker-1","labels":{"cluster":"worker-1","namespace":"kubeslice-avesha","slice":"red"},"name":"kubeslice-avesha.red.worker-1","owner":"worker-1","spaceIfThere":"kubeslice-avesha"}
@@ -102,7 +102,7 @@ fn calico() {
         {"kind": "IPPool", "spec": {"cidr": "192.168.0.0/16"}}
     ]}"#;
     check(
-        &Foreign::Calico,
+        &SourceSystem::Calico,
         printed,
         &expect![[r#"
         {"cidr":"192.168.110.128/32","labels":{"node":"worker-1","type":"ipipTunnelAddress"},"name":"calico.192.168.110.128","owner":"worker-1/ipip-tunnel-addr-worker-1"}
@@ -134,7 +134,7 @@ fn whereabouts() {
         {"kind": "OverlappingRangeIPReservation", "metadata": {"name": "10.56.217.1"}}
     ]}"#;
     check(
-        &Foreign::Whereabouts,
+        &SourceSystem::Whereabouts,
         printed,
         &expect![[r#"
         {"cidr":"10.56.217.1/32","labels":{"container":"6e3c","interface":"net1","namespace":"default","pod":"web-0"},"name":"10.56.217.0-24.10.56.217.1","owner":"default/web-0/net1"}

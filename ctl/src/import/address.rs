@@ -529,17 +529,17 @@ mod tests {
         for (text, expected) in [
             ("10.0.0.9-10.0.0.7", "ends before it begins"),
             ("10.0.0.9-fd00::1", "both families"),
-            ("10.0.0.9/77", "/77 is no length"),
-            ("10.0.0.9-printer", "is no address"),
-            ("10.0.0.9, 10, 11", "is no address"),
-            ("10.0.0.9-1.20", "is no address"),
-            ("10.0.0.9 hasta 10.0.0.20", "is no address"),
-            ("10.0.0.[1,2]", "is no address"),
-            ("10.0.0.50/51/52", "is no address"),
-            ("fd00::a-f", "is no address"),
-            ("10.0.0.300", "is no address"),
-            ("10100100100", "is no address"),
-            ("1,01E+10", "is no address"),
+            ("10.0.0.9/77", "/77 is not a valid prefix length"),
+            ("10.0.0.9-printer", "is not an address"),
+            ("10.0.0.9, 10, 11", "is not an address"),
+            ("10.0.0.9-1.20", "is not an address"),
+            ("10.0.0.9 hasta 10.0.0.20", "is not an address"),
+            ("10.0.0.[1,2]", "is not an address"),
+            ("10.0.0.50/51/52", "is not an address"),
+            ("fd00::a-f", "is not an address"),
+            ("10.0.0.300", "is not an address"),
+            ("10100100100", "is not an address"),
+            ("1,01E+10", "is not an address"),
         ] {
             let error = read(text, "").unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

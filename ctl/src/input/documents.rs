@@ -144,7 +144,7 @@ mod tests {
                 "line 1 has a no-break space",
             ),
             ("{\"kind\":\u{a0}\"Pool\"}", "line 1 has a no-break space"),
-            ("```yaml\nkind: Pool\n```\n", "the fence of a code block"),
+            ("```yaml\nkind: Pool\n```\n", "a Markdown code fence"),
             ("// exported\n{\"kind\": \"Pool\"}", "begins with a comment"),
         ] {
             let error = of_text(text).unwrap_err();

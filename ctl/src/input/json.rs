@@ -156,8 +156,8 @@ mod tests {
             ("{\"a\":1}\n{\"a\":", "line 2"),
             ("{\"a\":1}\n7", "line 2"),
             ("[\"a\"]", "line 1"),
-            ("{\"a\":1,\"a\":2}", "stands twice"),
-            ("{\"a\":{\"b\":1,\"b\":2}}", "stands twice"),
+            ("{\"a\":1,\"a\":2}", "appears twice"),
+            ("{\"a\":{\"b\":1,\"b\":2}}", "appears twice"),
         ] {
             let error = read(text).unwrap_err();
             assert!(error.contains(place), "{text}: {error}");

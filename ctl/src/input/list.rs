@@ -92,9 +92,9 @@ mod tests {
             ("a\nb,c\n", "line 2"),
             ("a\r\nb,c\r\n", "line 2"),
             ("a\rb,c\r", "line 2"),
-            ("[{\"owner\": \"a\"}]", "no array of texts"),
-            ("{\"items\": []}", "one entry on a line"),
-            ("a;b", "one entry on a line"),
+            ("[{\"owner\": \"a\"}]", "not an array of strings"),
+            ("{\"items\": []}", "one entry per line"),
+            ("a;b", "one entry per line"),
         ] {
             let error = entries(text).unwrap_err();
             assert!(error.contains(told), "{error}");

@@ -246,7 +246,7 @@ mod tests {
             ),
             (
                 "name,cidr\n\"19 inch,10.0.0.2\n\"x\",10.0.0.3\n",
-                "line 2 opens a quote, and text follows",
+                "line 2 has text after a closing quote",
             ),
         ] {
             let error = read(text).unwrap_err();

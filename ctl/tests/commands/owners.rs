@@ -251,13 +251,13 @@ async fn a_live_set_that_was_not_understood_releases_nothing() {
     let command = format!("reconcile -f {} --prefix k8s --yes", live.display());
     let node = Node::start([(RECONCILE, 200, reconciled())]).await;
     for (text, told) in [
-        ("k8s/node-1,k8s/node-2\n", "one entry on a line"),
+        ("k8s/node-1,k8s/node-2\n", "one entry per line"),
         ("k8s/node-1\nnode-2\n", "line 2"),
         ("owner\nk8s/node-1\n", "is not under k8s"),
         ("# nobody\n", "--none-live"),
         ("", "--none-live"),
         ("[]", "--none-live"),
-        ("[{\"owner\": \"k8s/node-1\"}]", "no array of texts"),
+        ("[{\"owner\": \"k8s/node-1\"}]", "not an array of strings"),
     ] {
         std::fs::write(&live, text).unwrap();
         let outcome = acme(&node, &command).await;

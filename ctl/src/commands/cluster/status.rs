@@ -242,7 +242,7 @@ mod tests {
             4    learner   10.0.0.4:7401   -         3m20s ago   version 2   -         -
 
             Two voters: if either is lost, nothing can be written. Add a third.
-            Node 4 was not heard for 3m20s: see whether it runs, and its log. If its disk or machine is lost: ipamctl cluster replace 4
+            Node 4 has not responded for 3m20s: check that it is running, and check its log. If its disk or machine is lost: ipamctl cluster replace 4
 
             Cluster:  not formed yet
             Leader:   none, term 3

@@ -61,14 +61,13 @@ fn a_teams_sheet() {
          10.1.0.0/16;Köln;;;\r\n10.1.2.0/24;Büro 2. OG;12;Drucker und Rechner;\r\n10.1.2.1;Router;12;;1/0/1\r\n\
          10.1.2.5;Drucker;12;;\r\n10.1.2.6;Drucker;12;Farbe;\r\n10.1.2.7;;;;\r\n10.1.2.300;x;;;\r\n",
         &expect![[r#"
-            stop: f, line 10: "10.1.2.300" is no address, no network and no range first-last. Correct or delete the row
+            stop: f, line 10: "10.1.2.300" is not an address, a network or a range FIRST-LAST. Correct or delete the row
             4 pool {"annotations":{"writtenName":"Köln"},"cidrs":["10.1.0.0/16"],"name":"Koln"}
             5 pool {"annotations":{"writtenName":"Büro 2. OG"},"cidr":"10.1.2.0/24","description":"Drucker und Rechner","labels":{"vlan":"12"},"name":"Buro-2.-OG","parent":"Koln","usableOnly":true}
             6 claim {"cidr":"10.1.2.1/32","labels":{"port":"1/0/1","vlan":"12"},"name":"Router"}
             7 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.5/32","labels":{"vlan":"12"},"name":"Drucker-10.1.2.5"}
             8 claim {"annotations":{"writtenName":"Drucker"},"cidr":"10.1.2.6/32","description":"Farbe","labels":{"vlan":"12"},"name":"Drucker-10.1.2.6"}
-            9 skipped: it names no holder
-            10 wrong: "10.1.2.300" is not an address, a network or a range FIRST-LAST"#]],
+            9 skipped: it names no holder"#]],
     );
 }
 
@@ -78,7 +77,7 @@ fn numbers_and_gateways_in_other_spellings() {
         "Subnet,VLAN,Gateway,Comment\n10.1.0.0/24,30.0,10.1.0.1/24,a\n10.2.0.0/24,3.1E+01,10.2.0.1 (fw),b\n\
          10.3.0.0/24,Lab,fw-3,c\n10.4.0.0/24,,10.4.0.O1,d\n",
         &expect![[r#"
-            stop: f, line 5: the gateway "10.4.0.O1" is no address. Correct or delete the row
+            stop: f, line 5: the gateway "10.4.0.O1" is not an address. Correct or delete the row
             2 pool {"cidrs":["10.1.0.0/24"],"description":"a","gateway":"10.1.0.1","labels":{"vlan":"30"},"name":"net-10.1.0.0-24","usableOnly":true}
             3 pool {"cidrs":["10.2.0.0/24"],"description":"b","gateway":"10.2.0.1","labels":{"vlan":"31"},"name":"net-10.2.0.0-24","usableOnly":true}
             4 pool {"cidrs":["10.3.0.0/24"],"description":"c","labels":{"vlan":"Lab"},"name":"net-10.3.0.0-24","usableOnly":true}"#]],
@@ -111,8 +110,7 @@ fn a_range_is_held_and_a_network_where_one_is_wanted() {
         &expect![[r#"
             stop: f, line 4: "10.41.0.9-10.41.0.7" ends before it begins. Correct or delete the row
             2 claim {"cidr":"10.41.0.80/28","description":"DHCP","name":"import-10.41.0.80-28"}
-            3 skipped: it names no holder
-            4 wrong: "10.41.0.9-10.41.0.7" ends before it begins"#]],
+            3 skipped: it names no holder"#]],
     );
     check(
         "Start address,End address,Description\n10.41.0.80/24,10.41.0.95/24,DHCP\n10.41.0.7/24,,one\n",
@@ -124,8 +122,8 @@ fn a_range_is_held_and_a_network_where_one_is_wanted() {
     check(
         "Subnet,Comment\n10.42.0.0-10.42.0.255,Lab\n10.43.0.0-10.43.0.99,odd\n",
         &expect![[r#"
-            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}
-            3 wrong: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30"#]],
+            stop: f, line 3: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row
+            2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}"#]],
     );
 }
 
@@ -170,9 +168,8 @@ fn a_text_whose_comma_moves_the_cells_is_refused() {
     check(
         "Host,Comment,IP,Gateway\nw1,\"old, spare\",10.1.0.6,10.1.0.1\nw2,old, 10.1.0.9,10.1.0.7,10.1.0.1\nw3,,10.1.0.8,,,\n",
         &expect![[r#"
-            stop: f, line 3: it has 5 cells, and there are 4 columns: is a text that contains the delimiter not in quotes?. Correct or delete the row
+            stop: f, line 3: it has 5 cells, and there are 4 columns: text that contains the delimiter must be in quotes. Correct or delete the row
             2 claim {"cidr":"10.1.0.6/32","description":"old, spare","name":"w1"}
-            3 wrong: it has 5 cells, and there are 4 columns: text that contains the delimiter must be in quotes
             4 claim {"cidr":"10.1.0.8/32","name":"w3"}"#]],
     );
 }

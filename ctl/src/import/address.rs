@@ -154,10 +154,14 @@ pub(super) fn scan(text: &str) -> Scan {
         };
         rest.push_str(&text[copied..at]);
         rest.push(FOUND);
-        if let Some((second, length)) = partner_at(&text[end..], first) {
-            scan.items
-                .extend([first, second].map(|host| Item::Host(host, None)));
-            (copied, at) = (end + length, end + length);
+        let (mut host, mut after) = (first, end);
+        while let Some((next, length)) = partner_at(&text[after..], host) {
+            scan.items.push(Item::Host(host, None));
+            (host, after) = (next, after + length);
+        }
+        if host != first {
+            scan.items.push(Item::Host(host, None));
+            (copied, at) = (after, after);
             continue;
         }
         let (length, mut end) = length_at(text, end);
@@ -516,7 +520,7 @@ mod tests {
             ("10.0.0.{10..15}", "", "10.0.0.10-10.0.0.15"),
             ("10.0.0. 9", "", "10.0.0.9"),
             ("10.0.0.50/51", "", "10.0.0.50, 10.0.0.51"),
-            ("10.0.0.2/3", "", "10.0.0.2, 10.0.0.3"),
+            ("10.0.0.2/3/4", "", "10.0.0.2, 10.0.0.3, 10.0.0.4"),
             ("Folder A [folder]", "", ""),
             ("12 IPs available", "", ""),
         ] {
@@ -535,7 +539,7 @@ mod tests {
             ("10.0.0.9-1.20", "is not an address"),
             ("10.0.0.9 hasta 10.0.0.20", "is not an address"),
             ("10.0.0.[1,2]", "is not an address"),
-            ("10.0.0.50/51/52", "is not an address"),
+            ("10.0.0.50/51/60", "is not an address"),
             ("fd00::a-f", "is not an address"),
             ("10.0.0.300", "is not an address"),
             ("10100100100", "is not an address"),

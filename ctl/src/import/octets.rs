@@ -140,6 +140,7 @@ fn columns(rows: &[Row], stated: &[(String, String)]) -> Vec<usize> {
         let distinct = addresses.collect::<HashSet<_>>().len();
         match meaning(column) {
             Some(Meaning::Address | Meaning::First | Meaning::Network) => distinct > 0,
+            None if headings::hint(&headings[column]) == Meaning::Other => distinct * 2 > count,
             _ => distinct > 1 && distinct * 2 > count,
         }
     });

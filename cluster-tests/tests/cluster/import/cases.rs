@@ -378,7 +378,9 @@ const SHAPES: &[(&str, &str)] = &[
     ("IP,Host\n10.0.0.23/24,a\n10.0.0.5,b", "5 23"),
     ("IP,Host\n10.0.0.29/30,a\n10.0.0.5/24,b", "5 28-29 31"),
     ("IP,Host\n10.0.0.31/32,vip\n10.0.0.5/24,b", "5 31"),
+    ("IP,Host\n10.0.0.30/31,fw\n10.0.0.5,b", "5 30-31"),
     // Last octets.
+    ("Host,Mgmt\n1,10.0.0.5", "5"),
     (
         "Office 10.0.0.0/24\nHost #;Name\n5;web\n6;\n10-12;lb",
         "5 10-12",
@@ -401,6 +403,10 @@ const SHAPES: &[(&str, &str)] = &[
     ("IP,Host\n10.0.0.5,a\n10.0.0.300,b", ""),
     ("IP,Host,Spare\n10.0.0.5,a,10.0.[0-1].7", ""),
     // Comments.
+    (
+        "IP,Note\n10.0.0.5,moved to 10.0.0.7\n10.0.0.6,DNS VIP 10.0.0.53",
+        "5-7 53",
+    ),
     (
         "IP,Host,Comment\n10.0.0.5,a,\"rack 4, iLO 10.0.0.7\"",
         "5 7",

@@ -22,6 +22,8 @@ impl Sheets {
             return;
         }
         let mut networks: HashSet<Prefix> = self.tables.iter().flat_map(Table::networks).collect();
+        // `10.0.0.30/31` looks like a network, and is no evidence for itself.
+        networks.retain(|network| network.length() != 31);
         for (at, entry) in self.entries.iter().enumerate() {
             if entry.role == Role::Network {
                 networks.insert(entry.span.enclosing());

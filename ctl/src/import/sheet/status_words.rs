@@ -28,12 +28,17 @@ pub(super) fn is_conflict(state: &str) -> bool {
         .any(|word| state.eq_ignore_ascii_case(word))
 }
 
-/// Whether a comment with one address only refers to it: one of the last three words before the address says so.
+/// Whether a comment with one address only refers to it, as in "was 10.0.0.7" or "DNS server 10.0.0.53".
 pub(super) fn only_refers(comment: &str) -> bool {
     let before = comment.split(|one: char| one.is_ascii_digit()).next();
     let clause = before.and_then(|text| text.rsplit([',', ';', '\n']).next());
-    let mut words = clause.unwrap_or_default().split_whitespace().rev().take(3);
-    words.any(|word| has(REFERS, &plain(word))) && address::scan(comment).items.len() == 1
+    let mut words = clause
+        .unwrap_or_default()
+        .split_whitespace()
+        .rev()
+        .map(plain);
+    let word = words.find(|word| !word.is_empty() && !has("from at is ip address server", word));
+    word.is_some_and(|word| has(REFERS, &word)) && address::scan(comment).items.len() == 1
 }
 
 pub(super) fn is_state(cell: &str) -> bool {

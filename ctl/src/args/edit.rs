@@ -115,7 +115,7 @@ pub(crate) fn about(edit: &AboutEdit) -> Map<String, Value> {
     patch
 }
 
-/// Keys that are set, and keys that go.
+/// The patch for a map: keys to set and keys to remove.
 pub(super) fn keys(
     patch: &mut Map<String, Value>,
     field: &str,

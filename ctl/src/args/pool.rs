@@ -14,13 +14,13 @@ use super::shared::{About, DryRun, Family, ReclaimPolicy, Strategy, meant, name,
 use crate::failure::Failure;
 use crate::output;
 
-/// Whether addresses are handed out that no host can use.
+/// Whether a pool allocates addresses that no host can use, such as the network and broadcast addresses.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Hosts {
     /// Reserve the addresses that no host can use
     #[arg(long)]
     pub(crate) usable_only: bool,
-    /// Allocate all addresses of a pool with a gateway, including network and broadcast address
+    /// Allocate all addresses of a pool with a gateway, including the network and broadcast addresses
     #[arg(long, conflicts_with = "usable_only")]
     pub(crate) all_addresses: bool,
 }
@@ -28,7 +28,7 @@ pub(crate) struct Hosts {
 /// `pool create`
 #[derive(Debug, Args)]
 pub(crate) struct PoolCreate {
-    /// Its name
+    /// Pool name
     pub(crate) name: String,
     /// A CIDR of a root pool (may be repeated), or the exact block of a child pool
     #[arg(long, value_name = "CIDR")]
@@ -47,7 +47,7 @@ pub(crate) struct PoolCreate {
     /// The routing domain of a root pool [default: default]
     #[arg(long, conflicts_with = "parent", value_name = "NAME")]
     pub(crate) space: Option<String>,
-    /// Address family, as a check
+    /// Fail unless the pool has this address family
     #[arg(long, value_enum)]
     pub(crate) family: Option<Family>,
     /// Owner of a child pool
@@ -59,10 +59,10 @@ pub(crate) struct PoolCreate {
     /// Largest prefix length (smallest block) that may be claimed
     #[arg(long, value_name = "LENGTH")]
     pub(crate) max_length: Option<u8>,
-    /// Prefix length of claims that state none
+    /// Prefix length for claims that do not specify one
     #[arg(long, value_name = "LENGTH")]
     pub(crate) default_length: Option<u8>,
-    /// Which free block a claim gets [default: the lowest]
+    /// How a free block is chosen for a claim [default: the lowest]
     #[arg(long, value_enum)]
     pub(crate) strategy: Option<Strategy>,
     #[command(flatten)]
@@ -70,7 +70,7 @@ pub(crate) struct PoolCreate {
     /// Refuse CIDRs that are not private
     #[arg(long)]
     pub(crate) private_only: bool,
-    /// Create it without allocating blocks yet
+    /// Create the pool drained, so that it allocates no blocks yet
     #[arg(long)]
     pub(crate) drain: bool,
     /// A tenant that may use the pool, or * for all; may be repeated
@@ -90,19 +90,19 @@ pub(crate) struct PoolCreate {
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
     pub(crate) network_config: NetworkConfig,
-    /// Seconds for which a released block is kept for its holder
+    /// Grace period in seconds: how long a released block stays reserved for its last holder
     #[arg(long, value_name = "SECONDS")]
     pub(crate) grace: Option<u32>,
-    /// What happens to a released block after that
+    /// What happens to a released block when its grace period ends
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
-    /// Longest --grace that a claim may state
+    /// Longest --grace that a claim may request
     #[arg(long, value_name = "SECONDS")]
     pub(crate) max_grace: Option<u32>,
-    /// Whether claims may state --reclaim-policy Retain
+    /// Whether claims may request --reclaim-policy Retain
     #[arg(long, value_name = "BOOL")]
     pub(crate) allow_retain: Option<bool>,
-    /// Longest lease; every claim then has one
+    /// Longest lease; if set, every claim has a lease
     #[arg(long, value_name = "SECONDS")]
     pub(crate) max_ttl: Option<u32>,
     /// Return a child pool to its parent after it has been empty for this long
@@ -117,7 +117,7 @@ pub(crate) struct PoolCreate {
 /// `pool edit`
 #[derive(Debug, Args)]
 pub(crate) struct PoolEdit {
-    /// Its name
+    /// Pool name
     #[arg(value_parser = name)]
     pub(crate) name: Name,
     /// Only if the pool still has this revision
@@ -129,10 +129,10 @@ pub(crate) struct PoolEdit {
     /// Largest prefix length (smallest block) that may be claimed; none: a single address
     #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
     pub(crate) max_length: Option<Bound>,
-    /// Prefix length of claims that state none
+    /// Prefix length for claims that do not specify one
     #[arg(long, value_parser = bound, value_name = "LENGTH|none")]
     pub(crate) default_length: Option<Bound>,
-    /// Which free block a claim gets
+    /// How a free block is chosen for a claim
     #[arg(long, value_enum)]
     pub(crate) strategy: Option<Strategy>,
     /// Reserve the addresses that no host can use
@@ -141,7 +141,7 @@ pub(crate) struct PoolEdit {
     /// Refuse CIDRs that are not private
     #[arg(long, value_name = "BOOL")]
     pub(crate) private_only: Option<bool>,
-    /// A tenant that may use the pool, or * for all; may be repeated; replaces the present list
+    /// A tenant that may use the pool, or * for all; may be repeated; replaces the current list
     #[arg(long, conflicts_with = "share_with_nobody", value_name = "TENANT")]
     pub(crate) share_with: Vec<String>,
     /// Stop sharing the pool
@@ -150,10 +150,10 @@ pub(crate) struct PoolEdit {
     /// Rank among pools that match a selector, the lowest first
     #[arg(long, value_parser = bound, value_name = "0..1000|none")]
     pub(crate) priority: Option<Bound>,
-    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated; replaces the present list
+    /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated; replaces the current list
     #[arg(long, conflicts_with = "exclude_nothing", value_name = "ADDRESSES")]
     pub(crate) exclude: Vec<String>,
-    /// Exclude nothing any more
+    /// Remove all exclusions
     #[arg(long)]
     pub(crate) exclude_nothing: bool,
     /// On-link prefix that holders configure; none: the CIDR itself
@@ -164,16 +164,16 @@ pub(crate) struct PoolEdit {
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
     pub(crate) network_config: NetworkConfigEdit,
-    /// Seconds for which a released block is kept for its holder, from now on
+    /// Grace period in seconds: how long a released block stays reserved for its last holder. Applies to later releases
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) grace: Option<Bound>,
-    /// What happens to a released block after that
+    /// What happens to a released block when its grace period ends
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
-    /// Longest --grace that a claim may state; none: the pool's own
+    /// Longest --grace that a claim may request; none: the pool's grace period
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) max_grace: Option<Bound>,
-    /// Whether claims may state --reclaim-policy Retain
+    /// Whether claims may request --reclaim-policy Retain
     #[arg(long, value_name = "BOOL")]
     pub(crate) allow_retain: Option<bool>,
     /// Longest lease; none: claims need no lease
@@ -241,7 +241,7 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
     })
 }
 
-/// A pool with a gateway is a network of hosts, unless it hands out blocks. Its first host is not to get the network address.
+/// A pool with a gateway is a network of hosts, unless it allocates larger blocks. Its first host must not get the network address.
 fn hands_out_hosts(create: &PoolCreate) -> bool {
     let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
     let hosts = create.gateway.is_some()
@@ -294,7 +294,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure>
     Ok(patch)
 }
 
-/// What a pool hands out: of each part its own, or the parent's.
+/// The patch for a pool's network configuration. Each part is set, or inherited from the parent.
 fn network_config(patch: &mut Map<String, Value>, edit: &NetworkConfigEdit) -> Result<(), Failure> {
     insert(patch, "routes", edit.own.routes());
     insert(patch, "dns", edit.own.dns());

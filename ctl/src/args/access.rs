@@ -4,7 +4,7 @@ use allocator::name::Name;
 use api::views::RoleRequest;
 use clap::{Args, Subcommand};
 
-use super::shared::{Destroy, DryRun, Paging, name};
+use super::shared::{ConfirmFlags, DryRun, Paging, name};
 use crate::failure::Failure;
 
 /// `token …`
@@ -34,7 +34,7 @@ pub(crate) enum TokenCommand {
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
 }
 
@@ -75,7 +75,7 @@ pub(crate) enum BindingCommand {
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
 }
 

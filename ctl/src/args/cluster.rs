@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::events::ClusterSettings;
 use super::files::Import;
-use super::shared::{Destroy, DryRun};
+use super::shared::{ConfirmFlags, DryRun};
 
 /// `cluster …`
 #[derive(Debug, Subcommand)]
@@ -71,17 +71,17 @@ pub(crate) enum ClusterCommand {
         /// Node ID
         id: u64,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
     /// Activate the newest state version after all nodes are upgraded; this cannot be undone
     Upgrade {
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
     /// Set the cluster's time back to the hosts' clocks, and correct the timestamps in the history
     CorrectTime {
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
     /// Rebuild the damaged state of a member from the leader's, and keep its previous state as a backup file
     Rebuild {
@@ -132,7 +132,7 @@ pub(crate) struct MemberReplace {
     #[command(flatten)]
     pub(crate) patience: WaitFlags,
     #[command(flatten)]
-    pub(crate) destroy: Destroy,
+    pub(crate) destroy: ConfirmFlags,
 }
 
 /// How long a command waits for a node.

@@ -8,7 +8,7 @@ use super::shared::{DryRun, ReclaimPolicy, name, pair};
 
 /// Flags that edit labels, annotations and the description.
 #[derive(Debug, Args)]
-pub(crate) struct AboutEdit {
+pub(crate) struct MetadataEditFlags {
     /// Set a label; may be repeated
     #[arg(long = "label", value_parser = pair, value_name = "KEY=VALUE")]
     pub(crate) labels: Vec<(String, String)>,
@@ -45,7 +45,7 @@ pub(crate) struct TenantEdit {
     #[arg(long = "quota-ipv6-prefixes64", value_parser = bound, value_name = "COUNT|none")]
     pub(crate) quota_ipv6_prefixes_64: Option<Bound>,
     #[command(flatten)]
-    pub(crate) about: AboutEdit,
+    pub(crate) about: MetadataEditFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -66,7 +66,7 @@ pub(crate) struct ClaimEdit {
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     #[command(flatten)]
-    pub(crate) about: AboutEdit,
+    pub(crate) about: MetadataEditFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -103,7 +103,7 @@ pub(super) fn bound(text: &str) -> Result<Bound, String> {
 }
 
 /// The merge patch for labels, annotations and description.
-pub(crate) fn about(edit: &AboutEdit) -> Map<String, Value> {
+pub(crate) fn about(edit: &MetadataEditFlags) -> Map<String, Value> {
     let mut patch = Map::new();
     for (field, set, removed) in [
         ("labels", &edit.labels, &edit.labels_removed),

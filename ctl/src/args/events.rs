@@ -6,7 +6,7 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use clap::Args;
 
-use super::shared::{Destroy, Paging, WatchedKind, block, name};
+use super::shared::{ConfirmFlags, Paging, WatchedKind, block, name};
 
 /// `history`
 #[derive(Debug, Args)]
@@ -86,5 +86,5 @@ pub(crate) struct ClusterSettings {
     #[arg(long, value_name = "BYTES")]
     pub(crate) events_max_bytes: Option<u64>,
     #[command(flatten)]
-    pub(crate) destroy: Destroy,
+    pub(crate) destroy: ConfirmFlags,
 }

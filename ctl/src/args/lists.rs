@@ -36,7 +36,7 @@ pub(crate) struct PoolList {
 
 /// The flags of `claim list` and `allocation list`, which differ only in the values of `--purpose`.
 #[derive(Debug, Args)]
-pub(crate) struct HeldList<P: ValueEnum + Clone + Send + Sync + 'static> {
+pub(crate) struct BlockList<P: ValueEnum + Clone + Send + Sync + 'static> {
     /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
@@ -59,9 +59,9 @@ pub(crate) struct HeldList<P: ValueEnum + Clone + Send + Sync + 'static> {
 }
 
 /// `claim list`
-pub(crate) type ClaimList = HeldList<ClaimPurpose>;
+pub(crate) type ClaimList = BlockList<ClaimPurpose>;
 /// `allocation list`
-pub(crate) type AllocationList = HeldList<Purpose>;
+pub(crate) type AllocationList = BlockList<Purpose>;
 
 impl PoolList {
     pub(crate) fn filter(&self) -> Filter {
@@ -72,7 +72,7 @@ impl PoolList {
     }
 }
 
-impl<P: ValueEnum + Clone + Send + Sync + 'static> HeldList<P> {
+impl<P: ValueEnum + Clone + Send + Sync + 'static> BlockList<P> {
     pub(crate) fn filter(&self) -> Filter {
         self.narrow.filter([
             ("pool", self.pool.as_ref().map(Name::to_string)),

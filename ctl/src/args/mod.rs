@@ -34,7 +34,8 @@ pub(crate) use owner::{Cascade, OwnerCommand, OwnerRelease};
 pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use reconcile::Reconcile;
 pub(crate) use shared::{
-    About, Destroy, DryRun, Family, Holding, Paging, ReclaimPolicy, filter, meant, word,
+    ClaimPrecondition, ConfirmFlags, DryRun, Family, MetadataFlags, Paging, ReclaimPolicy, filter,
+    meant, word,
 };
 
 /// Command-line client for ipamd, the IP address management service
@@ -245,7 +246,7 @@ pub(crate) enum TenantCommand {
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
 }
 
@@ -267,7 +268,7 @@ pub(crate) struct TenantCreate {
     #[arg(long = "quota-ipv6-prefixes64", value_name = "COUNT")]
     pub(crate) quota_ipv6_prefixes_64: Option<u64>,
     #[command(flatten)]
-    pub(crate) about: About,
+    pub(crate) about: MetadataFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -343,7 +344,7 @@ pub(crate) enum PoolCommand {
         #[command(flatten)]
         cascade: Cascade,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
 }
 
@@ -369,7 +370,7 @@ pub(crate) enum ClaimCommand {
         #[arg(value_parser = name)]
         name: Name,
         #[command(flatten)]
-        holding: Holding,
+        holding: ClaimPrecondition,
     },
     /// Renew the lease, starting now
     Renew {
@@ -380,7 +381,7 @@ pub(crate) enum ClaimCommand {
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u32>,
         #[command(flatten)]
-        holding: Holding,
+        holding: ClaimPrecondition,
     },
     /// Release claims and their blocks
     #[command(visible_alias = "rm")]
@@ -446,7 +447,7 @@ pub(crate) struct ClaimCreate {
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     #[command(flatten)]
-    pub(crate) about: About,
+    pub(crate) about: MetadataFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -464,7 +465,7 @@ pub(crate) struct ClaimRelease {
     #[arg(long, conflicts_with = "selector", value_name = "GENERATION")]
     pub(crate) generation: Option<u64>,
     #[command(flatten)]
-    pub(crate) destroy: Destroy,
+    pub(crate) destroy: ConfirmFlags,
 }
 
 /// `allocation …`
@@ -485,7 +486,7 @@ pub(crate) enum AllocationCommand {
         #[arg(long, value_name = "GENERATION")]
         generation: Option<u64>,
         #[command(flatten)]
-        destroy: Destroy,
+        destroy: ConfirmFlags,
     },
     /// Show the allocation of exactly this block
     Show {

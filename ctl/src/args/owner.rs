@@ -3,7 +3,7 @@
 use api::fields::PoolRef;
 use clap::{Args, Subcommand};
 
-use super::shared::{Destroy, pool_ref};
+use super::shared::{ConfirmFlags, pool_ref};
 
 /// `owner …`
 #[derive(Debug, Subcommand)]
@@ -30,7 +30,7 @@ pub(crate) struct OwnerRelease {
     #[arg(long = "pool", value_parser = pool_ref, value_name = "[TENANT/]POOL")]
     pub(crate) pools: Vec<PoolRef>,
     #[command(flatten)]
-    pub(crate) destroy: Destroy,
+    pub(crate) destroy: ConfirmFlags,
 }
 
 /// Flags for deleting a pool together with its contents.

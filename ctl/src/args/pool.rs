@@ -8,9 +8,11 @@ use api::requests;
 use clap::Args;
 use serde_json::{Map, Value, json};
 
-use super::edit::{AboutEdit, Bound, about, bound, insert, keys};
+use super::edit::{Bound, MetadataEditFlags, about, bound, insert, keys};
 use super::network_config::{NetworkConfig, NetworkConfigEdit};
-use super::shared::{About, DryRun, Family, ReclaimPolicy, Strategy, meant, name, pool_ref, word};
+use super::shared::{
+    DryRun, Family, MetadataFlags, ReclaimPolicy, Strategy, meant, name, pool_ref, word,
+};
 use crate::failure::Failure;
 use crate::output;
 
@@ -109,7 +111,7 @@ pub(crate) struct PoolCreate {
     #[arg(long, requires = "parent", value_name = "SECONDS")]
     pub(crate) keep_empty: Option<u32>,
     #[command(flatten)]
-    pub(crate) about: About,
+    pub(crate) about: MetadataFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }
@@ -183,7 +185,7 @@ pub(crate) struct PoolEdit {
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) keep_empty: Option<Bound>,
     #[command(flatten)]
-    pub(crate) about: AboutEdit,
+    pub(crate) about: MetadataEditFlags,
     #[command(flatten)]
     pub(crate) dry_run: DryRun,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
-use super::shared::{Destroy, pair};
+use super::shared::{ConfirmFlags, pair};
 
 /// `reconcile`
 #[derive(Debug, Args)]
@@ -53,5 +53,5 @@ pub(crate) struct Reconcile {
     #[arg(long, value_name = "FILE", conflicts_with = "scope")]
     pub(crate) apply: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) destroy: Destroy,
+    pub(crate) destroy: ConfirmFlags,
 }

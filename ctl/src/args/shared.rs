@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 /// Flags that set labels, annotations and the description.
 #[derive(Debug, Args)]
-pub(crate) struct About {
+pub(crate) struct MetadataFlags {
     /// A label; may be repeated
     #[arg(long = "label", value_parser = pair, value_name = "KEY=VALUE")]
     pub(crate) labels: Vec<(String, String)>,
@@ -54,7 +54,7 @@ pub(crate) struct ListFilter {
     pub(crate) contains: Option<String>,
 }
 
-impl About {
+impl MetadataFlags {
     pub(crate) fn labels(&self) -> Labels {
         Labels(self.labels.iter().cloned().collect())
     }
@@ -112,7 +112,7 @@ pub(crate) struct DryRun {
 
 /// The confirmation flags of destructive commands.
 #[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Destroy {
+pub(crate) struct ConfirmFlags {
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,
@@ -120,7 +120,7 @@ pub(crate) struct Destroy {
     pub(crate) dry_run: DryRun,
 }
 
-impl Destroy {
+impl ConfirmFlags {
     /// Whether no prompt is needed, because of `--yes` or `--dry-run`.
     pub(crate) fn is_confirmed(self) -> bool {
         self.yes || self.dry_run.dry_run
@@ -190,7 +190,7 @@ pub(crate) fn meant<T: DeserializeOwned>(value: Option<impl ValueEnum>) -> Optio
 
 /// Preconditions that identify one allocation of a claim: its owner and generation.
 #[derive(Debug, Args)]
-pub(crate) struct Holding {
+pub(crate) struct ClaimPrecondition {
     /// Owner of the claim, if it has one
     #[arg(long, value_name = "OWNER")]
     pub(crate) owner: Option<String>,

@@ -7,7 +7,7 @@ use api::requests::AllocationReclaim;
 use api::views::Lookup;
 use client::Filter;
 
-use crate::args::{AllocationCommand, AllocationList, Destroy};
+use crate::args::{AllocationCommand, AllocationList, ConfirmFlags};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -48,7 +48,7 @@ async fn reclaim(
     cidr: Prefix,
     space: Option<&Name>,
     generation: Option<u64>,
-    destroy: Destroy,
+    destroy: ConfirmFlags,
 ) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let shown = context.client.allocation_show(tenant, cidr, space).await?;

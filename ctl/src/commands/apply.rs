@@ -15,8 +15,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::apply_steps::{Action, Planned, Step, blocks, differences};
 use super::edit::warn_of_unusable;
-use super::planned::{Action, Planned, Step, blocks, differences};
 use super::prune;
 use crate::args::{Apply, Manifests};
 use crate::context::Context;

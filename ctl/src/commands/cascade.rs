@@ -5,7 +5,7 @@ use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::views::PoolCascaded;
 
 use super::owner::again_as_of;
-use crate::args::{Cascade, Destroy};
+use crate::args::{Cascade, ConfirmFlags};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -17,7 +17,7 @@ pub(super) async fn delete(
     pool: &Name,
     if_revision: Option<u64>,
     cascade: Cascade,
-    destroy: Destroy,
+    destroy: ConfirmFlags,
 ) -> Result<(), Failure> {
     let tenant = context.tenant()?;
     let as_of = context.as_of(tenant, cascade.as_of).await?;

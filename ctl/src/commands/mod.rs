@@ -3,7 +3,8 @@
 mod access;
 mod allocation;
 mod apply;
-mod archived;
+mod apply_steps;
+mod archive_query;
 mod cascade;
 mod claim;
 mod cluster;
@@ -12,7 +13,6 @@ mod edit;
 mod editor;
 mod history;
 mod owner;
-mod planned;
 mod pool;
 mod prune;
 mod reconcile;
@@ -55,8 +55,8 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
             at: Some(at),
             archive: Some(directory),
         } => {
-            let question = archived::question(settings.tenant()?, *cidr, space.as_ref(), at)?;
-            return archived::lookup(output, directory.clone(), question).await;
+            let question = archive_query::question(settings.tenant()?, *cidr, space.as_ref(), at)?;
+            return archive_query::lookup(output, directory.clone(), question).await;
         }
         Command::History(
             asked @ History {
@@ -64,7 +64,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
                 ..
             },
         ) => {
-            return archived::history(output, &settings, directory.clone(), asked).await;
+            return archive_query::history(output, &settings, directory.clone(), asked).await;
         }
         _ => {}
     }

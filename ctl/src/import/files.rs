@@ -72,11 +72,11 @@ impl Opened {
             loop {
                 match rest.recv().await.ok_or_else(broke_off)? {
                     Read::End(found) => break grids.extend(found?),
-                    Read::Row(place, said @ ParsedRow::Claim(_)) => {
-                        let first = Some((place, said));
+                    Read::Row(place, parsed @ ParsedRow::Claim(_)) => {
+                        let first = Some((place, parsed));
                         break streams.push_back(Stream { first, rest });
                     }
-                    Read::Row(place, said) => leading.push((place, said)),
+                    Read::Row(place, parsed) => leading.push((place, parsed)),
                 }
             }
         }
@@ -98,7 +98,7 @@ impl Streams {
                 return Ok(Some(first));
             }
             match stream.rest.recv().await.ok_or_else(broke_off)? {
-                Read::Row(place, said) => return Ok(Some((place, said))),
+                Read::Row(place, parsed) => return Ok(Some((place, parsed))),
                 Read::End(outcome) => {
                     self.0.pop_front();
                     outcome?;
@@ -137,7 +137,7 @@ fn with_siblings(named: &[PathBuf]) -> (Vec<PathBuf>, Vec<String>) {
 fn start(path: PathBuf, reading: Arc<ReadOptions>) -> Receiver<Read> {
     let (to, rows) = channel(ROWS_AHEAD_MAX);
     std::thread::spawn(move || {
-        let each = |place, said| to.blocking_send(Read::Row(place, said)).is_ok();
+        let each = |place, parsed| to.blocking_send(Read::Row(place, parsed)).is_ok();
         let outcome = read::read(&path, &reading, each);
         to.blocking_send(Read::End(outcome)).ok();
     });

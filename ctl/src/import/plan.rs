@@ -76,9 +76,9 @@ impl<'a> Plan<'a> {
             table_row: 0,
             streamed_rows: 0,
         };
-        for (place, said) in leading {
-            let place = plan.numbered(place, &said);
-            plan.take(place, said).await?;
+        for (place, parsed) in leading {
+            let place = plan.numbered(place, &parsed);
+            plan.take(place, parsed).await?;
         }
         if plan.sheets.rows() > 0 {
             let outcome = plan.plan_tables().await;
@@ -94,15 +94,15 @@ impl<'a> Plan<'a> {
             if let Some(step) = self.ready.pop_front() {
                 return Ok(Some(step));
             }
-            if let Some((place, said)) = self.waiting.take() {
-                self.take(place, said).await?;
-            } else if let Some((place, said)) = self.streams.next().await? {
-                let place = self.numbered(place, &said);
-                if matches!(said, ParsedRow::Claim(_)) && !self.new_pools.is_empty() {
+            if let Some((place, parsed)) = self.waiting.take() {
+                self.take(place, parsed).await?;
+            } else if let Some((place, parsed)) = self.streams.next().await? {
+                let place = self.numbered(place, &parsed);
+                if matches!(parsed, ParsedRow::Claim(_)) && !self.new_pools.is_empty() {
                     self.release_pools();
-                    self.waiting = Some((place, said));
+                    self.waiting = Some((place, parsed));
                 } else {
-                    self.take(place, said).await?;
+                    self.take(place, parsed).await?;
                 }
             } else if !self.new_pools.is_empty() {
                 self.release_pools();
@@ -129,8 +129,8 @@ impl<'a> Plan<'a> {
             self.spaces.load(space).await?;
         }
         self.spaces.load_forced().await?;
-        for (place, said) in self.sheets.native_pools(self.context.tenant()?) {
-            self.take(place, said).await?;
+        for (place, parsed) in self.sheets.native_pools(self.context.tenant()?) {
+            self.take(place, parsed).await?;
         }
         let asked = self
             .sheets
@@ -207,9 +207,9 @@ impl<'a> Plan<'a> {
         Ok(collect(filter, None, page).await?.0)
     }
 
-    fn numbered(&mut self, mut place: RowRef, said: &ParsedRow) -> RowRef {
+    fn numbered(&mut self, mut place: RowRef, parsed: &ParsedRow) -> RowRef {
         place.row = self.sheets.rows() + self.streamed_rows;
-        self.streamed_rows += usize::from(!matches!(said, ParsedRow::Remark(_)));
+        self.streamed_rows += usize::from(!matches!(parsed, ParsedRow::Remark(_)));
         self.show_progress();
         place
     }
@@ -254,14 +254,14 @@ impl<'a> Plan<'a> {
     async fn take_asked(&mut self, asked: RowRequest) -> Result<(), Failure> {
         match asked {
             RowRequest::Pool(place, fields) => drop(self.check_pool(place, fields)?),
-            RowRequest::Row(place, said) => self.take(place, said).await?,
+            RowRequest::Row(place, parsed) => self.take(place, parsed).await?,
             RowRequest::Step(step) => self.ready.push_back(step),
         }
         Ok(())
     }
 
-    async fn take(&mut self, place: RowRef, said: ParsedRow) -> Result<(), Failure> {
-        let step = match said {
+    async fn take(&mut self, place: RowRef, parsed: ParsedRow) -> Result<(), Failure> {
+        let step = match parsed {
             ParsedRow::Claim(fields) => self.claim(place, fields).await?,
             ParsedRow::Pool(fields) => return self.native_pool(place, fields).await,
             ParsedRow::Remark(text) => Step::Note(format!("{}: {text}", place.file)),

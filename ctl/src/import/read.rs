@@ -54,7 +54,9 @@ pub(super) fn read(
     mut each: impl FnMut(RowRef, ParsedRow) -> bool,
 ) -> Result<Vec<Grid>, Failure> {
     if let Some(SourceSystem::HostLocal { node }) = &reading.from {
-        systems::host_local::read(path, node, |file, said| each(RowRef::new(&file, 0), said))?;
+        systems::host_local::read(path, node, |file, parsed| {
+            each(RowRef::new(&file, 0), parsed)
+        })?;
         return Ok(Vec::new());
     }
     let name: Arc<str> = text::named(path).into();
@@ -63,7 +65,7 @@ pub(super) fn read(
         return Err(Failure::File(reason));
     }
     let wrong = |error| unreadable(path, error);
-    let mut each = |line, said| each(RowRef::new(&name, line), said);
+    let mut each = |line, parsed| each(RowRef::new(&name, line), parsed);
     let counted = CountingReader {
         source: text::open(path)?,
         read: Arc::clone(&reading.bytes),
@@ -154,11 +156,11 @@ pub(super) fn one(
     let source = BufReader::with_capacity(BUFFER_BYTES, source);
     let (mut has_rows, mut is_wanted) = (false, false);
     let text = String::from_utf8_lossy(&head);
-    let mut grids = contents(path, &text, source, reading, &mut |line, said| {
-        let is_row = !matches!(said, ParsedRow::Remark(_));
+    let mut grids = contents(path, &text, source, reading, &mut |line, parsed| {
+        let is_row = !matches!(parsed, ParsedRow::Remark(_));
         has_rows |= is_row;
-        is_wanted |= is_row && !matches!(said, ParsedRow::OfOtherKind(_));
-        each(line, said)
+        is_wanted |= is_row && !matches!(parsed, ParsedRow::OfOtherKind(_));
+        each(line, parsed)
     })?;
     grids.retain(|grid| grid.len() > 0);
     if let (Some(from), true, false) = (&reading.from, has_rows, is_wanted) {
@@ -209,7 +211,7 @@ fn contents(
                 is_told = true;
                 each(0, ParsedRow::Remark(ALLOCATIONS_SAY_LESS.to_owned()));
             }
-            said(item, reading, |said| each(line, said))
+            parsed(item, reading, |parsed| each(line, parsed))
         };
         if is_json {
             json::rows(source, take)
@@ -336,7 +338,7 @@ fn is_yaml(path: &Path, head: &[u8]) -> bool {
 }
 
 /// Converts an object to rows, passes them on, and returns whether more are wanted.
-fn said(item: Value, reading: &ReadOptions, mut each: impl FnMut(ParsedRow) -> bool) -> bool {
+fn parsed(item: Value, reading: &ReadOptions, mut each: impl FnMut(ParsedRow) -> bool) -> bool {
     match &reading.from {
         None => each(document(item, &reading.tenant)),
         Some(from) => systems::claims(from, &item).into_iter().all(each),
@@ -437,8 +439,8 @@ mod tests {
             Path::new("f"),
             text.as_bytes(),
             &reading,
-            &mut |line, said| {
-                told.push(match said {
+            &mut |line, parsed| {
+                told.push(match parsed {
                     ParsedRow::Claim(fields) => format!("{line} {}", Value::from(fields)),
                     ParsedRow::Pool(fields) => format!("{line} pool {}", Value::from(fields)),
                     ParsedRow::Remark(text) => format!("{line} remark: {text}"),

@@ -1,11 +1,11 @@
 //! `ipamctl cluster correct-time`: sets the cluster's time back after a host's clock ran ahead.
 
-use crate::args::Destroy;
+use crate::args::ConfirmFlags;
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
 
-pub(super) async fn run(context: &Context, destroy: Destroy) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, destroy: ConfirmFlags) -> Result<(), Failure> {
     let mut result = context.client.with_dry_run().time_correct().await?.body;
     if result.step_seconds > 0 && !destroy.dry_run.dry_run {
         let what = format!(

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use api::views::Cluster;
 
-use crate::args::{ClusterCommand, Destroy, DryRun};
+use crate::args::{ClusterCommand, ConfirmFlags, DryRun};
 use crate::confirm::confirm;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -83,7 +83,7 @@ fn tell(id: u64, done: &str, hint: &str, dry_run: DryRun) {
     });
 }
 
-async fn upgrade(context: &Context, destroy: Destroy) -> Result<(), Failure> {
+async fn upgrade(context: &Context, destroy: ConfirmFlags) -> Result<(), Failure> {
     let dry_run = destroy.dry_run;
     let before = context.client.cluster_show().await?.body.state_version;
     // Scripts written for 0.2.0 run this command without --yes.

@@ -153,8 +153,8 @@ impl Sheets {
                 continue;
             };
             for row in 0..table.grid.len() {
-                let said = native.read(&table.grid.row(row), tenant);
-                rows.push((self.place(index(table.first_row + row)), said));
+                let parsed = native.read(&table.grid.row(row), tenant);
+                rows.push((self.place(index(table.first_row + row)), parsed));
             }
         }
         rows

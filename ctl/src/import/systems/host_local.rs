@@ -110,7 +110,7 @@ fn one(
         } = holder;
         addresses.sort();
         for (index, (address, file)) in addresses.into_iter().enumerate() {
-            let said = ParsedRow::Claim(claim(
+            let parsed = ParsedRow::Claim(claim(
                 &claim_name(&network, node, &container, &interface, index),
                 &Prefix::single(address).to_string(),
                 &owner(&[node, &network, &container, &interface]),
@@ -121,7 +121,7 @@ fn one(
                     ("interface", &interface),
                 ],
             ));
-            if !each(file, said) {
+            if !each(file, parsed) {
                 return Ok(false);
             }
         }

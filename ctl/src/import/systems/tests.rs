@@ -16,12 +16,12 @@ fn check(from: &SourceSystem, printed: &str, expected: &Expect) {
     expected.assert_eq(&told.join("\n"));
 }
 
-fn told(said: ParsedRow) -> String {
-    match said {
+fn told(parsed: ParsedRow) -> String {
+    match parsed {
         ParsedRow::Claim(fields) => Value::from(fields).to_string(),
         ParsedRow::Skipped(why) | ParsedRow::OfOtherKind(why) => format!("skipped: {why}"),
         ParsedRow::Wrong(why) => format!("wrong: {why}"),
-        ParsedRow::Pool(_) | ParsedRow::Remark(_) => panic!("{said:?}"),
+        ParsedRow::Pool(_) | ParsedRow::Remark(_) => panic!("{parsed:?}"),
     }
 }
 
@@ -164,9 +164,9 @@ fn host_local_is_the_directory_of_a_node_or_of_a_network() {
     }
     let read = |path: &std::path::Path| {
         let mut lines = Vec::new();
-        host_local::read(path, "node-7", |file, said| {
+        host_local::read(path, "node-7", |file, parsed| {
             let file = file.rsplit('/').next().unwrap_or_default().to_owned();
-            lines.push(format!("{file} {}", told(said)));
+            lines.push(format!("{file} {}", told(parsed)));
             true
         })
         .unwrap();

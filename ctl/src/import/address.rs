@@ -189,9 +189,15 @@ pub(super) fn scan(text: &str) -> Scan {
     }
     if !scan.items.is_empty() {
         rest.push_str(&text[copied..]);
+        // `10.0.0.1O`, `10.0.0.2x`, `10.0.0.200+` and `10.0.0.20 (+21)` mean other addresses, or more.
+        let mut suffixes = rest.split(FOUND).skip(1);
+        let has_suffix = suffixes
+            .any(|after| after.starts_with(|one: char| one.is_ascii_alphabetic()))
+            || rest.trim_end().ends_with('+')
+            || rest.contains("(+");
         let rest = without_parentheses(&rest);
         scan.has_words = rest.contains(char::is_alphabetic);
-        if scan.fault.is_none() && may_mean_more(&rest) {
+        if scan.fault.is_none() && (has_suffix || may_mean_more(&rest)) {
             scan.fault = Some(no_address(text));
         }
     }
@@ -265,7 +271,7 @@ pub(super) fn completed(text: &str, network: Option<Prefix>) -> Cow<'_, str> {
     }
 }
 
-/// Writes out each `.81` in a sentence, as an address in the /24 of `near`.
+/// Writes out each `.81` in a sentence, and the range in `DHCP 100-200`, as addresses in the /24 of `near`.
 pub(super) fn expanded(text: &str, near: Option<Address>) -> Cow<'_, str> {
     let Some(Address::V4(near)) = near else {
         return text.into();
@@ -281,6 +287,17 @@ pub(super) fn expanded(text: &str, near: Option<Address>) -> Cow<'_, str> {
         if is_alone && end.is_some_and(|end| !text[end..].starts_with(char::is_alphanumeric)) {
             whole.to_mut().insert_str(at, &format!("{a}.{b}.{c}"));
         }
+    }
+    if text.contains('-') && text.to_ascii_lowercase().contains("dhcp") {
+        let complete = |word: &str| {
+            if is_relative(word.trim_end_matches([',', ';', '.'])) {
+                format!("{a}.{b}.{c}.{word}")
+            } else {
+                word.to_owned()
+            }
+        };
+        let words: Vec<String> = whole.split(' ').map(complete).collect();
+        return words.join(" ").into();
     }
     whole
 }

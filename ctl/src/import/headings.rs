@@ -117,6 +117,7 @@ const USUAL: &[(&str, Meaning)] = &[
 
 /// Words that say what a column is for, if its heading is not known and its cells are addresses. The first match counts.
 const HINTS: &[(&str, Meaning)] = &[
+    ("gateway", Meaning::Gateway),
     (
         "dns nameserver nameservers domainnameservers resolver ntp wins syslog tftp nextserver dhcpserver dhcpmembers relay helper nexthop broadcast wildcard usable useable assignable available free",
         Meaning::Reference,
@@ -129,7 +130,7 @@ const HINTS: &[(&str, Meaning)] = &[
         "end stop last to max bis ende endadresse endrange letzte fin final",
         Meaning::Last,
     ),
-    ("gateway gw router routers passerelle", Meaning::Gateway),
+    ("gw router routers passerelle", Meaning::Gateway),
     (RESERVING, Meaning::Reserved),
 ];
 

@@ -41,6 +41,14 @@ impl Octets {
     ) -> io::Result<Option<Self>> {
         let mut found = (0..head.len()).map(|at| (at, columns(&head[at..], stated)));
         let Some((at, columns)) = found.find(|(_, columns)| !columns.is_empty()) else {
+            let has_octets = head
+                .iter()
+                .flat_map(|row| &row.cells)
+                .any(|cell| is_octets(cell));
+            if has_octets && network_in(name).is_some() && headings::find(head, stated).is_none() {
+                let reason = "it is named after a network, but has no column of addresses. Give its last octets the heading 'Host #', or choose other sheets with --sheet";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+            }
             return Ok(None);
         };
         let title = head[..at].iter().rev().find_map(network_of_title);

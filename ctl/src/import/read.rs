@@ -113,6 +113,10 @@ fn sheets(
     if !reading.sheets.is_empty() {
         names.retain(|one| reading.sheets.iter().any(|wanted| is_same(one, wanted)));
     }
+    if book.has_notes {
+        let remark = "its cell notes are not read: an address that only a note mentions stays free";
+        each(0, ParsedRow::Remark(remark.to_owned()));
+    }
     let mut grids = Vec::new();
     for sheet in names {
         let file: Arc<str> = format!("{name}, sheet {sheet}").into();

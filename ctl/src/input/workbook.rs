@@ -24,6 +24,8 @@ pub(crate) struct Workbook {
     sheets: Sheets<Cursor<Arc<[u8]>>>,
     /// The merged cells of an OpenDocument file, by sheet name.
     ods_merges: HashMap<String, Vec<Dimensions>>,
+    /// It is an `.xlsx` or `.xlsb` file with cell notes, which are not read.
+    pub(crate) has_notes: bool,
 }
 
 /// The rows of a sheet so far.
@@ -47,7 +49,13 @@ impl Workbook {
             Sheets::Ods(_) => ods_merges::read(&bytes)?,
             _ => HashMap::new(),
         };
-        Ok(Self { sheets, ods_merges })
+        // A ZIP archive has its file names uncompressed.
+        let has_notes = memchr::memmem::find(&bytes, b"xl/comments").is_some();
+        Ok(Self {
+            sheets,
+            ods_merges,
+            has_notes,
+        })
     }
 
     /// The names of the sheets that have cells, hidden ones included.

@@ -424,6 +424,22 @@ const SHAPES: &[(&str, &str)] = &[
         "",
     ),
     ("IP,Host,Comment\n10.0.0.5,a,\"also 10.0.0.7, 8\"", ""),
+    ("IP,Host,Comment\n10.0.0.5,a,uses 10.0.0.32/29 for NAT", ""),
+    ("Subnet,Comment\n10.0.0.0/24,DHCP 100-200", ""),
+    ("IP,Host\n10.0.0.5,a\nNote: .100-.200 is DHCP,", ""),
+    // More addresses than the cell spells out.
+    ("Subnet,Gateway\n10.0.0.0/24,10.0.0.1 (HSRP .2 .3)", "1-3"),
+    ("Subnet,Gateway\n10.0.0.0/24,10.0.0.1-3", "1-3"),
+    ("Subnet,Gateway/Next-Hop\n10.0.0.0/24,10.0.0.2", "2"),
+    (
+        "IP,Hostname\n10.0.0.100,DHCP start\n...,\n10.0.0.200,DHCP end",
+        "100-200",
+    ),
+    ("Name,Start IP,Count\npool,10.0.0.100,50", "100-149"),
+    ("IP,Host\n10.0.0.5,a\n10.0.0.1O,b", ""),
+    ("IP,Host\n10.0.0.5,a\n10.0.0.200+,b", ""),
+    ("IP,Host\n10.0.0.5,a\n10.0.0.20 (+21),b", ""),
+    ("IP,Host,AddressState\n10.0.0.5,a,Offered", "5"),
     // Unknown headings.
     ("Subnet,Brama\n10.0.0.0/24,10.0.0.254", "254"),
     (

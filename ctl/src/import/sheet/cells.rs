@@ -1,6 +1,6 @@
 //! Reads the addresses in one row of an imported table, and decides whether they are in use.
 
-use allocator::prefix::{Prefix, address_number};
+use allocator::prefix::{Family, Prefix, address_number, address_of_number};
 
 use super::classify::{Basis, Column};
 use super::status_words::{is_aws_id, is_conflict, is_free, is_no, is_state, is_yes};
@@ -71,12 +71,17 @@ pub(super) enum Unused {
 pub(super) struct Record {
     pub(super) parts: Vec<Part>,
     pub(super) unused: Option<Unused>,
+    /// [`Meaning::First`] or [`Meaning::Last`] if the row marks an end of a range, as "DHCP start" does.
+    pub(super) bound: Option<Meaning>,
 }
 
 impl Table {
     pub(super) fn record(&self, row: usize) -> Record {
         let cells = self.cells(row);
-        let mut record = Record::default();
+        let mut record = Record {
+            bound: self.range_bound(&cells),
+            ..Record::default()
+        };
         if let Err(why) = self.read(row, &cells, &mut record) {
             // A row that says it is free needs no valid address.
             let free = self.why_free(&cells, false).map(Unused::Free);
@@ -156,7 +161,12 @@ impl Table {
                 // It becomes a label, and the audit looks at it.
                 _ => address::read(cell, "").unwrap_or_default(),
             };
+            let count = self.columns.count.filter(|_| nth == 0);
+            let count = count.and_then(|count| whole(cells.at(count)));
             for item in items {
+                let item = count
+                    .and_then(|count| range_of(item, count))
+                    .unwrap_or(item);
                 let part = part_of(item, column, &self.columns.all[column]);
                 add_own(parts, part);
             }
@@ -223,7 +233,21 @@ impl Table {
     ) -> Result<(), String> {
         for (column, cell) in cells.with(&Meaning::Gateway) {
             let is_mark = is_yes(cell) && own.is_some_and(|own| own.role == Role::Host);
-            let items = address::scan(&address::completed(cell, around.filter(|_| !is_mark))).items;
+            let text = address::completed(cell, around.filter(|_| !is_mark));
+            // `10.0.0.1 (HSRP .2 .3)` names the routers behind a virtual gateway.
+            let written = address::scan(&text).items;
+            let near = written
+                .first()
+                .map(|item| item.span())
+                .or(own.map(|own| own.span));
+            let items = address::scan(&address::expanded(&text, near.map(|near| near.first))).items;
+            let ranges = items.iter().filter(|item| matches!(item, Item::Range(..)));
+            parts.extend(ranges.map(|range| Part {
+                role: Role::Reserved,
+                span: range.span(),
+                subnet: None,
+                column,
+            }));
             let mut spans: Vec<Span> = items
                 .iter()
                 .map(|item| Span::single(item.span().first))
@@ -398,6 +422,17 @@ fn seconds(cell: &str) -> Option<u64> {
         return groups.concat().parse().ok();
     }
     whole(cell).filter(|_| !cell.contains(['E', 'e']) || cell.len() > 12)
+}
+
+/// The range of `count` addresses that starts at a host.
+fn range_of(item: Item, count: u64) -> Option<Item> {
+    let Item::Host(first, subnet) = item else {
+        return None;
+    };
+    let more = count.checked_sub(1).filter(|more| *more > 0)?;
+    let last = address_number(first).checked_add(u128::from(more))?;
+    let last = address_of_number(Family::of(first), last)?;
+    Some(Item::Range(Span { first, last }, subnet))
 }
 
 fn part_of(item: Item, index: usize, column: &Column) -> Part {

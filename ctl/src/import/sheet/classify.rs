@@ -73,6 +73,8 @@ pub(super) struct Columns {
     pub(super) all: Vec<Column>,
     /// The columns with the first and the last address of each range.
     pub(super) pairs: Vec<(usize, usize)>,
+    /// The column with the number of addresses, if the rows have only the start of a range.
+    pub(super) count: Option<usize>,
     /// No known heading is for addresses, so the others are probably unknown too.
     pub(super) is_foreign: bool,
     /// A known heading is for the holder of an address, or its purpose.
@@ -88,6 +90,7 @@ impl Columns {
         let mut columns = Self {
             all: all.collect(),
             pairs: Vec::new(),
+            count: None,
             is_foreign: false,
             tells_who: false,
             describes: false,
@@ -104,6 +107,7 @@ impl Columns {
             columns.is_foreign = !columns.all.iter().any(Column::is_own_by_heading);
             columns.choose_addresses(&grid.origin);
             columns.choose_name();
+            columns.choose_count();
         }
         for column in columns.all.iter().filter(|one| one.basis != Basis::Content) {
             let meaning = &column.meaning;
@@ -189,6 +193,20 @@ impl Columns {
         let rank = |content: &Content| (content.private > 0, content.distinct);
         if let Some(column) = candidates.max_by_key(|column| rank(&column.content)) {
             column.guess(meaning);
+        }
+    }
+
+    /// Finds the column `Count` that goes with a column `Start IP`.
+    fn choose_count(&mut self) {
+        let address = self.all.iter().find(|one| one.meaning == Meaning::Address);
+        if address.is_none_or(|one| headings::hint(&one.heading) != Meaning::First) {
+            return;
+        }
+        self.count = self.all.iter().position(|one| {
+            one.meaning == Meaning::Unknown && has_word(&one.heading, "count size anzahl quantity")
+        });
+        if let Some(count) = self.count {
+            self.all[count].guess(Meaning::Nothing);
         }
     }
 

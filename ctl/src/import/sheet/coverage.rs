@@ -115,7 +115,7 @@ impl Sheets {
         pools: &Pools,
     ) -> Vec<(Span, bool)> {
         let mut found = Vec::new();
-        if !cell.contains(['.', ':']) {
+        if !cell.contains(['.', ':', '-']) {
             return found;
         }
         let meaning = table
@@ -128,7 +128,8 @@ impl Sheets {
         let own = self.entries[self.entries_of(row)]
             .first()
             .map(|own| own.span);
-        let scan = address::scan(&address::expanded(cell, own.map(|own| own.first)));
+        let near = self.nearest(row).map(|near| near.span.first);
+        let scan = address::scan(&address::expanded(cell, near));
         let is_prose = !scan.is_addresses();
         for item in scan.items {
             let span = item.span();
@@ -151,9 +152,11 @@ impl Sheets {
             let Some(is_declared) = self.left_free(item, space, row, pools) else {
                 continue;
             };
+            // A comment may name another network. A block smaller than a /24 is rather a part of this one.
+            let is_whole_network = matches!(item, Item::Network(block) if block.length() <= 24 || !block.first().is_ipv4());
             let is_imported = is_declared
                 || (table.native.is_none()
-                    && !matches!(item, Item::Network(_))
+                    && !is_whole_network
                     && self.is_imported(row, space, span.enclosing(), pools));
             let refers = *meaning == Meaning::Reference
                 || (is_prose && only_refers(cell))

@@ -71,6 +71,18 @@ impl Table {
         Ok(())
     }
 
+    /// Which end of a reserved range the text of a row says it is.
+    pub(super) fn range_bound(&self, cells: &Cells<'_>) -> Option<Meaning> {
+        let texts = cells.all().filter(|(index, cell)| {
+            // A host called `dhcp-start` is only a host.
+            self.columns.all[*index].meaning.is_text() && cell.len() <= 32 && cell.contains(' ')
+        });
+        texts
+            .filter(|(_, cell)| has_word(cell, "dhcp pool range reserv"))
+            .map(|(_, cell)| headings::hint(cell))
+            .find(|hint| matches!(hint, Meaning::First | Meaning::Last))
+    }
+
     /// The only address under unknown headings, if it is the first or last usable one of its network.
     fn likely_router(&self, cells: &Cells<'_>, network: Prefix) -> Option<Part> {
         let mut others = cells.with(&Meaning::Other);

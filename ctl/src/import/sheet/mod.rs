@@ -26,7 +26,7 @@ use allocator::prefix::Prefix;
 
 use assignment::Assignment;
 pub(super) use cells::OUTSIDE;
-use cells::{Role, Unused};
+use cells::{Part, Role, Unused};
 pub(super) use claims::RowRequest;
 pub(super) use coverage::Finding;
 use table::Table;
@@ -34,7 +34,7 @@ use table::Table;
 use super::address::{self, Span};
 use super::formats::kea;
 use super::grid::{Grid, Origin};
-use super::headings::{INTERFACES, has_word};
+use super::headings::{INTERFACES, Meaning, has_word};
 use super::parsed_row::ParsedRow;
 use super::pools::Pools;
 use super::step::RowRef;
@@ -187,8 +187,32 @@ impl Sheets {
         let table = &self.tables[table];
         // Every host of a network may name its gateway.
         let mut mentioned = HashSet::new();
+        let mut range_start = None;
         for row in 0..table.grid.len() {
-            let record = table.record(row);
+            let mut record = table.record(row);
+            let own = record
+                .parts
+                .first()
+                .copied()
+                .filter(|own| own.role == Role::Host);
+            match (&record.bound, own) {
+                (Some(Meaning::First), Some(own)) => range_start = Some(own.span.first),
+                (Some(Meaning::Last), Some(own)) => {
+                    let last = own.span.last;
+                    let span = range_start.take().map(|first| Span { first, last });
+                    let span = span.filter(|span| {
+                        span.first < last
+                            && span.first.is_ipv4() == last.is_ipv4()
+                            && span.enclosing().length() >= 16
+                    });
+                    record.parts.extend(span.map(|span| Part {
+                        role: Role::Reserved,
+                        span,
+                        ..own
+                    }));
+                }
+                _ => {}
+            }
             let space = self.space_of(table, row);
             let row = index(table.first_row + row);
             self.unused
@@ -326,10 +350,18 @@ impl Sheets {
     /// Whether a block is in a network that the files name, or in the same pool as the address of `row`.
     fn is_imported(&self, row: u32, space: u32, block: Prefix, pools: &Pools) -> bool {
         let pool_of = |block| pools.around(&self.spaces[space as usize], block);
-        let own = self.entries[self.entries_of(row)].first();
+        let own = self.nearest(row);
         let own = own.and_then(|own| pool_of(own.span.enclosing()));
         pool_of(block)
             .is_some_and(|(there, pool)| pool.is_declared || own.is_some_and(|own| own.0 == there))
+    }
+
+    /// The first entry of a row. For a row without any, such as a footnote, the last one above it in its table.
+    fn nearest(&self, row: u32) -> Option<&Entry> {
+        let own = self.entries_of(row);
+        let above = self.entries[..own.start].last();
+        let above = above.filter(|above| self.table_index(above.row) == self.table_index(row));
+        self.entries[own].first().or(above)
     }
 
     fn table_index(&self, row: u32) -> usize {

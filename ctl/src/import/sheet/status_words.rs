@@ -4,7 +4,7 @@ use crate::import::address;
 use crate::import::headings::{has, plain};
 
 /// Words that say that nobody has an address, without case and spaces.
-const FREE: &str = "free available unused unassigned unallocated vacant notused notinuse notassigned notallocated frei unbenutzt ungenutzt unbelegt nichtbelegt nichtbenutzt nichtvergeben expired offered released decommissioned";
+const FREE: &str = "free available unused unassigned unallocated vacant notused notinuse notassigned notallocated frei unbenutzt ungenutzt unbelegt nichtbelegt nichtbenutzt nichtvergeben expired released decommissioned";
 /// Words that make an unknown column one of states. In a known one, any word but those above means in use.
 const USED: &str = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
 

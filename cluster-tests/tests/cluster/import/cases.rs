@@ -311,7 +311,7 @@ async fn an_address_in_a_comment_is_reserved() -> Result<()> {
         .says("line 2: 10.0.0.7 is reserved because column \"Comment\" mentions it");
     assert_eq!(site.taken_in([10, 0, 0])?, "5-7 64-127");
     site.write("hosts.csv", &format!("{text}10.0.0.7,ilo,\n"))?;
-    let outcome = site.import("hosts.csv --update")?;
+    let outcome = site.ok("import hosts.csv --update")?;
     assert_eq!(outcome.counts(), [3, 0, 2, 0, 1, 0, 0]);
     Ok(())
 }

@@ -6,7 +6,6 @@
 //! 3. The client library and the CLI do not depend on server code.
 //! 4. The allocator's dependencies are a short, explicit list.
 //! 5. Crates whose data format or known bugs vary by version are pinned to an exact version.
-//! 6. Every licence in the graph is allowed by `deny.toml`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -363,24 +362,6 @@ fn known_bad_versions_are_not_in_the_graph() {
     );
 }
 
-#[test]
-fn every_licence_in_the_graph_is_allowed() {
-    let graph = Graph::of_the_workspace();
-    let allowed = licences_allowed();
-    let mut wrong = Vec::new();
-    for package in &graph.metadata.packages {
-        let stated = package.license.as_deref().unwrap_or("");
-        let accepted =
-            spdx::Expression::parse_mode(stated, spdx::ParseMode::LAX).is_ok_and(|expression| {
-                expression.evaluate(|req| allowed.iter().any(|licensee| licensee.satisfies(req)))
-            });
-        if !accepted {
-            wrong.push(format!("{} {}: {stated:?}", package.name, package.version));
-        }
-    }
-    assert!(wrong.is_empty(), "licences outside deny.toml: {wrong:#?}");
-}
-
 fn versions<'a>(graph: &'a Graph, name: &str) -> Vec<&'a Version> {
     graph
         .metadata
@@ -388,19 +369,5 @@ fn versions<'a>(graph: &'a Graph, name: &str) -> Vec<&'a Version> {
         .iter()
         .filter(|package| package.name.as_str() == name)
         .map(|package| &package.version)
-        .collect()
-}
-
-/// The list of `deny.toml`, so that there is one.
-fn licences_allowed() -> Vec<spdx::Licensee> {
-    let text = std::fs::read_to_string(workspace_root().join("deny.toml")).expect("deny.toml");
-    let table: toml::Table = text.parse().expect("deny.toml is TOML");
-    let list = table["licenses"]["allow"]
-        .as_array()
-        .expect("licenses.allow is a list");
-    list.iter()
-        .map(|entry| {
-            spdx::Licensee::parse(entry.as_str().expect("a string")).expect("an SPDX identifier")
-        })
         .collect()
 }

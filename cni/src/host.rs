@@ -34,6 +34,10 @@ pub(crate) struct Host {
     /// The host's name (`nodeName`), which is the first segment of its claims' owners.
     pub(crate) node: String,
     /// The host's random ID.
+    #[expect(
+        clippy::struct_field_names,
+        reason = "it has this name in labels and files"
+    )]
     pub(crate) host_id: String,
     pub(crate) client: Client,
     /// The endpoint that is tried first.

@@ -86,7 +86,7 @@ fn what_a_request_states_must_be_what_the_claim_has() {
         ("family", |spec| spec.family = Some(Family::IPv6)),
         ("owner", |spec| spec.owner = Some(owner("node-1"))),
         ("graceSeconds", |spec| {
-            spec.lifecycle.grace_seconds = Some(1)
+            spec.lifecycle.grace_seconds = Some(1);
         }),
         ("reclaimPolicy", |spec| {
             spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);

@@ -6,6 +6,7 @@ mod access;
 mod all_tenants;
 #[cfg(test)]
 mod cascade;
+#[cfg(test)]
 mod cells;
 #[cfg(test)]
 mod combined;

@@ -251,7 +251,7 @@ fn a_holding_that_has_ended_is_handed_nothing_and_one_that_is_kept_still_is() {
     // A late repeat has the same answer.
     match harness.ok(release("gone", Some(gone.generation))) {
         Outcome::ClaimAlreadyReleased(view) => {
-            assert_eq!(view.network_config, NetworkConfig::default())
+            assert_eq!(view.network_config, NetworkConfig::default());
         }
         other => panic!("{other:?}"),
     }

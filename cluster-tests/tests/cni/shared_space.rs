@@ -93,9 +93,9 @@ async fn a_token_that_cannot_protect_a_gateway_needs_an_exclusion() -> Result<()
         "{message}"
     );
     let path = format!("/v1/tenants/default/pools/{name}");
-    let patch = Some(r#"{"exclude": ["10.9.0.1"]}"#.into());
+    let body = Some(r#"{"exclude": ["10.9.0.1"]}"#.into());
     admin
-        .send(hyper::Method::PATCH, &path, patch)
+        .send(hyper::Method::PATCH, &path, body)
         .await?
         .expect(200)?;
     ensure!(add("a1", &config)? == "10.9.0.2/29");

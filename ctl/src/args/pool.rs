@@ -239,7 +239,7 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         annotations: create.about.annotations(),
         description: create.about.description.clone(),
         keep_empty_seconds: create.keep_empty,
-        status: Ignored::default(),
+        status: Ignored,
     })
 }
 

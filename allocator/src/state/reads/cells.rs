@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use core::iter;
 
 use crate::free::Budget;
+use crate::free::CidrTrie;
 use crate::record::{Holder, PoolId};
 use crate::state::State;
 use crate::state::validation::invalid;
@@ -38,7 +39,7 @@ impl State {
         let id = self.pool_get(tenant, pool)?;
         let index = self.pool_index(id);
         let cidr = within
-            .or_else(|| index.tries.first().map(|trie| trie.cidr()))
+            .or_else(|| index.tries.first().map(CidrTrie::cidr))
             .filter(|cidr| index.trie(*cidr).is_some())
             .ok_or_else(|| {
                 let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");

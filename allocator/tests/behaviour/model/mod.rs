@@ -192,7 +192,7 @@ impl Run {
             Command::PoolCascade(cascade) => self.compare_cascade(cascade, &result),
             Command::OwnerRelease(release) => self.compare_owner_release(release, &result),
             Command::ClaimCreate(spec) if spec.node_block.is_some() => {
-                self.compare_node_block(spec, &result)
+                self.compare_node_block(spec, &result);
             }
             Command::ClaimCreate(spec) => {
                 self.compare(&Operation::CreateClaim(spec.clone()), &result);

@@ -81,7 +81,7 @@ impl Sheets {
             let skipped = |reason: &str| RowRequest::Step(Step::skipped(place.clone(), reason));
             match (entry.role, entry.disposition) {
                 (Role::Mentioned, Disposition::Wanted) => {
-                    self.ask_mentioned(at, &place, pools, held, &mut asked)
+                    self.ask_mentioned(at, &place, pools, held, &mut asked);
                 }
                 (Role::Native | Role::Free | Role::Mentioned, _)
                 | (Role::Network, Disposition::Wanted) => {}

@@ -169,7 +169,7 @@ impl FirstToken {
                 match replica.propose(begin, DEADLINE).await {
                     Ok(_) => tracing::info!("access control is on"),
                     Err(error) => {
-                        tracing::debug!(%error, "access control could not be enabled yet")
+                        tracing::debug!(%error, "access control could not be enabled yet");
                     }
                 }
             } else if !is_told && self.awaits_upgrade(replica) {

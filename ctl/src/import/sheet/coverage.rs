@@ -129,9 +129,9 @@ impl Sheets {
             .first()
             .map(|own| own.span);
         let near = self.nearest(row).map(|near| near.span.first);
-        let found = address::scan(&address::expanded(cell, near));
-        let is_prose = !found.is_addresses();
-        for item in found.items {
+        let scanned = address::scan(&address::expanded(cell, near));
+        let is_prose = !scanned.is_addresses();
+        for item in scanned.items {
             let span = item.span();
             // A title names the network that the rows are in.
             let has_rows = |one: &Assignment| one.within(space, span).next().is_some();

@@ -54,7 +54,7 @@ pub(super) async fn read_reached<T>(
         .replica()
         .applied()
         .read(|state| (state.revision(), state.cluster_id().is_some(), look(state)));
-    if !is_member {
+    if !is_member && granted.leader.is_none() {
         // A node that has not joined a cluster knows nothing, and must not answer that nothing exists.
         return Err(Problem::no_leader().into());
     }

@@ -50,7 +50,7 @@ pub(crate) fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
                             item: Some(index + 1),
                             value,
                         }),
-                )
+                );
             }
             Err(value) => found.push(ParsedDocument {
                 document,

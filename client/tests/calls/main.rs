@@ -385,7 +385,6 @@ async fn every_operation_asks_for_its_own_path() {
         client.pool_delete(&acme, &p, None);
         client.pool_free(&acme, &p, free);
         client.pool_tree(&acme, &p);
-        client.pool_cells(&acme, &p, None, Some(24));
         client.claim_create(&acme, &unnamed());
         client.claim_list(&acme, &Filter::new());
         client.claim_list_all(&Filter::new());
@@ -420,7 +419,6 @@ async fn every_operation_asks_for_its_own_path() {
         "DELETE /v1/tenants/acme/pools/p",
         "GET /v1/tenants/acme/pools/p/free?prefixLength=24&limit=3&count=true",
         "GET /v1/tenants/acme/pools/p/tree",
-        "GET /v1/tenants/acme/pools/p/cells?prefixLength=24",
         "POST /v1/tenants/acme/claims",
         "GET /v1/tenants/acme/claims",
         "GET /v1/claims",

@@ -31,7 +31,7 @@ pub mod versioned;
 pub use state::{State, search};
 pub use types::{
     access, answer, cascade, cells, command, count, edit, filter, history, lifecycle, memory, name,
-    network_config, owners, prefix, reconcile, recovery, settings, view, watch,
+    network_config, owners, plan, prefix, reconcile, recovery, settings, view, watch,
 };
 
 // Names of 0.2.0, which programs that use `ipam-client` may still have.

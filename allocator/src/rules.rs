@@ -5,7 +5,7 @@
 //! | 1 | The first release. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim can say explicitly that it is not a reservation. Any command can be conditional on a revision. The state records when a version was activated. |
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -76,6 +76,10 @@ impl Command {
             | Self::RecoveryReport(_)
             | Self::TimeCorrect
             | Self::MemoryBudget { .. }
+            | Self::PlanChange(_)
+            | Self::AliasDelete { .. }
+            | Self::ClaimGrow(_)
+            | Self::ClaimHandover(_)
             | Self::RecoveryEnd => 4,
             Self::PoolEdit(edit) => edit
                 .changes

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use allocator::command;
+use allocator::command::{self, Sharing};
 use allocator::name::{self, Name};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error as _, IgnoredAny, MapAccess, Visitor};
@@ -204,6 +204,37 @@ impl From<&str> for Exclusion {
             addresses: addresses.to_owned(),
             reason: None,
         }
+    }
+}
+
+/// A former name of a pool, which claims and reads may still use.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Alias {
+    /// The name.
+    pub name: String,
+    /// The addresses of the pool that the name stands for.
+    pub cidrs: Vec<String>,
+    /// The other tenants that may use the name. `["*"]` means all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_with: Vec<String>,
+}
+
+impl From<&command::Alias> for Alias {
+    fn from(alias: &command::Alias) -> Self {
+        Self {
+            name: alias.name.to_string(),
+            cidrs: alias.cidrs.iter().map(ToString::to_string).collect(),
+            shared_with: sharing_texts(&alias.shared_with),
+        }
+    }
+}
+
+pub(crate) fn sharing_texts(sharing: &Sharing) -> Vec<String> {
+    match sharing {
+        Sharing::Private => Vec::new(),
+        Sharing::With(tenants) => tenants.iter().map(Name::to_string).collect(),
+        Sharing::Everyone => vec!["*".to_owned()],
     }
 }
 

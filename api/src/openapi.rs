@@ -255,6 +255,15 @@ fn schemas() -> BTreeMap<String, Value> {
     add::<views::Pool>(&mut schemas, "Pool");
     add::<views::PoolDeletion>(&mut schemas, "PoolDeletion");
     add::<views::PoolCascaded>(&mut schemas, "PoolCascaded");
+    add::<requests::PoolResize>(&mut schemas, "PoolResize");
+    add::<requests::PoolSplit>(&mut schemas, "PoolSplit");
+    add::<requests::PoolMerge>(&mut schemas, "PoolMerge");
+    add::<requests::PoolMove>(&mut schemas, "PoolMove");
+    add::<requests::PoolInsert>(&mut schemas, "PoolInsert");
+    add::<requests::PoolRename>(&mut schemas, "PoolRename");
+    add::<requests::ClaimGrow>(&mut schemas, "ClaimGrow");
+    add::<requests::ClaimHandover>(&mut schemas, "ClaimHandover");
+    add::<views::PlanChange>(&mut schemas, "PlanChange");
     add::<views::Free>(&mut schemas, "Free");
     add::<views::PoolTree>(&mut schemas, "PoolTree");
     add::<views::PoolCells>(&mut schemas, "PoolCells");

@@ -6,8 +6,8 @@ use serde::{Serialize, Serializer};
 
 use crate::problem::{Problem, Viewer};
 use crate::views::{
-    Allocation, BatchResult, Binding, Claim, ClockAdvanced, HostReport, OwnerReleased, Pool,
-    PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
+    Allocation, BatchResult, Binding, Claim, ClockAdvanced, HostReport, OwnerReleased, PlanChange,
+    Pool, PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
 };
 
 /// The response to a successful write.
@@ -56,6 +56,8 @@ pub enum Body<'a> {
     HostReport(HostReport),
     /// The recovery state.
     Recovery(Recovery),
+    /// A change of the plan.
+    Plan(Box<PlanChange>),
     /// An empty object.
     Done {},
 }
@@ -140,6 +142,7 @@ fn shown<'a>(outcome: &'a Outcome, revision: u64, viewer: Viewer<'a>) -> (u16, B
             (200, Body::HostReport(HostReport::of(node, report)))
         }
         Outcome::RecoveryEnded(view) => (200, Body::Recovery(Recovery::from(view))),
+        Outcome::PlanChanged(changed) => (200, Body::Plan(Box::new(PlanChange::from(&**changed)))),
         Outcome::SettingsEdited(settings) => (200, Body::Settings(Settings::from(settings))),
         Outcome::ClockAdvanced { advanced_ms } => {
             let clock = ClockAdvanced {

@@ -30,6 +30,7 @@ const LAYERS: &[(&str, &[Layer])] = &[
             ("state::pools", &[]),
             ("state::claims", &[]),
             ("state::bulk", &[]),
+            ("state::plans", &["state::bulk"]),
             ("state::reads", &["state::claims", "state::bulk"]),
             ("state::history", &["state::claims", "state::bulk"]),
             ("state::verify", &[]),

@@ -3,6 +3,7 @@
 use super::vacancy::Vacancy;
 use super::{CowPages, Leaf};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 /// Records by id.
 #[derive(Debug)]
@@ -32,6 +33,20 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         self.vacancy.lowest()
     }
 
+    /// The ids that the next records get.
+    pub(crate) fn next_ids(&mut self, count: usize) -> Vec<u32> {
+        let mut ids = Vec::with_capacity(count);
+        for _ in 0..count {
+            let id = self.vacancy.lowest();
+            self.vacancy.take(id);
+            ids.push(id);
+        }
+        for id in &ids {
+            self.vacancy.give(*id);
+        }
+        ids
+    }
+
     /// Puts a record at an id that is vacant.
     pub(crate) fn insert_at(&mut self, id: u32, record: T, epoch: u64) {
         let there = self.paged.set(u64::from(id), record, epoch);
@@ -50,6 +65,19 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         let there = self.paged.remove(u64::from(id), epoch);
         self.vacancy.give(id);
         there.expect("only a record that is there is removed")
+    }
+
+    /// Puts a record at an id or vacates it, and returns what was there.
+    pub(crate) fn exchange(&mut self, id: u32, record: Option<T>, epoch: u64) -> Option<T> {
+        match (self.get(id).is_some(), record) {
+            (true, Some(record)) => Some(self.replace(id, record, epoch)),
+            (true, None) => Some(self.remove(id, epoch)),
+            (false, Some(record)) => {
+                self.insert_at(id, record, epoch);
+                None
+            }
+            (false, None) => None,
+        }
     }
 
     /// The records in order of their ids.

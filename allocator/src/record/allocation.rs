@@ -128,6 +128,22 @@ impl Allocation {
         }
     }
 
+    /// The prefix length that the claim had before it first grew.
+    pub(crate) fn grown_from(&self) -> Option<u8> {
+        self.lifecycle()?.grown_from
+    }
+
+    /// Whether the block has this prefix length, or has grown through it.
+    pub(crate) fn has_had_length(&self, length: u8) -> bool {
+        let now = self.block.length();
+        (now..=self.grown_from().unwrap_or(now)).contains(&length)
+    }
+
+    /// Whether this is the block, or a part from which it may have grown.
+    pub(crate) fn has_had_block(&self, block: Prefix) -> bool {
+        self.block.contains(block) && self.has_had_length(block.length())
+    }
+
     /// The lease on which the block is held.
     pub(crate) fn lease(&self) -> Option<&Lease> {
         self.claim()?.lifecycle.as_ref()?.lease.as_ref()

@@ -89,10 +89,10 @@ impl Footprint for Tenant {
 impl Footprint for Pool {
     fn footprint(&self) -> u64 {
         let spec = &self.spec;
-        let shared_with = match &spec.shared_with {
-            Sharing::With(tenants) => sum(tenants.iter().map(|name| listed(name.as_str()))),
-            Sharing::Private | Sharing::Everyone => 0,
-        };
+        let aliases = spec.aliases.iter().map(|alias| {
+            let (name, cidrs) = (shared(alias.name.as_str()), each(alias.cidrs.len(), 32));
+            sum([512, name, cidrs, sharing(&alias.shared_with)])
+        });
         let exclusions = spec.exclude.iter();
         let exclusions = exclusions.map(|it| sum([112, owned(&it.reason), owned(&it.text)]));
         sum([
@@ -100,7 +100,8 @@ impl Footprint for Pool {
             each(self.blocks.len(), 512),
             shared(spec.name.as_str()),
             spec.owner.as_ref().map_or(0, |it| shared(it.as_str())),
-            shared_with,
+            sharing(&spec.shared_with),
+            sum(aliases),
             sum(exclusions),
             network_config(&spec.network_config),
             // The index for selectors has a copy of each label, and a set of pools for it.
@@ -158,6 +159,13 @@ impl Footprint for Credential {
             bearer.saturating_mul(2),
             sum(grants),
         ])
+    }
+}
+
+fn sharing(sharing: &Sharing) -> u64 {
+    match sharing {
+        Sharing::With(tenants) => sum(tenants.iter().map(|name| listed(name.as_str()))),
+        Sharing::Private | Sharing::Everyone => 0,
     }
 }
 

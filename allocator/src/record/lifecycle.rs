@@ -25,6 +25,9 @@ pub(crate) struct Lifecycle {
     pub(crate) kept: Option<Kept>,
     /// The revision at which the allocation began, once its record has changed. Until then it is the record's revision.
     pub(crate) given_revision: Option<u64>,
+    /// The prefix length that the claim had before it first grew. Its original request still matches.
+    #[serde(with = "crate::versioned::v4")]
+    pub(crate) grown_from: Option<u8>,
 }
 
 /// A lease.

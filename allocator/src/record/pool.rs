@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Address, Family, Gateway, Name, PoolSpec, Prefix};
+use crate::types::{Address, Alias, Family, Gateway, Name, PoolSpec, Prefix};
 
 use super::{AllocationId, PoolId, TenantId, TextId, ms};
 
@@ -19,7 +19,7 @@ pub(crate) struct Pool {
     pub(crate) text: TextId,
     pub(crate) space: Name,
     pub(crate) family: Family,
-    /// For a child pool, its parent and its allocation in that parent.
+    /// For a child pool, its parent and the allocation of its first block in that parent.
     pub(crate) parent: Option<(PoolId, AllocationId)>,
     /// The nesting depth; 1 for a root.
     pub(crate) depth: u8,
@@ -36,6 +36,12 @@ pub(crate) struct Pool {
     pub(crate) updated_at_ms: u64,
     #[serde(with = "crate::versioned::v4")]
     pub(crate) closure: Closure,
+    /// The allocations of a child pool's other blocks, in the order of `blocks`.
+    #[serde(with = "crate::versioned::v4")]
+    pub(crate) further: Vec<AllocationId>,
+    /// The revision of the last change of the plan that affected it; 0 if there was none.
+    #[serde(with = "crate::versioned::v4")]
+    pub(crate) replanned_revision: u64,
 }
 
 /// Whether a restore has closed a pool.
@@ -107,6 +113,33 @@ impl Pool {
         let since_ms = content?.empty_since_ms.filter(|_| !self.is_closed())?;
         let keep = self.spec.keep_empty_seconds?;
         Some(since_ms.saturating_add(ms(keep)))
+    }
+
+    /// The parent of a child pool.
+    pub(crate) fn parent_id(&self) -> Option<PoolId> {
+        self.parent.map(|(parent, _)| parent)
+    }
+
+    /// The blocks of a child pool, each with its allocation in the parent.
+    pub(crate) fn carved(&self) -> impl Iterator<Item = (Prefix, AllocationId)> {
+        let first = self.parent.map(|(_, allocation)| allocation);
+        let allocations = first.into_iter().chain(self.further.iter().copied());
+        self.blocks.iter().map(|block| block.cidr).zip(allocations)
+    }
+
+    pub(crate) fn cidrs(&self) -> Vec<Prefix> {
+        self.blocks.iter().map(|block| block.cidr).collect()
+    }
+
+    /// Whether the pool has exactly this CIDR.
+    pub(crate) fn has_cidr(&self, cidr: Prefix) -> bool {
+        self.blocks.iter().any(|block| block.cidr == cidr)
+    }
+
+    /// Whether the name stands for all of the pool: it is its own, or an alias of all its addresses.
+    pub(crate) fn is_named(&self, name: &Name) -> bool {
+        let covers_all = |alias: &Alias| self.blocks.iter().all(|block| alias.covers(block.cidr));
+        self.spec.name == *name || self.spec.alias(name).is_some_and(covers_all)
     }
 
     /// The pool's CIDR that contains the prefix.

@@ -116,7 +116,10 @@ impl State {
     }
 
     /// The grants of a credential whose tenants still exist.
-    fn grants_now<'s>(&'s self, credential: &'s Credential) -> impl Iterator<Item = &'s Grant> {
+    pub(super) fn grants_now<'s>(
+        &'s self,
+        credential: &'s Credential,
+    ) -> impl Iterator<Item = &'s Grant> {
         let is_there = |(grant, serial): &(&Grant, &u64)| {
             grant.tenant().is_none_or(|name| {
                 let id = self.tenant_find(name);
@@ -458,15 +461,28 @@ impl State {
             // A list names pools of the grant's tenant. Whether the pool is shared is checked as for any caller.
             return grant.pools.is_empty();
         }
-        let is_named = grant.pools.is_empty() || grant.pools.contains(&pool.name);
+        let is_named = self.node_lists(grant, &pool.name);
         is_near && (is_named || self.node_has_pool(&grant.tenant, node, &pool.name))
     }
 
+    /// Whether a grant is for all pools, or lists this name or an alias of the whole pool.
+    pub fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
+        let is_renamed = |id| {
+            let mut names = grant.pools.iter();
+            names.any(|name| self.tables.pool(id).is_named(name))
+        };
+        grant.pools.is_empty()
+            || grant.pools.contains(pool)
+            || self.pool_get(&grant.tenant, pool).is_ok_and(is_renamed)
+    }
+
     fn node_has_pool(&self, tenant: &Name, node: &Name, pool: &Name) -> bool {
-        self.pool_get(tenant, pool).is_ok_and(|id| {
+        let is_own = |id| {
             let owner = self.tables.pool(id).spec.owner.as_ref();
             owner.is_some_and(|owner| is_of_node(owner, node))
-        })
+        };
+        self.pools_named(tenant, pool)
+            .is_ok_and(|pools| pools.into_iter().all(is_own))
     }
 
     /// Whether the caller may read the whole tenant, or is that host.

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::ordered_index::Key;
-use crate::record::{AllocationId, Holder, PoolId, TenantId};
+use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::types::{ClaimView, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
 use super::State;
@@ -32,14 +32,94 @@ impl State {
         )
     }
 
-    /// The pool of that name, or a not-found rejection.
+    /// The pool of that name. An alias is rejected.
     pub(crate) fn pool_get(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
         let id = self.tenant_find(tenant)?;
-        self.pool_find(id, pool)
-            .ok_or_else(|| Rejection::PoolNotFound {
+        self.pool_find(id, pool).ok_or_else(|| {
+            let missing = || Rejection::PoolNotFound {
                 tenant: tenant.clone(),
                 pool: pool.clone(),
-            })
+            };
+            self.alias_refusal(id, pool, false).unwrap_or_else(missing)
+        })
+    }
+
+    /// The pool of that name, or the pools that have it as an alias, by address. There is at least one.
+    pub(crate) fn pools_named(&self, tenant: &Name, pool: &Name) -> Result<Vec<PoolId>, Rejection> {
+        let reference = PoolRef {
+            tenant: None,
+            name: pool.clone(),
+        };
+        self.pools_resolve((self.tenant_find(tenant)?, tenant), &reference)
+    }
+
+    /// The pool that a name stands for as a whole: by its own name, or by an alias of all its addresses and no others.
+    pub(crate) fn pool_whole(&self, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
+        match *self.pools_named(tenant, pool)? {
+            [id] if self.tables.pool(id).is_named(pool) => Ok(id),
+            _ => self.pool_get(tenant, pool),
+        }
+    }
+
+    /// The rejection of a request that an alias does not serve; `None` if the name is no alias.
+    pub(crate) fn alias_refusal(
+        &self,
+        tenant: TenantId,
+        name: &Name,
+        is_new_name: bool,
+    ) -> Option<Rejection> {
+        let pools = self.index.aliases.pools(tenant, name);
+        let pools: Vec<Name> = pools.map(|id| self.pool_names(id).1).collect();
+        (!pools.is_empty()).then(|| Rejection::PoolIsAlias {
+            alias: name.clone(),
+            pools,
+            is_new_name,
+        })
+    }
+
+    /// Like `pool_resolve`, but an alias yields those of its pools that the caller may use through it, by address.
+    pub(crate) fn pools_resolve(
+        &self,
+        caller: (TenantId, &Name),
+        reference: &PoolRef,
+    ) -> Result<Vec<PoolId>, Rejection> {
+        let hidden = match self.pool_resolve(caller, reference) {
+            Ok(id) => return Ok(Vec::from([id])),
+            Err(hidden) => hidden,
+        };
+        let Ok(tenant) = self.tenant_find(reference.tenant.as_ref().unwrap_or(caller.1)) else {
+            return Err(hidden);
+        };
+        let may_use = |id: &PoolId| {
+            let alias = self.tables.pool(*id).spec.alias(&reference.name);
+            tenant == caller.0 || alias.is_some_and(|alias| alias.shared_with.allows(caller.1))
+        };
+        let pools = self.index.aliases.pools(tenant, &reference.name);
+        let pools: Vec<PoolId> = pools.filter(may_use).collect();
+        if pools.is_empty() {
+            return Err(hidden);
+        }
+        Ok(pools)
+    }
+
+    /// Whether a caller's reference names the pool that holds a block, directly or by an alias.
+    pub(crate) fn is_held_in(
+        &self,
+        (pool, block): (PoolId, Prefix),
+        asked: &PoolRef,
+        caller: &Name,
+    ) -> bool {
+        let pool = &self.tables.pool(pool).spec;
+        *asked.tenant.as_ref().unwrap_or(caller) == pool.tenant
+            && pool.answers_to(&asked.name, block)
+    }
+
+    /// Whether a reference names the parent of a child pool, directly or by an alias.
+    pub(crate) fn is_child_of(&self, pool: &Pool, asked: &PoolRef) -> bool {
+        let carved = pool.parent_id().zip(pool.blocks.first());
+        carved.is_some_and(|(parent, block)| {
+            self.is_held_in((parent, block.cidr), asked, &pool.spec.tenant)
+        })
     }
 
     /// Resolves a pool reference for a caller. Another tenant's pool is visible only if it is shared with the caller.

@@ -177,6 +177,9 @@ impl State {
             | Command::TenantEdit(_)
             | Command::PoolCreate(_)
             | Command::PoolEdit(_)
+            | Command::PlanChange(_)
+            | Command::ClaimGrow(_)
+            | Command::ClaimHandover(_)
             | Command::ClaimEdit(_)
             | Command::CredentialCreate(_)
             | Command::IfRevision {
@@ -192,6 +195,7 @@ impl State {
             | Command::ClaimRelease(_)
             | Command::ClaimConfirm(_)
             | Command::ClaimRenew(_)
+            | Command::AliasDelete { .. }
             | Command::AllocationReclaim(_)
             | Command::OwnerRelease(_)
             | Command::Expire { .. }

@@ -8,7 +8,8 @@
 //! Invariants, which [`State::verify`] checks by recomputing them:
 //! 1. No two allocations of a pool overlap, and each lies in one of the pool's CIDRs.
 //! 2. Root pools of one (tenant, space) do not overlap.
-//! 3. A child pool is exactly one allocation of its parent, in the same family and space, one level deeper.
+//! 3. Each block of a child pool is one allocation of its parent. Both have the same family and space, and the child
+//!    is one level deeper.
 //! 4. `total = allocated + released + reserved + available` for each pool. These figures, the counts of claims and
 //!    children, and the usage of each subtree equal the sums over the allocations.
 //! 5. Each free-space trie matches its allocations (see [`crate::free`]).
@@ -27,6 +28,8 @@
 //! 16. A suspect's scope and a scope's tenant exist, and neither record has a timestamp in the future.
 //! 17. A pool's network configuration is within the limits in [`crate::network_config`].
 //! 18. The memory counters are the sums over all records.
+//! 19. A pool's specification names its current parent or space, and its current blocks.
+//! 20. No alias is the name of a pool of its tenant. An alias has addresses, and only those of its pool.
 
 mod access;
 mod bulk;
@@ -35,6 +38,7 @@ mod find;
 mod history;
 mod layout;
 mod memory;
+mod plans;
 mod pools;
 mod reads;
 mod recovery;
@@ -220,6 +224,10 @@ impl State {
             Command::TimeCorrect => Ok(self.time_correct()),
             Command::RecoveryEnd => Ok(self.recovery_end(who)),
             Command::MemoryBudget { node, bytes } => Ok(self.memory_budget_set(*node, *bytes)),
+            Command::PlanChange(change) => self.plan_change(who, change),
+            Command::AliasDelete { tenant, alias } => self.alias_delete(who, tenant, alias),
+            Command::ClaimGrow(grow) => self.claim_grow(who, grow),
+            Command::ClaimHandover(handover) => self.claim_handover(who, handover),
         }
     }
 

@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use crate::record::{Tenant, TenantId};
 use crate::types::{
     EventKind, Family, Name, ObjectKind, Outcome, Prefix, Rejection, TenantChange, TenantEdit,
-    TenantSpec, usage_of,
+    TenantSpec, Usage, usage_of,
 };
 
 use super::State;
@@ -85,14 +85,37 @@ impl State {
     pub(super) fn quota_check(&self, tenant: TenantId, block: Prefix) -> Result<(), Rejection> {
         let quota = &self.tables.tenant(tenant).spec.quota;
         let used = self.index.usage(tenant).copied().unwrap_or_default();
-        let asked = usage_of(block);
         limit_check(
             "claims",
             quota.claims.map(u128::from),
             used.claims.into(),
             1,
         )?;
-        match block.family() {
+        self.addresses_quota_check(tenant, block.family(), usage_of(block))
+    }
+
+    /// Checks that the tenant's quotas allow a claim to grow.
+    pub(super) fn growth_quota_check(
+        &self,
+        tenant: TenantId,
+        before: Prefix,
+        after: Prefix,
+    ) -> Result<(), Rejection> {
+        let (had, mut asked) = (usage_of(before), usage_of(after));
+        asked.ipv4_addresses = asked.ipv4_addresses.saturating_sub(had.ipv4_addresses);
+        asked.ipv6_prefixes_64 = asked.ipv6_prefixes_64.saturating_sub(had.ipv6_prefixes_64);
+        self.addresses_quota_check(tenant, after.family(), asked)
+    }
+
+    fn addresses_quota_check(
+        &self,
+        tenant: TenantId,
+        family: Family,
+        asked: Usage,
+    ) -> Result<(), Rejection> {
+        let quota = &self.tables.tenant(tenant).spec.quota;
+        let used = self.index.usage(tenant).copied().unwrap_or_default();
+        match family {
             Family::IPv4 => limit_check(
                 "ipv4Addresses",
                 quota.ipv4_addresses.map(u128::from),

@@ -73,12 +73,13 @@ impl State {
             draining_since_ms: pool.not_allocating_since_ms(),
             closed_since_ms: pool.closed_since_ms(),
             exhausted_since_ms: content.and_then(|content| content.exhausted_since_ms),
-            children: count(index.held.children.len()),
+            children: count(index.held.child_pools.len()),
             claims: index.held.claims,
             revision: pool.revision,
             content_revision: content.map_or(pool.revision, |content| content.revision),
             created_at_ms: pool.created_at_ms,
             updated_at_ms: pool.updated_at_ms,
+            alias_of: Vec::new(),
         }
     }
 
@@ -297,10 +298,11 @@ fn claim_spec(
         ordinary: false,
         node_block: None,
         recovery: false,
+        preferred: None,
     }
 }
 
-fn cidr_view(block: &PoolBlock) -> PoolCidrView {
+pub(super) fn cidr_view(block: &PoolBlock) -> PoolCidrView {
     PoolCidrView {
         cidr: block.cidr,
         subnet: block.subnet,

@@ -11,6 +11,7 @@ use super::cascade::PoolCascaded;
 use super::count::Count;
 use super::name::Name;
 use super::owners::OwnerReleased;
+use super::plan::{Obstacle, PlanChanged};
 use super::prefix::{Address, Family, Prefix};
 use super::reconcile::Reconciled;
 use super::recovery::{HostReport, RecoveryView};
@@ -92,6 +93,8 @@ pub enum Outcome {
     HostReported(Name, Box<HostReport>),
     /// The recovery has ended, now or earlier.
     RecoveryEnded(RecoveryView),
+    /// The plan was changed, would be changed, or already was as requested.
+    PlanChanged(Box<PlanChanged>),
 }
 
 /// Counts of the allocations that expiry has processed.
@@ -379,6 +382,17 @@ pub enum Rejection {
         used_bytes: u64,
         /// The memory at which the alarm begins.
         limit_bytes: u64,
+    },
+    /// A change of the plan is not possible.
+    PlanBlocked(Box<Obstacle>),
+    /// The name is an alias, which does not serve this request.
+    PoolIsAlias {
+        /// The name.
+        alias: Name,
+        /// The pools that have its addresses.
+        pools: Vec<Name>,
+        /// The request was to give that name to a pool.
+        is_new_name: bool,
     },
 }
 

@@ -60,6 +60,9 @@ pub struct ClaimSpec {
     /// The holder is using `cidr` now: the only kind of claim that a closed pool accepts.
     #[serde(with = "crate::versioned::v4")]
     pub recovery: bool,
+    /// The block to allocate if it is free. Otherwise the claim gets the next free one after it. It is not stored.
+    #[serde(with = "crate::versioned::v4")]
+    pub preferred: Option<Prefix>,
 }
 
 /// Per-host blocks: child pools that belong to one host. A claim that finds them all full creates another, and an empty
@@ -120,6 +123,32 @@ pub struct ClaimRenew {
     pub ttl_seconds: Option<u32>,
 }
 
+/// A request to widen a claim's block in place.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimGrow {
+    /// The claim's tenant.
+    pub tenant: Name,
+    /// The claim.
+    pub name: Name,
+    /// The claim's current generation.
+    pub generation: u64,
+    /// The new prefix length.
+    pub prefix_length: u8,
+}
+
+/// A request to give a claim to another owner.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimHandover {
+    /// The claim's tenant.
+    pub tenant: Name,
+    /// The claim.
+    pub name: Name,
+    /// The claim's current generation.
+    pub generation: u64,
+    /// The new owner.
+    pub owner: Owner,
+}
+
 /// A request to free a released block before its grace period ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocationReclaim {
@@ -170,6 +199,7 @@ impl ClaimSpec {
             ordinary: false,
             node_block: None,
             recovery: false,
+            preferred: None,
         }
     }
 }

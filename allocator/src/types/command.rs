@@ -13,17 +13,18 @@ use super::cascade::PoolCascade;
 use super::edit::{ClaimEdit, PoolEdit, TenantEdit};
 use super::name::Name;
 use super::owners::OwnerRelease;
+use super::plan::PlanChange;
 use super::reconcile::Reconcile;
 use super::recovery::RecoveryReport;
 use super::settings::SettingsEdit;
 
 pub use super::claim::{
-    AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimRelease, ClaimRenew, ClaimSpec, NodeBlock,
-    Range,
+    AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimGrow, ClaimHandover, ClaimRelease, ClaimRenew,
+    ClaimSpec, NodeBlock, Range,
 };
 pub use super::pool::{
-    ChildBlock, Exclusion, Gateway, PRIORITY_DEFAULT, PRIORITY_MAX, PoolCidr, PoolRef, PoolSource,
-    PoolSpec, SPACE_DEFAULT, Sharing, Strategy,
+    Alias, ChildBlock, Exclusion, Gateway, PRIORITY_DEFAULT, PRIORITY_MAX, PoolCidr, PoolRef,
+    PoolSource, PoolSpec, SPACE_DEFAULT, Sharing, Strategy,
 };
 pub use super::selector::PoolSelector;
 pub use super::tenant::{Quota, TenantSpec};
@@ -227,6 +228,19 @@ pub enum Command {
         /// Its budget; `None` for a node that is no longer a voter.
         bytes: Option<u64>,
     },
+    /// Resizes, splits, merges, moves, inserts or renames pools. Claims keep their blocks and generations.
+    PlanChange(Box<PlanChange>),
+    /// Frees a former name of pools.
+    AliasDelete {
+        /// Its tenant.
+        tenant: Name,
+        /// The name.
+        alias: Name,
+    },
+    /// Widens a claim's block in place.
+    ClaimGrow(ClaimGrow),
+    /// Gives a claim to another owner.
+    ClaimHandover(ClaimHandover),
 }
 
 impl Command {

@@ -24,13 +24,19 @@ pub enum EndReason {
     PoolDeleted,
 }
 
-/// How a grace period ended.
+/// How a grace period ended, or what replaced an allocation that was never released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum FreedBy {
     /// It ran out or an operator ended it, and the block became free.
     Reclaim,
     /// The previous holder claimed the block again, as a new allocation.
     Return,
+    /// The claim grew into a wider block. This variant and the following ones were added in version 4.
+    Growth,
+    /// The claim was handed to another owner.
+    Handover,
+    /// A change of the plan took the block from its child pool.
+    PlanChange,
 }
 
 /// One past or current allocation of a block to a claim or a child pool.

@@ -18,9 +18,11 @@ pub mod name;
 pub mod network_config;
 pub mod owners;
 mod permission;
+pub mod plan;
 pub(crate) mod pool;
 mod pool_spec;
 pub mod prefix;
+pub(crate) mod prefix_set;
 pub mod reconcile;
 pub mod recovery;
 pub(crate) mod selector;
@@ -31,6 +33,6 @@ pub mod watch;
 
 pub(crate) use self::{
     access::*, answer::*, cascade::*, claim::*, command::*, count::*, edit::*, filter::*,
-    history::*, lifecycle::*, memory::*, name::*, network_config::*, owners::*, pool::*, prefix::*,
-    reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
+    history::*, lifecycle::*, memory::*, name::*, network_config::*, owners::*, plan::*, pool::*,
+    prefix::*, reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
 };

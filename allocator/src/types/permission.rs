@@ -21,6 +21,8 @@ impl Command {
             | Self::ClaimRelease(_)
             | Self::ClaimConfirm(_)
             | Self::ClaimRenew(_)
+            | Self::ClaimGrow(_)
+            | Self::ClaimHandover(_)
             | Self::OwnerRelease(_)
             | Self::OwnersReconcile(_)
             | Self::RecoveryReport(_)
@@ -31,6 +33,8 @@ impl Command {
             | Self::PoolEdit(_)
             | Self::PoolRecover(_)
             | Self::PoolOpen { .. }
+            | Self::PlanChange(_)
+            | Self::AliasDelete { .. }
             | Self::AllocationReclaim(_) => Permission::Manage,
             Self::TenantCreate(_)
             | Self::TenantDelete { .. }
@@ -75,7 +79,11 @@ impl Command {
             Self::ClaimRenew(renew) => Some(&renew.tenant),
             Self::OwnerRelease(release) => Some(&release.tenant),
             Self::OwnersReconcile(reconcile) => Some(&reconcile.tenant),
+            Self::ClaimGrow(grow) => Some(&grow.tenant),
+            Self::ClaimHandover(handover) => Some(&handover.tenant),
+            Self::PlanChange(change) => Some(&change.tenant),
             Self::Batch { tenant, .. }
+            | Self::AliasDelete { tenant, .. }
             | Self::PoolDelete { tenant, .. }
             | Self::PoolOpen { tenant, .. } => Some(tenant),
             Self::PoolCreate(spec) | Self::PoolRecover(spec) => Some(&spec.tenant),

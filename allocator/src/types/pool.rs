@@ -52,6 +52,44 @@ impl Sharing {
             Self::Everyone => true,
         }
     }
+
+    /// Whether every tenant that this allows is allowed by the other too.
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
+        self.and(other) == *self
+    }
+
+    /// The tenants that both allow.
+    pub(crate) fn and(&self, other: &Self) -> Self {
+        match self {
+            Self::Private => Self::Private,
+            Self::With(tenants) => {
+                let both = tenants.iter().filter(|tenant| other.allows(tenant));
+                Self::with(both.cloned().collect())
+            }
+            Self::Everyone => other.clone(),
+        }
+    }
+}
+
+/// A former name for addresses of a pool. Claims and reads may still use it. The parts of a split pool share one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alias {
+    /// The name.
+    pub name: Name,
+    /// The addresses of the pool that the former pool had, as the fewest blocks and by address.
+    pub cidrs: Vec<Prefix>,
+    /// The other tenants that may use the name.
+    pub shared_with: Sharing,
+}
+
+impl Alias {
+    /// Maximum number of aliases per pool.
+    pub const PER_POOL_MAX: usize = 256;
+
+    /// Whether the block lies in the alias's addresses.
+    pub(crate) fn covers(&self, block: Prefix) -> bool {
+        self.cidrs.iter().any(|cidr| cidr.contains(block))
+    }
 }
 
 /// How a pool chooses among the suitable free blocks.

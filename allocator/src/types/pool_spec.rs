@@ -14,7 +14,7 @@ use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
 use super::name::{Labels, Name, Owner};
 use super::network_config::{NetworkConfig, Route};
 use super::pool::{
-    Exclusion, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
+    Alias, Exclusion, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
 };
 use super::prefix::{Address, Family, Prefix};
 use crate::rules::FIRST;
@@ -71,6 +71,15 @@ pub struct PoolSpec {
     /// If set, a child pool that stays empty for this long is deleted, and its block returns to the parent.
     #[serde(with = "crate::versioned::v3")]
     pub keep_empty_seconds: Option<u32>,
+    /// Spreads the blocks over the pool, so that each can grow in place (RFC 3531).
+    #[serde(with = "crate::versioned::v4")]
+    pub sparse: bool,
+    /// All blocks of a child pool, if it lists them as a root does. `source` then names the first.
+    #[serde(with = "crate::versioned::v4")]
+    pub child_cidrs: Vec<PoolCidr>,
+    /// Its former names, by name. Only a change of the plan adds one to an existing pool.
+    #[serde(with = "crate::versioned::v4")]
+    pub aliases: Vec<Alias>,
 }
 
 impl PoolSpec {
@@ -100,7 +109,21 @@ impl PoolSpec {
             annotations: Labels::new(),
             description: Box::from(""),
             keep_empty_seconds: None,
+            sparse: false,
+            child_cidrs: Vec::new(),
+            aliases: Vec::new(),
         }
+    }
+
+    /// The alias of that name.
+    pub(crate) fn alias(&self, name: &Name) -> Option<&Alias> {
+        self.aliases.iter().find(|alias| alias.name == *name)
+    }
+
+    /// Whether the name is the pool's own, or its alias for at least a part of the block.
+    pub(crate) fn answers_to(&self, name: &Name, block: Prefix) -> bool {
+        let overlaps = |alias: &Alias| alias.cidrs.iter().any(|cidr| cidr.overlaps(block));
+        self.name == *name || self.alias(name).is_some_and(overlaps)
     }
 
     /// For each field that can be compared without the pool's blocks: its name in the API, and whether `other` has the same
@@ -144,6 +167,10 @@ impl PoolSpec {
             annotations,
             description,
             keep_empty_seconds,
+            sparse,
+            child_cidrs: _,
+            // A request that was sent before a change of the plan does not know them.
+            aliases: _,
         } = self;
         let (config, theirs) = (&other.network_config, &other.lifecycle);
         [
@@ -178,6 +205,7 @@ impl PoolSpec {
                 "keepEmptySeconds",
                 *keep_empty_seconds == other.keep_empty_seconds,
             ),
+            ("sparse", *sparse == other.sparse),
         ]
         .into_iter()
     }
@@ -252,6 +280,8 @@ pub enum PoolChange {
     Description(Box<str>),
     /// How long an empty child pool stays before it is deleted.
     KeepEmptySeconds(Option<u32>),
+    /// Whether blocks are spread over the pool from now on.
+    Sparse(bool),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -295,12 +325,14 @@ impl PoolChange {
             Self::Annotations(annotations) => annotations.apply(&mut spec.annotations),
             Self::Description(description) => spec.description.clone_from(description),
             Self::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
+            Self::Sparse(sparse) => spec.sparse = *sparse,
         }
     }
 
     /// The first state version that has this change.
     pub(crate) fn since(&self) -> u32 {
         match self {
+            Self::Sparse(_) => 4,
             Self::KeepEmptySeconds(_) => 3,
             Self::Name(_)
             | Self::Space(_)

@@ -179,6 +179,9 @@ pub struct PoolView {
     pub created_at_ms: u64,
     /// When it was last edited.
     pub updated_at_ms: u64,
+    /// If this is the view of an alias: the pools that have its addresses. The figures are their sums.
+    #[serde(with = "crate::versioned::v4")]
+    pub alias_of: Vec<Name>,
 }
 
 /// One CIDR of a pool, with the subnet and gateway for its holders.
@@ -475,6 +478,26 @@ pub enum EventKind {
     BindingCreated,
     /// A binding was removed.
     BindingDeleted,
+    /// A pool got other CIDRs. This variant and the following ones were added in version 4.
+    PoolResized,
+    /// A pool was replaced with its parts, and its name became their alias.
+    PoolSplit,
+    /// A pool was merged into another, and its name became an alias.
+    PoolMerged,
+    /// A pool got another parent or space.
+    PoolMoved,
+    /// A pool got another name, and the name in the event became an alias.
+    PoolRenamed,
+    /// A child pool got a block of its parent, other than the one that it was created with.
+    PoolBlockAdded,
+    /// A child pool ceased to hold a block of its parent, other than the one that it was deleted with.
+    PoolBlockRemoved,
+    /// A claim's block was widened, which began a new generation.
+    ClaimGrown,
+    /// A claim got another owner, which began a new generation.
+    ClaimHandedOver,
+    /// The generation that a growth or a handover replaces has ended. The next event has its successor.
+    ClaimSuperseded,
 }
 
 /// One page of a pool's layout, as address ranges in order.

@@ -21,11 +21,20 @@ pub enum WatchedKind {
 }
 
 impl EventKind {
-    /// The kind of object that the event affects; `None` for credential events, which appear only in the audit log.
+    /// The kind of object that the event affects; `None` for events that watches do not deliver.
     pub fn concerns(self) -> Option<WatchedKind> {
         Some(match self {
             Self::TenantCreated | Self::TenantDeleted | Self::TenantChanged => WatchedKind::Tenant,
-            Self::PoolCreated | Self::PoolDeleted | Self::PoolChanged => WatchedKind::Pool,
+            Self::PoolCreated
+            | Self::PoolDeleted
+            | Self::PoolChanged
+            | Self::PoolResized
+            | Self::PoolSplit
+            | Self::PoolMerged
+            | Self::PoolMoved
+            | Self::PoolRenamed
+            | Self::PoolBlockAdded
+            | Self::PoolBlockRemoved => WatchedKind::Pool,
             Self::Allocated
             | Self::Confirmed
             | Self::Renewed
@@ -33,12 +42,15 @@ impl EventKind {
             | Self::Expired
             | Self::Released
             | Self::ClaimChanged
+            | Self::ClaimGrown
+            | Self::ClaimHandedOver
             | Self::Returned
             | Self::Reclaimed => WatchedKind::Claim,
             Self::TokenCreated
             | Self::TokenRevoked
             | Self::BindingCreated
-            | Self::BindingDeleted => return None,
+            | Self::BindingDeleted
+            | Self::ClaimSuperseded => return None,
         })
     }
 }
@@ -76,6 +88,8 @@ pub struct WatchedEvent {
     pub pool: Option<Name>,
     /// The affected object.
     pub object: WatchedObject,
+    /// The aliases of that pool that apply to the object.
+    pub aliases: Vec<Name>,
 }
 
 /// The object that an event affects.
@@ -165,7 +179,7 @@ impl WatchedEvent {
             WatchedObject::Claim(claim) => claim.pool_tenant == self.tenant,
             WatchedObject::Pool(_) | WatchedObject::Tenant(_) | WatchedObject::Gone => true,
         };
-        own && self.pool.as_ref() == Some(pool)
+        own && (self.pool.as_ref() == Some(pool) || self.aliases.contains(pool))
     }
 }
 

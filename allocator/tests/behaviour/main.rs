@@ -51,6 +51,8 @@ mod owners;
 #[cfg(test)]
 mod persistence;
 #[cfg(test)]
+mod plans;
+#[cfg(test)]
 mod policy;
 #[cfg(test)]
 mod prelude;

@@ -79,6 +79,23 @@ pub fn bodies() -> Vec<(&'static str, Value)> {
             json!({ "node": "worker-7", "restoreRevision": 41_000_000_000_025_u64, "recovered": 12 }),
         ),
         ("clock_advance", json!({ "ms": 60_000 })),
+        (
+            "claim_grow",
+            json!({ "prefixLength": 27, "generation": 10 }),
+        ),
+        (
+            "claim_handover",
+            json!({ "owner": "node-2/eth0", "generation": 10 }),
+        ),
+        ("pool_resize", json!({ "cidrs": ["10.20.0.0/15"] })),
+        ("pool_move", json!({ "space": "red" })),
+        ("pool_merge", json!({ "pools": ["annex"] })),
+        ("pool_insert", json!({ "cidrs": ["10.16.0.0/12"] })),
+        (
+            "pool_split",
+            json!({ "prefixLength": 16, "names": ["east", "west"] }),
+        ),
+        ("pool_rename", json!({ "name": "campus" })),
     ]
 }
 
@@ -147,6 +164,7 @@ mod tests {
         check::<views::Holding>("Holding");
         check::<views::Lookup>("Lookup");
         check::<views::OwnerReleased>("OwnerReleased");
+        check::<views::PlanChange>("PlanChange");
         check::<views::Pool>("Pool");
         check::<views::PoolCascaded>("PoolDeletion");
         check::<views::PoolCells>("PoolCells");

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::status::{CLOSED, PoolStatus};
-use crate::fields::{Exclusion, Labels, PoolCidr, PoolRef};
+use crate::fields::{Alias, Exclusion, Labels, PoolCidr, PoolRef, sharing_texts};
 use crate::network_config::{self, Dns, Route, routes_of};
 use crate::parse;
 use crate::patch::Stated;
@@ -26,13 +26,19 @@ use crate::resource::resource;
 use crate::scalar::Cidr;
 use crate::validation::{Check, Checked, each};
 
+/// Maximum number of blocks of an alias in a request.
+const ALIAS_CIDRS_MAX: usize = 256;
+
 resource! {
-    /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength` or `cidr`. Repeating it
-    /// with the same content returns 200.
+    /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength`, `cidr` or `cidrs`.
+    /// Repeating it with the same content returns 200.
     request PoolCreate {
         /// Its name, unique in its tenant.
         #[schema(schema_with = crate::scalar::name_schema)]
         pub name: String,
+        /// Former names, as in `status.aliases` of an exported pool. Only for a new pool.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub aliases: Vec<Alias>,
     }
     /// A pool. The top-level fields are its configuration; `status` has the effective values and the usage.
     view Pool {
@@ -49,7 +55,8 @@ resource! {
     #[schema(value_type = Option<String>)]
     space: Option<String> as Option<Name>,
     /// The CIDRs of a root pool: at least one, all of one family, and none overlapping another root pool in the same tenant and
-    /// space. An edit must list all of them, and cannot remove one that is in use.
+    /// space. An edit must list all of them, and cannot remove one that is in use. With `parent`: the blocks of a child pool
+    /// that has several, which only a resize changes.
     cidrs: Vec<PoolCidr>,
     /// The expected address family; the request is refused if the CIDRs have another. Immutable.
     #[schema(schema_with = crate::scalar::family_schema)]
@@ -120,6 +127,8 @@ resource! {
     /// For a child pool: once it has been empty for this many seconds, it is deleted and its block returns to the parent. If
     /// absent, it stays.
     keep_empty_seconds: Option<u32>,
+    /// Spread the blocks over the pool, so that each can grow in place (RFC 3531). Needs the strategy `FirstFit`.
+    sparse: bool,
 }
 
 impl PoolCreate {
@@ -132,7 +141,8 @@ impl PoolCreate {
         source: Checked<PoolSource>,
     ) -> Checked<PoolSpec> {
         let owner = check.optional("owner", self.owner.as_deref(), parse::owner);
-        let shared_with = sharing(check, &self.shared_with);
+        let shared_with = sharing(check, "sharedWith", &self.shared_with);
+        let aliases = aliases(check, &self.aliases);
         let priority = check.number("priority", self.priority, 0..=PRIORITY_MAX);
         let exclude = each(&self.exclude, |index, item| {
             exclusion(check, &format!("exclude[{index}]"), item)
@@ -187,6 +197,9 @@ impl PoolCreate {
             annotations: annotations?,
             description: description?,
             keep_empty_seconds: self.keep_empty_seconds,
+            sparse: self.sparse,
+            child_cidrs: Vec::new(),
+            aliases: aliases?,
         })
     }
 
@@ -205,6 +218,9 @@ impl PoolCreate {
         let parent = parent.map(|parent| check.pool_ref("parent", parent));
         let cidr = check.optional("cidr", self.cidr.as_deref(), parse::cidr);
         let cidrs = pool_cidrs(check, &self.cidrs);
+        if stated.has("aliases") {
+            check.note("aliases", "is set in an edit", "only for a new pool");
+        }
         // Where its blocks are from is judged by the fields above.
         let source = PoolSource::Root {
             space: None,
@@ -247,6 +263,9 @@ impl PoolCreate {
             annotations,
             description,
             keep_empty_seconds,
+            sparse,
+            child_cidrs: _,
+            aliases: _,
         } = self.spec(check, tenant, Ok(pool.clone()), Ok(source))?;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels("parameters", set));
@@ -314,6 +333,7 @@ impl PoolCreate {
                 "keepEmptySeconds",
                 PoolChange::KeepEmptySeconds(keep_empty_seconds),
             ),
+            ("sparse", PoolChange::Sparse(sparse)),
         ]))
     }
 }
@@ -345,7 +365,9 @@ impl From<&PoolView> for Pool {
                 None,
             ),
             PoolSource::Child { parent, block } => {
-                (None, Vec::new(), Some(PoolRef::from(parent)), Some(*block))
+                let cidrs = spec.child_cidrs.iter().map(|cidr| root_cidr(view, cidr));
+                let block = Some(*block).filter(|_| spec.child_cidrs.is_empty());
+                (None, cidrs.collect(), Some(PoolRef::from(parent)), block)
             }
         };
         let (prefix_length, cidr) = match block {
@@ -393,6 +415,7 @@ impl From<&PoolView> for Pool {
             annotations: Labels::from(&spec.annotations),
             description: spec.description.to_string(),
             keep_empty_seconds: spec.keep_empty_seconds,
+            sparse: spec.sparse,
             status: PoolStatus::from(view),
         }
     }
@@ -404,7 +427,7 @@ fn shows_gateway(view: &PoolView, cidr: &view::PoolCidrView) -> bool {
     cidr.gateway_stays && view.default_prefix_length == Some(view.family.bits())
 }
 
-/// A root pool's CIDR as configured. If there are several, it includes a gateway that stayed in place after an edit.
+/// A listed CIDR as configured. If there are several, it includes a gateway that stayed in place after an edit.
 fn root_cidr(view: &PoolView, stated: &command::PoolCidr) -> PoolCidr {
     let mut cidr = PoolCidr::from(stated);
     if let [_, _, ..] = &*view.cidrs {
@@ -415,14 +438,6 @@ fn root_cidr(view: &PoolView, stated: &command::PoolCidr) -> PoolCidr {
         }
     }
     cidr
-}
-
-fn sharing_texts(sharing: &Sharing) -> Vec<String> {
-    match sharing {
-        Sharing::Private => Vec::new(),
-        Sharing::With(tenants) => tenants.iter().map(Name::to_string).collect(),
-        Sharing::Everyone => vec!["*".to_owned()],
-    }
 }
 
 fn gateway_text(gateway: Gateway) -> String {
@@ -453,18 +468,33 @@ pub(crate) fn pool_cidrs(check: &mut Check, cidrs: &[PoolCidr]) -> Checked<Vec<c
 }
 
 /// Tenants that may use a pool, or `*` alone.
-fn sharing(check: &mut Check, tenants: &[String]) -> Checked<Sharing> {
-    const FIELD: &str = "sharedWith";
+fn sharing(check: &mut Check, field: &str, tenants: &[String]) -> Checked<Sharing> {
     if tenants == ["*"] {
         return Ok(Sharing::Everyone);
     }
     if tenants.len() > Sharing::TENANTS_MAX {
         let problem = format_args!("has {} entries", tenants.len());
         let allowed = format_args!("at most {}, or \"*\" alone", Sharing::TENANTS_MAX);
-        return check.refuse(FIELD, problem, allowed);
+        return check.refuse(field, problem, allowed);
     }
-    let names = check.texts(FIELD, tenants, parse::name)?;
+    let names = check.texts(field, tenants, parse::name)?;
     Ok(Sharing::with(names.into_iter().collect()))
+}
+
+fn aliases(check: &mut Check, aliases: &[Alias]) -> Checked<Vec<command::Alias>> {
+    check.at_most("aliases", aliases.len(), command::Alias::PER_POOL_MAX)?;
+    each(aliases, |index, alias| {
+        let below = |field: &str| format!("aliases[{index}].{field}");
+        check.at_most(&below("cidrs"), alias.cidrs.len(), ALIAS_CIDRS_MAX)?;
+        let name = check.text(&below("name"), &alias.name, parse::name);
+        let cidrs = check.texts(&below("cidrs"), &alias.cidrs, parse::cidr);
+        let shared_with = sharing(check, &below("sharedWith"), &alias.shared_with);
+        Ok(command::Alias {
+            name: name?,
+            cidrs: cidrs?,
+            shared_with: shared_with?,
+        })
+    })
 }
 
 /// Addresses to exclude, with the reason.

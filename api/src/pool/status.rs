@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::Object;
 
 use crate::condition::Condition;
-use crate::fields::{Labels, PoolRef};
+use crate::fields::{Alias, Labels, PoolRef};
 use crate::network_config::{Dns, Route, routes_of};
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
@@ -32,6 +32,14 @@ pub struct PoolStatus {
     /// The address family.
     #[schema(schema_with = crate::scalar::family_schema)]
     pub family: Family,
+    /// The names that its addresses had before a rename, split or merge.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<Alias>,
+    /// Present if the requested name is an alias: the pools that have its addresses. The settings are those of the first, and the
+    /// figures are the sums over these whole pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(value_type = Vec<String>)]
+    pub alias_of: Vec<Name>,
     /// `private` or `shared`.
     pub visibility: String,
     /// The effective minimum prefix length.
@@ -149,6 +157,8 @@ impl From<&PoolView> for PoolStatus {
             cidrs: view.cidrs.iter().map(ResolvedCidr::from).collect(),
             space: view.space.clone(),
             family: view.family,
+            aliases: view.spec.aliases.iter().map(Alias::from).collect(),
+            alias_of: view.alias_of.clone(),
             visibility: match view.spec.shared_with {
                 Sharing::Private => "private".to_owned(),
                 Sharing::With(_) | Sharing::Everyone => "shared".to_owned(),

@@ -6,6 +6,7 @@ use allocator::access::CredentialKind;
 use allocator::answer::{Clash, ObjectKind, Rejection};
 use allocator::count::Count;
 use allocator::name::Name;
+use allocator::plan::Obstacle;
 use allocator::prefix::Prefix;
 use allocator::view::{AllocationView, Phase, Purpose};
 use serde_json::{Value, json};
@@ -310,9 +311,48 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         } => {
             problem!(BindingNotFound, "There is no binding {name}."; "name": name)
         }
+        Rejection::PlanBlocked(obstacle) => plan_blocked(obstacle, viewer),
+        Rejection::PoolIsAlias {
+            alias,
+            pools,
+            is_new_name,
+        } => pool_is_alias(alias, pools, *is_new_name),
         Rejection::CredentialInvalid => Problem::unauthenticated("Your token was revoked."),
         Rejection::NotPermitted { role, tenant } => Problem::forbidden(*role, tenant.as_ref()),
     }
+}
+
+fn plan_blocked(obstacle: &Obstacle, viewer: Viewer<'_>) -> Problem {
+    const NAMED_MAX: usize = 3;
+    let mut detail = vec![obstacle.reason.clone()];
+    let named = obstacle.holders.iter().take(NAMED_MAX);
+    detail.extend(named.map(|held| address_taken_detail(held.cidr, held, viewer)));
+    if obstacle.holders.len() > NAMED_MAX {
+        detail.push("More are in the way.".to_owned());
+    }
+    let texts = |cidrs: &Vec<Prefix>| cidrs.iter().map(Prefix::to_string).collect();
+    let alternatives: Vec<Vec<String>> = obstacle.alternatives.iter().map(texts).collect();
+    if !alternatives.is_empty() {
+        let each: Vec<String> = alternatives.iter().map(|it| it.join(" with ")).collect();
+        detail.push(format!("This would work: {}.", each.join(", or ")));
+    }
+    problem!(PlanBlocked, detail.join(" ");
+        "holders": shown(&obstacle.holders, viewer), "alternatives": alternatives)
+}
+
+fn pool_is_alias(alias: &Name, pools: &[Name], is_new_name: bool) -> Problem {
+    let of = match pools {
+        [only] => format!("the pool {only}"),
+        [first, .., last] => format!("the {} pools {first} to {last}", pools.len()),
+        [] => "no pool".to_owned(),
+    };
+    if is_new_name {
+        // Released clients know this code, and then read the pool.
+        return problem!(AlreadyExists, "The name {alias} is an alias of {of}. `ipamctl pool unalias {alias}` frees it.";
+            "kind": "pool", "name": alias, "field": "name");
+    }
+    problem!(PoolIsAlias, "The name {alias} is an alias of {of}, and does not serve this request.";
+        "alias": alias, "pools": pools)
 }
 
 /// The problem for an operation that conflicts with an earlier one in the same atomic batch.

@@ -116,6 +116,7 @@ impl ClaimCreate {
         from: Checked<ClaimFrom>,
     ) -> Checked<ClaimSpec> {
         let cidr = check.optional("cidr", self.cidr.as_deref(), parse::block);
+        let preferred = check.optional("preferred", self.preferred.as_deref(), parse::block);
         let within = check.texts("within", &self.within, parse::range);
         let owner = check.optional("owner", self.owner.as_deref(), parse::owner);
         let labels = check.labels("labels", &self.labels);
@@ -142,6 +143,7 @@ impl ClaimCreate {
             ordinary: self.purpose == Some(ClaimPurpose::Claim),
             node_block: None,
             recovery: self.recovery,
+            preferred: preferred?,
         })
     }
 }

@@ -20,6 +20,7 @@ mod lifecycle;
 mod owners;
 mod page;
 pub mod path;
+mod plan;
 mod pool;
 pub mod query;
 mod reconcile;
@@ -33,6 +34,10 @@ pub use claim::{ClaimCreate, ClaimPatch, Naming, generated_name};
 pub use cluster::MemberAdd;
 pub use lifecycle::{AllocationReclaim, ClaimConfirm, ClaimRenew, ClockAdvance};
 pub use owners::{HoldingRef, OwnerRelease};
+pub use plan::{
+    ClaimGrow, ClaimHandover, PlanTarget, PoolInsert, PoolMerge, PoolMove, PoolRename, PoolResize,
+    PoolSplit,
+};
 pub use pool::{PoolCreate, PoolPatch};
 pub use reconcile::{OwnersReconcile, ReconcileScope};
 pub use recovery::RecoveryReport;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{ChildBlock, Command, PoolSource, SPACE_DEFAULT};
+use allocator::command::{ChildBlock, Command, PoolCidr, PoolSource, SPACE_DEFAULT};
 use allocator::edit::PoolEdit;
 use allocator::name::Name;
 use utoipa::PartialSchema;
@@ -34,31 +34,33 @@ impl PoolCreate {
         let document: Self = json::decode(body)?;
         let mut check = Check::default();
         let name = check.text("name", &document.name, parse::name);
-        let source = document.source(&mut check);
+        let cidrs = pool_cidrs(&mut check, &document.cidrs);
+        let source = document.source(&mut check, cidrs.clone());
         let spec = document.spec(&mut check, tenant, name, source);
+        let spec = spec.and_then(|mut spec| {
+            if document.parent.is_some() {
+                spec.child_cidrs = cidrs?;
+            }
+            Ok(spec)
+        });
         check
             .finish(spec)
             .map(|spec| Command::PoolCreate(Box::new(spec)))
     }
 
-    fn source(&self, check: &mut Check) -> Checked<PoolSource> {
+    fn source(&self, check: &mut Check, cidrs: Checked<Vec<PoolCidr>>) -> Checked<PoolSource> {
         match (&self.parent, self.cidrs.is_empty()) {
-            (None, false) => self.root(check),
-            (Some(parent), true) => self.child(check, parent),
+            (None, false) => self.root(check, cidrs),
+            (Some(parent), _) => self.child(check, parent, cidrs),
             (None, true) => check.refuse(
                 "cidrs",
                 "is missing",
                 "the cidrs of a root pool, or the parent of a child pool",
             ),
-            (Some(_), false) => check.refuse(
-                "parent",
-                "is set together with cidrs",
-                "either cidrs or parent",
-            ),
         }
     }
 
-    fn root(&self, check: &mut Check) -> Checked<PoolSource> {
+    fn root(&self, check: &mut Check, cidrs: Checked<Vec<PoolCidr>>) -> Checked<PoolSource> {
         let of_children = [
             ("prefixLength", self.prefix_length.is_some()),
             ("cidr", self.cidr.is_some()),
@@ -70,26 +72,39 @@ impl PoolCreate {
         }
         let space = self.space.as_deref().unwrap_or(SPACE_DEFAULT);
         let space = check.text("space", space, parse::name);
-        let cidrs = pool_cidrs(check, &self.cidrs);
         Ok(PoolSource::Root {
             space: Some(space?),
             cidrs: cidrs?,
         })
     }
 
-    fn child(&self, check: &mut Check, parent: &PoolRef) -> Checked<PoolSource> {
+    fn child(
+        &self,
+        check: &mut Check,
+        parent: &PoolRef,
+        cidrs: Checked<Vec<PoolCidr>>,
+    ) -> Checked<PoolSource> {
         if self.space.is_some() {
             let allowed = "only for a root pool; a child has its parent's";
             check.note("space", "is set for a child pool", allowed);
         }
         let parent = check.pool_ref("parent", parent);
         let cidr = check.optional("cidr", self.cidr.as_deref(), parse::cidr);
+        let listed = cidrs?.first().map(|first| ChildBlock::Cidr(first.cidr));
         let block = match (self.prefix_length, cidr?) {
+            (Some(_), _) | (_, Some(_)) if listed.is_some() => {
+                let allowed = "one of prefixLength, cidr and cidrs";
+                check.refuse(
+                    "cidrs",
+                    "is set together with prefixLength or cidr",
+                    allowed,
+                )
+            }
             (Some(length), None) => Ok(ChildBlock::Length(length)),
             (None, Some(cidr)) => Ok(ChildBlock::Cidr(cidr)),
             (None, None) => {
                 let allowed = "prefixLength or cidr, for a child pool";
-                check.refuse("prefixLength", "is missing", allowed)
+                listed.map_or_else(|| check.refuse("prefixLength", "is missing", allowed), Ok)
             }
             (Some(_), Some(_)) => {
                 let allowed = "either prefixLength or cidr";

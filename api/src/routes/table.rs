@@ -119,28 +119,64 @@ operations! {
     pool_edit Patch "/v1/tenants/{tenant}/pools/{pool}" body PoolPatch needs Manage takes [DRY_RUN IF_REVISION]
         "Edits a pool: its policy and its CIDRs. Existing claims keep their blocks."
         200 Pool "The pool after the edit."
-        fails TenantNotFound PoolNotFound CidrOverlap PoolInUse TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
+        fails TenantNotFound PoolNotFound PoolIsAlias CidrOverlap PoolInUse TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
             NotPrivate MemoryFull;
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
         200 PoolDeletion "The pool was deleted; the response shows its last state. With `cascade`: what was released and what is left."
-        fails TenantNotFound PoolNotFound PoolInUse TooMany RevisionMismatch InvalidField;
+        fails TenantNotFound PoolNotFound PoolIsAlias PoolInUse TooMany RevisionMismatch InvalidField;
     pool_free Get "/v1/tenants/{tenant}/pools/{pool}/free" needs Read takes [FREE READING]
         "Lists a pool's free blocks: the largest possible ones first, or those of one prefix length."
         200 Free "The free blocks."
-        fails TenantNotFound PoolNotFound;
+        fails TenantNotFound PoolNotFound PoolIsAlias;
     pool_map Get "/v1/tenants/{tenant}/pools/{pool}/map" needs Read takes [LAYOUT READING]
         "Shows a pool's layout by address, for visualization. The response size is bounded, however large the pool."
         200 PoolMap "The layout, or its first part if `next` is set."
-        fails TenantNotFound PoolNotFound;
+        fails TenantNotFound PoolNotFound PoolIsAlias;
     pool_cells Get "/v1/tenants/{tenant}/pools/{pool}/cells" needs Read takes [GRID READING]
         "Divides a CIDR of a pool into at most 256 cells and shows the usage of each, including inside child pools."
         200 PoolCells "The cells."
-        fails TenantNotFound PoolNotFound;
+        fails TenantNotFound PoolNotFound PoolIsAlias;
     pool_tree Get "/v1/tenants/{tenant}/pools/{pool}/tree" needs Read takes [READING]
         "Shows a pool and its child pools as a tree, with their utilization."
         200 PoolTree "The tree."
-        fails TenantNotFound PoolNotFound;
+        fails TenantNotFound PoolNotFound PoolIsAlias;
+}
+"Changes of the plan" {
+    pool_resize Post "/v1/tenants/{tenant}/pools/{pool}/resize" body PoolResize needs Manage takes [DRY_RUN]
+        "Gives a pool other CIDRs while its claims keep their blocks."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            PoolDraining PrefixLengthOutOfBounds FamilyMismatch NotPrivate;
+    pool_split Post "/v1/tenants/{tenant}/pools/{pool}/split" body PoolSplit needs Manage takes [DRY_RUN]
+        "Replaces a pool with its parts. Its name stays as their alias."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            AlreadyExists QuotaExceeded PrefixLengthOutOfBounds;
+    pool_merge Post "/v1/tenants/{tenant}/pools/{pool}/merge" body PoolMerge needs Manage takes [DRY_RUN]
+        "Merges other pools into this one, whose settings win. Their names stay as aliases."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            PrefixLengthOutOfBounds NotPrivate;
+    pool_move Post "/v1/tenants/{tenant}/pools/{pool}/move" body PoolMove needs Manage takes [DRY_RUN]
+        "Moves a pool with everything in it below another parent, to the top, or to another space."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            PoolDraining PrefixLengthOutOfBounds NotPrivate;
+    pool_insert Post "/v1/tenants/{tenant}/pools/{pool}/insert" body PoolInsert needs Manage takes [DRY_RUN]
+        "Creates this pool above the pools that lie in its CIDRs."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            AlreadyExists QuotaExceeded PoolDraining PrefixLengthOutOfBounds FamilyMismatch;
+    pool_rename Post "/v1/tenants/{tenant}/pools/{pool}/rename" body PoolRename needs Manage takes [DRY_RUN]
+        "Renames a pool. Its old name stays as an alias."
+        200 PlanChange "What changed. A dry run is the preview."
+        fails TenantNotFound PoolNotFound PoolIsAlias PlanBlocked PoolClosed RevisionMismatch VersionRefused TooMany MemoryFull
+            AlreadyExists;
+    alias_delete Delete "/v1/tenants/{tenant}/aliases/{name}" needs Manage takes [DRY_RUN]
+        "Frees a former name of a pool. Requests that still use it are refused afterwards."
+        200 Pool "The alias was deleted; the response shows its last state."
+        fails TenantNotFound PoolNotFound InvalidField VersionRefused;
 }
 "Claims" {
     claim_create Post "/v1/tenants/{tenant}/claims" body ClaimCreate needs Claim takes [DRY_RUN IDEMPOTENCY_KEY]
@@ -176,6 +212,15 @@ operations! {
         "Renews a claim's lease, starting now."
         200 Claim "The claim with its new lease."
         fails NotTheHolder TenantNotFound ClaimNotFound GenerationStale;
+    claim_grow Post "/v1/tenants/{tenant}/claims/{claim}/grow" body ClaimGrow needs Claim takes [DRY_RUN]
+        "Widens a claim's block in place, as a new generation."
+        200 Claim "The claim with its wider block."
+        fails QuotaExceeded TenantNotFound PoolNotFound ClaimNotFound AddressTaken PoolDraining PoolClosed GenerationStale
+            PrefixLengthOutOfBounds VersionRefused MemoryFull;
+    claim_handover Post "/v1/tenants/{tenant}/claims/{claim}/handover" body ClaimHandover needs Claim takes [DRY_RUN]
+        "Gives a claim to another owner, as a new generation. Its block is never free."
+        200 Claim "The claim with its new owner."
+        fails TenantNotFound ClaimNotFound PoolClosed GenerationStale VersionRefused MemoryFull;
     batch_apply Post "/v1/tenants/{tenant}/batch" body Batch needs Claim takes [DRY_RUN]
         "Creates and releases up to 1,000 claims, either atomically or independently of each other."
         200 BatchAnswer "One result for each operation. A rejected atomic batch returns the status and code of the first rejected operation, with `failedIndex` and `results`."
@@ -346,7 +391,7 @@ operations! {
     pool_open Post "/v1/tenants/{tenant}/pools/{pool}/open" needs Manage takes [DRY_RUN]
         "Opens a closed pool and its node blocks. A pool that was draining before the restore keeps draining."
         200 Pool "The pool is open."
-        fails TenantNotFound PoolNotFound VersionRefused;
+        fails TenantNotFound PoolNotFound PoolIsAlias VersionRefused;
 }
 "Health and documents" {
     livez_show Get "/livez" needs Nothing takes []

@@ -37,6 +37,10 @@ resource! {
         /// backup has at that block or under that name. In an open pool this is an ordinary claim for `cidr`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub recovery: bool,
+        /// An address or block to allocate if it is free. Otherwise the claim gets the next free one after it. It has no effect on
+        /// an existing claim.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub preferred: Option<String>,
     }
     /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {

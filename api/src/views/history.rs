@@ -90,6 +90,9 @@ pub struct Holding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = reason_schema)]
     pub reason: Option<HoldingReason>,
+    /// The change that replaced it, if it ended without a release. `reason` is then absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<HoldingChange>,
     /// The revision at which the block stopped being kept for its holder. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gone_revision: Option<u64>,
@@ -109,6 +112,21 @@ pub enum HoldingReason {
     Returned,
     /// The child pool was deleted.
     PoolDeleted,
+}
+
+/// A change that ends an allocation without releasing its block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum HoldingChange {
+    /// The claim grew into a wider block.
+    Growth,
+    /// The claim was handed to another owner.
+    Handover,
+    /// The child pool was resized, split, merged or moved.
+    PlanChange,
+    /// A change that this client does not know.
+    #[serde(other)]
+    Other,
 }
 
 impl Holding {
@@ -147,12 +165,19 @@ impl Holding {
             to: end.map(|end| Time(end.at_ms)),
             to_revision: end.map(|end| end.revision),
             to_by: end.and_then(|end| actor(end.by.as_ref())).filter(|_| seen),
-            reason: end.map(|end| match (end.freed, end.reason) {
-                (Some(FreedBy::Reclaim), _) => HoldingReason::Reclaimed,
-                (Some(FreedBy::Return), _) => HoldingReason::Returned,
-                (None, EndReason::Released) => HoldingReason::Released,
-                (None, EndReason::Expired) => HoldingReason::Expired,
-                (None, EndReason::PoolDeleted) => HoldingReason::PoolDeleted,
+            reason: end.and_then(|end| match (end.freed, end.reason) {
+                (Some(FreedBy::Reclaim), _) => Some(HoldingReason::Reclaimed),
+                (Some(FreedBy::Return), _) => Some(HoldingReason::Returned),
+                (Some(FreedBy::Growth | FreedBy::Handover | FreedBy::PlanChange), _) => None,
+                (None, EndReason::Released) => Some(HoldingReason::Released),
+                (None, EndReason::Expired) => Some(HoldingReason::Expired),
+                (None, EndReason::PoolDeleted) => Some(HoldingReason::PoolDeleted),
+            }),
+            replaced_by: end.and_then(|end| match end.freed? {
+                FreedBy::Growth => Some(HoldingChange::Growth),
+                FreedBy::Handover => Some(HoldingChange::Handover),
+                FreedBy::PlanChange => Some(HoldingChange::PlanChange),
+                FreedBy::Reclaim | FreedBy::Return => None,
             }),
             gone_revision: end.and_then(|end| end.gone_revision),
         }
@@ -176,6 +201,17 @@ impl std::fmt::Display for HoldingReason {
             Self::Reclaimed => "reclaimed",
             Self::Returned => "returned",
             Self::PoolDeleted => "poolDeleted",
+        })
+    }
+}
+
+impl std::fmt::Display for HoldingChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Growth => "growth",
+            Self::Handover => "handover",
+            Self::PlanChange => "planChange",
+            Self::Other => "other",
         })
     }
 }

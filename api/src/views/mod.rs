@@ -19,6 +19,7 @@ mod history;
 mod lookup;
 mod map;
 mod owners;
+mod plan;
 mod reconcile;
 mod recovery;
 mod search;
@@ -44,10 +45,13 @@ pub use change::Change;
 pub use claim::{Claim, ClaimStatus};
 pub use cluster::{ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild};
 pub use events::{Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, TimeCorrection};
-pub use history::{HistoryPage, Holding, HoldingReason};
+pub use history::{HistoryPage, Holding, HoldingChange, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};
 pub use owners::OwnerReleased;
+pub use plan::{
+    HolderChange, HolderNetwork, PlanChange, PlanPool, RoutesChange, SettingDifference,
+};
 pub use reconcile::{Reconciled, ReleasedHolding, Suspect};
 pub use recovery::{HostReport, Recovery, Restore, TenantRecovery};
 pub use search::{FoundKind, SearchHit};

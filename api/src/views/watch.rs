@@ -75,6 +75,26 @@ pub enum WatchType {
     BindingCreated,
     /// A binding was deleted.
     BindingDeleted,
+    /// A pool got other CIDRs.
+    PoolResized,
+    /// A pool was replaced with its parts. The object is its name as an alias.
+    PoolSplit,
+    /// A pool was merged into another. The object is its name as an alias.
+    PoolMerged,
+    /// A pool got another parent or space.
+    PoolMoved,
+    /// A pool was renamed. The object is its old name as an alias.
+    PoolRenamed,
+    /// A child pool got a block of its parent.
+    PoolBlockAdded,
+    /// A child pool ceased to hold a block of its parent.
+    PoolBlockRemoved,
+    /// A claim's block was widened, and has a new generation.
+    ClaimGrown,
+    /// A claim got another owner, and has a new generation.
+    ClaimHandedOver,
+    /// A generation was replaced by a growth or a handover. It appears only in the audit log and the event list.
+    ClaimSuperseded,
     /// No change: all events up to the revision have been sent.
     Bookmark,
     /// The client fell behind the retained history, and the stream ends. The object is a problem document.
@@ -168,6 +188,21 @@ fn id_text(id: EventId) -> String {
     }
 }
 
+impl WatchType {
+    /// Whether an allocation that the event names begins with it.
+    pub fn begins_allocation(self) -> bool {
+        matches!(
+            self,
+            Self::Allocated
+                | Self::Returned
+                | Self::ClaimGrown
+                | Self::ClaimHandedOver
+                | Self::PoolCreated
+                | Self::PoolBlockAdded
+        )
+    }
+}
+
 impl From<EventKind> for WatchType {
     fn from(kind: EventKind) -> Self {
         match kind {
@@ -190,6 +225,16 @@ impl From<EventKind> for WatchType {
             EventKind::TokenRevoked => Self::TokenRevoked,
             EventKind::BindingCreated => Self::BindingCreated,
             EventKind::BindingDeleted => Self::BindingDeleted,
+            EventKind::PoolResized => Self::PoolResized,
+            EventKind::PoolSplit => Self::PoolSplit,
+            EventKind::PoolMerged => Self::PoolMerged,
+            EventKind::PoolMoved => Self::PoolMoved,
+            EventKind::PoolRenamed => Self::PoolRenamed,
+            EventKind::PoolBlockAdded => Self::PoolBlockAdded,
+            EventKind::PoolBlockRemoved => Self::PoolBlockRemoved,
+            EventKind::ClaimGrown => Self::ClaimGrown,
+            EventKind::ClaimHandedOver => Self::ClaimHandedOver,
+            EventKind::ClaimSuperseded => Self::ClaimSuperseded,
         }
     }
 }

@@ -87,6 +87,7 @@ fn network_config() -> NetworkConfig {
 
 pub(crate) fn root() -> PoolView {
     PoolView {
+        alias_of: Vec::new(),
         spec: PoolSpec {
             min_prefix_length: Some(24),
             exclude: vec![Exclusion {

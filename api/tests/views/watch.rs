@@ -11,6 +11,7 @@ use super::samples::{claim, name, root, tenant};
 
 fn event(kind: EventKind, object: WatchedObject) -> WatchedEvent {
     WatchedEvent {
+        aliases: Vec::new(),
         id: EventId {
             revision: 9,
             ordinal: 2,

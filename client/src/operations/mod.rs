@@ -13,6 +13,7 @@ mod cluster;
 mod events;
 mod health;
 mod owners;
+mod plans;
 mod pools;
 mod recovery;
 mod search;

@@ -9,7 +9,7 @@ use allocator::prefix::Prefix;
 use allocator::view::{Phase, Purpose};
 use api::fields::PoolRef;
 use api::scalar::Time;
-use api::views::{Holding, HoldingReason, LoggedAllocation, LoggedEvent, WatchType};
+use api::views::{Holding, HoldingChange, HoldingReason, LoggedAllocation, LoggedEvent, WatchType};
 use memchr::memmem::Finder;
 use serde::Serialize;
 
@@ -135,6 +135,7 @@ impl HistoryFilter {
             to_revision: None,
             to_by: None,
             reason: None,
+            replaced_by: None,
             gone_revision: None,
         };
         Archived {
@@ -196,7 +197,7 @@ impl<'a> Allocations<'a> {
             return;
         };
         let reason = match event.kind {
-            WatchType::Allocated | WatchType::Returned | WatchType::PoolCreated => {
+            kind if kind.begins_allocation() => {
                 (row.from, row.from_revision) = (at, Some(event.revision));
                 row.from_by.clone_from(&event.actor);
                 None
@@ -210,7 +211,14 @@ impl<'a> Allocations<'a> {
             }
             _ => None,
         };
-        if reason.is_some() {
+        // The event of a superseded generation does not say whether a growth or a handover follows.
+        let replaced_by = match event.kind {
+            WatchType::PoolBlockRemoved => Some(HoldingChange::PlanChange),
+            WatchType::ClaimSuperseded => Some(HoldingChange::Other),
+            _ => None,
+        };
+        if reason.is_some() || replaced_by.is_some() {
+            row.replaced_by = replaced_by;
             (row.to, row.to_revision, row.phase) =
                 (Some(at), Some(event.revision), Phase::Released);
             row.to_by.clone_from(&event.actor);

@@ -377,10 +377,7 @@ impl Evidence {
     }
 
     fn begins(&self) -> bool {
-        matches!(
-            self.kind,
-            Some(WatchType::Allocated | WatchType::Returned | WatchType::PoolCreated)
-        )
+        self.kind.is_some_and(WatchType::begins_allocation)
     }
 
     /// The allocation at a moment before this record.

@@ -71,23 +71,6 @@ pub(crate) struct ClaimEdit {
     pub(crate) dry_run: DryRun,
 }
 
-/// `pool resize`
-#[derive(Debug, Args)]
-#[group(id = "resize", required = true, multiple = true, args = ["add", "remove"])]
-pub(crate) struct PoolResize {
-    /// Pool name
-    #[arg(value_parser = name)]
-    pub(crate) name: Name,
-    /// A CIDR to add; may be repeated
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) add: Vec<String>,
-    /// A CIDR to remove; may be repeated
-    #[arg(long, value_name = "CIDR")]
-    pub(crate) remove: Vec<String>,
-    #[command(flatten)]
-    pub(crate) dry_run: DryRun,
-}
-
 /// A number, or none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bound(pub(crate) Option<u64>);

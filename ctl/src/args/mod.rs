@@ -8,6 +8,7 @@ mod files;
 mod lists;
 mod network_config;
 mod owner;
+mod plan;
 mod pool;
 mod reconcile;
 mod shared;
@@ -26,11 +27,12 @@ use shared::{block, name, pool_ref, pool_selector, some_selector};
 
 pub(crate) use access::{Audit, BindingCommand, ConfigCommand, TokenCommand};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
-pub(crate) use edit::{ClaimEdit, PoolResize, TenantEdit, about, insert};
+pub(crate) use edit::{ClaimEdit, TenantEdit, about, insert};
 pub(crate) use events::{Archive, ClusterSettings, History, Watch};
 pub(crate) use files::{Apply, Export, ExportFormat, Exported, Import, Manifests, Source};
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};
 pub(crate) use owner::{Cascade, OwnerCommand, OwnerRelease};
+pub(crate) use plan::{PlanCommand, PoolResize, Preview, Succeeded};
 pub(crate) use pool::{PoolCreate, PoolEdit, pool_patch, pool_request};
 pub(crate) use reconcile::Reconcile;
 pub(crate) use shared::{
@@ -319,8 +321,8 @@ pub(crate) enum PoolCommand {
     },
     /// Edit a pool; existing claims keep their blocks
     Edit(Box<PoolEdit>),
-    /// Add or remove CIDRs of a root pool; a CIDR in use cannot be removed
-    Resize(PoolResize),
+    #[command(flatten)]
+    Plan(PlanCommand),
     /// Stop a pool from allocating new blocks
     Drain {
         /// Pool name
@@ -383,6 +385,22 @@ pub(crate) enum ClaimCommand {
         #[command(flatten)]
         holding: ClaimPrecondition,
     },
+    /// Widen the block in place, as a new generation
+    Grow {
+        #[command(flatten)]
+        claim: Succeeded,
+        /// The new prefix length
+        #[arg(long, value_name = "LENGTH")]
+        length: u8,
+    },
+    /// Give the claim to another owner, as a new generation; the block is never free
+    Handover {
+        #[command(flatten)]
+        claim: Succeeded,
+        /// The new owner
+        #[arg(long, value_name = "OWNER")]
+        to: String,
+    },
     /// Release claims and their blocks
     #[command(visible_alias = "rm")]
     Release(ClaimRelease),
@@ -428,6 +446,9 @@ pub(crate) struct ClaimCreate {
     /// Claim exactly this block
     #[arg(long, value_name = "CIDR")]
     pub(crate) cidr: Option<String>,
+    /// Claim this address or block if it is free, and otherwise the next free one after it
+    #[arg(long, conflicts_with_all = ["cidr", "node_block"], value_name = "ADDRESS|CIDR")]
+    pub(crate) prefer: Option<String>,
     /// Take the block from this CIDR, address or range FIRST-LAST; may be repeated
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) within: Vec<String>,

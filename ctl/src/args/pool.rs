@@ -32,7 +32,7 @@ pub(crate) struct Hosts {
 pub(crate) struct PoolCreate {
     /// Pool name
     pub(crate) name: String,
-    /// A CIDR of a root pool (may be repeated), or the exact block of a child pool
+    /// A CIDR of a root pool, or an exact block of a child pool; may be repeated
     #[arg(long, value_name = "CIDR")]
     pub(crate) cidr: Vec<String>,
     /// The parent of a child pool: NAME or TENANT/NAME
@@ -67,6 +67,9 @@ pub(crate) struct PoolCreate {
     /// How a free block is chosen for a claim [default: the lowest]
     #[arg(long, value_enum)]
     pub(crate) strategy: Option<Strategy>,
+    /// Spread the blocks over the pool, so that each can grow in place
+    #[arg(long)]
+    pub(crate) sparse: bool,
     #[command(flatten)]
     pub(crate) hosts: Hosts,
     /// Refuse CIDRs that are not private
@@ -137,6 +140,9 @@ pub(crate) struct PoolEdit {
     /// How a free block is chosen for a claim
     #[arg(long, value_enum)]
     pub(crate) strategy: Option<Strategy>,
+    /// Spread new blocks over the pool, so that each can grow in place
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) sparse: Option<bool>,
     /// Reserve the addresses that no host can use
     #[arg(long, value_name = "BOOL")]
     pub(crate) usable_only: Option<bool>,
@@ -191,17 +197,15 @@ pub(crate) struct PoolEdit {
 }
 
 /// The request that `pool create` sends. With `--parent`, `--cidr` is the child's own block.
-pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, Failure> {
+pub(crate) fn pool_request(create: &PoolCreate) -> requests::PoolCreate {
     let (cidr, cidrs) = match (&create.parent, create.cidr.as_slice()) {
-        (None, cidrs) => (
+        (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
+        (_, cidrs) => (
             None,
             cidrs.iter().map(|cidr| cidr.as_str().into()).collect(),
         ),
-        (Some(_), []) => (None, Vec::new()),
-        (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
-        (Some(_), _) => return Err(Failure::Usage("a child pool takes one --cidr".to_owned())),
     };
-    Ok(requests::PoolCreate {
+    requests::PoolCreate {
         name: create.name.clone(),
         space: create.space.clone(),
         cidrs,
@@ -239,8 +243,10 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
         annotations: create.about.annotations(),
         description: create.about.description.clone(),
         keep_empty_seconds: create.keep_empty,
+        sparse: create.sparse,
+        aliases: Vec::new(),
         status: Ignored,
-    })
+    }
 }
 
 /// A pool with a gateway is a network of hosts, unless it allocates larger blocks. Its first host must not get the network address.
@@ -270,6 +276,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure>
         insert(&mut patch, field, length.map(|length| length.0));
     }
     insert(&mut patch, "strategy", word(edit.strategy));
+    insert(&mut patch, "sparse", edit.sparse);
     insert(&mut patch, "usableOnly", edit.usable_only);
     insert(&mut patch, "privateOnly", edit.private_only);
     if edit.share_with_nobody || !edit.share_with.is_empty() {
@@ -332,7 +339,7 @@ mod tests {
     const EVERY_FLAG: &str = "edit p --min-length 1 --max-length 1 --default-length 1 --strategy FirstFit --usable-only true
         --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
         --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
-        --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1";
+        --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1 --sparse true";
     const IMMUTABLE: &[&str] = &[
         "name",
         "space",
@@ -342,8 +349,8 @@ mod tests {
         "cidr",
         "owner",
     ];
-    /// `pool resize` and `pool drain` edit these.
-    const OTHER_COMMANDS: &[&str] = &["cidrs", "drain"];
+    /// `pool resize`, `pool drain` and `pool unalias` edit these.
+    const OTHER_COMMANDS: &[&str] = &["cidrs", "drain", "aliases"];
 
     #[test]
     fn every_mutable_field_has_a_flag_in_pool_edit() {

@@ -52,6 +52,8 @@ pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), 
             let answer = writer.claim_renew(tenant?, &name, &renew).await?;
             context.changed("claim", &answer, "renewed", holding.dry_run)
         }
+        ClaimCommand::Grow { claim, length } => super::plan::grow(context, &claim, length).await,
+        ClaimCommand::Handover { claim, to } => super::plan::handover(context, &claim, to).await,
         ClaimCommand::Edit(edit) => super::edit::claim(context, &edit).await,
         ClaimCommand::Release(release) => super::release::run(context, &release).await,
     }
@@ -90,6 +92,7 @@ fn document(create: &ClaimCreate) -> requests::ClaimCreate {
         purpose: create.reservation.then_some(ClaimPurpose::Reservation),
         prefix_length: create.length,
         cidr: create.cidr.clone(),
+        preferred: create.prefer.clone(),
         within: create.within.clone(),
         family,
         owner: create.owner.clone(),

@@ -10,9 +10,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::editor::Draft;
-use crate::args::{
-    ClaimEdit, DryRun, PoolEdit, PoolResize, TenantEdit, about, insert, pool_patch, word,
-};
+use crate::args::{ClaimEdit, DryRun, PoolEdit, TenantEdit, about, insert, pool_patch, word};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{self, Row};
@@ -86,28 +84,19 @@ pub(super) fn warn_of_unusable(pool: &Pool) {
     }
 }
 
-/// Replaces the list of CIDRs, provided that the pool has not changed since it was read.
-pub(super) async fn resize(context: &Context, resize: &PoolResize) -> Result<(), Failure> {
-    let tenant = context.tenant()?;
-    let shown = context.client.pool_show(tenant, &resize.name).await?.body;
-    let mut cidrs = shown.cidrs;
-    for cidr in &resize.remove {
-        let before = cidrs.len();
-        cidrs.retain(|there| there.cidr != *cidr);
-        if cidrs.len() == before {
-            return Err(Failure::Usage(format!(
-                "{cidr} is not a CIDR of pool {}",
-                resize.name
-            )));
-        }
-    }
-    cidrs.extend(resize.add.iter().map(|cidr| PoolCidr::from(cidr.as_str())));
+/// Replaces the list of a root pool's CIDRs, provided that the pool still has that revision.
+pub(super) async fn cidrs(
+    context: &Context,
+    (name, revision): (&Name, u64),
+    cidrs: Vec<PoolCidr>,
+    dry_run: DryRun,
+) -> Result<(), Failure> {
     let patch = json!({ "cidrs": cidrs });
     let answer = context
-        .writer(resize.dry_run)
-        .pool_edit(tenant, &resize.name, &patch, Some(shown.status.revision))
+        .writer(dry_run)
+        .pool_edit(context.tenant()?, name, &patch, Some(revision))
         .await?;
-    edited(context, "pool", &answer, resize.dry_run)
+    edited(context, "pool", &answer, dry_run)
 }
 
 pub(super) async fn drain(

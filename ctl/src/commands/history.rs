@@ -101,7 +101,8 @@ impl Row for Holding {
             shown(self.holder_name()),
             self.from.to_string(),
             shown(self.to),
-            shown(self.reason),
+            self.replaced_by
+                .map_or_else(|| shown(self.reason), |change| change.to_string()),
             shown(self.owner.as_ref()),
             shown(self.tenant.as_ref()),
             self.space.to_string(),

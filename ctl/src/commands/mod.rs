@@ -13,6 +13,7 @@ mod edit;
 mod editor;
 mod history;
 mod owner;
+mod plan;
 mod pool;
 mod prune;
 mod reconcile;

@@ -14,7 +14,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
     let tenant = context.tenant();
     match command {
         PoolCommand::Create(create) => {
-            let document = pool_request(&create)?;
+            let document = pool_request(&create);
             let answer = context
                 .writer(create.dry_run)
                 .pool_create(tenant?, &document)
@@ -22,9 +22,11 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
             context.created("pool", &answer, create.dry_run)
         }
         PoolCommand::List(asked) => list(context, asked).await,
-        PoolCommand::Show { name } => context
-            .output
-            .one(&context.client.pool_show(tenant?, &name).await?.body),
+        PoolCommand::Show { name } => {
+            let pool = context.client.pool_show(tenant?, &name).await?.body;
+            super::plan::note_aliases(&pool);
+            context.output.one(&pool)
+        }
         PoolCommand::Tree { name } => {
             let tree = context.client.pool_tree(tenant?, &name).await?.body;
             context.output.document(&tree, name.as_str(), |wide| {
@@ -46,7 +48,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
             free(context, tenant?, &name, which).await
         }
         PoolCommand::Edit(edit) => super::edit::pool(context, &edit).await,
-        PoolCommand::Resize(resize) => super::edit::resize(context, &resize).await,
+        PoolCommand::Plan(command) => super::plan::run(context, command).await,
         PoolCommand::Drain { name, end, dry_run } => {
             super::edit::drain(context, &name, !end, dry_run).await
         }

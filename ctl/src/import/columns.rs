@@ -86,6 +86,8 @@ pub(super) const POOLS: &[Column] = &[
     ("maxTtlSeconds", &["maxTtlSeconds"]),
     ("annotations", &["annotations"]),
     ("keepEmptySeconds", &["keepEmptySeconds"]),
+    ("sparse", &["sparse"]),
+    ("aliases", &["status", "aliases"]),
 ];
 
 /// Columns of claims and allocations that an import ignores: the system assigned them.
@@ -142,7 +144,7 @@ pub(super) fn row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
 pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value) {
     for (title, path) in columns {
         let value = match (*title, path) {
-            // A root pool's own CIDRs also have the subnet and gateway of each.
+            // A pool's own CIDRs also have the subnet and gateway of each.
             ("cidrs", _) if document["cidrs"].is_array() => &document["cidrs"],
             _ => path.iter().fold(document, |at, field| &at[*field]),
         };

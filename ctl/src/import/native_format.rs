@@ -187,8 +187,10 @@ fn cells(
                 }
             }
             "cidrs" | "sharedWith" | "exclude" if !cell.starts_with('[') => list(cell).into(),
-            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" => serde_json::from_str(cell)
-                .map_err(|error| wrong(format!("is not JSON: {error}")))?,
+            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "aliases" => {
+                serde_json::from_str(cell)
+                    .map_err(|error| wrong(format!("is not JSON: {error}")))?
+            }
             "cidr" => one_block(cell)?.into(),
             field if field == "ttlSeconds" || has_type(field, "integer") => {
                 whole(cell).map_or_else(|| cell.into(), Value::from)
@@ -236,7 +238,14 @@ fn has_type(field: &str, kind: &str) -> bool {
 /// Converts an exported pool to a request: a child's own block is listed under its CIDRs, and prefix length limits that follow from
 /// the blocks are dropped.
 fn pool(mut fields: Map<String, Value>) -> ParsedRow {
-    let first = fields.get("cidrs").and_then(|cidrs| cidrs.get(0)).cloned();
+    let only = match fields
+        .get("cidrs")
+        .and_then(Value::as_array)
+        .map(Vec::as_slice)
+    {
+        Some([only @ Value::String(_)]) => Some(only.clone()),
+        _ => None,
+    };
     let widest = fields
         .get("cidrs")
         .and_then(Value::as_array)
@@ -261,9 +270,9 @@ fn pool(mut fields: Map<String, Value>) -> ParsedRow {
         }
     }
     if fields.contains_key("parent") {
-        fields.remove("cidrs");
         fields.remove("space");
-        if let Some(block) = first {
+        if let Some(block) = only {
+            fields.remove("cidrs");
             fields.insert("cidr".to_owned(), block);
         }
         if let Some(Value::String(parent)) = fields.get("parent")

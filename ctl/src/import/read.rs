@@ -395,8 +395,11 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
 fn pool(mut fields: Map<String, Value>) -> ParsedRow {
     let status = fields.remove("status").unwrap_or_default();
     fields.remove("tenant");
+    if let Some(aliases) = status.get("aliases") {
+        fields.insert("aliases".to_owned(), aliases.clone());
+    }
     if let (true, Some(block)) = (
-        fields.contains_key("parent"),
+        fields.contains_key("parent") && !fields.contains_key("cidrs"),
         status["allocatedCIDRs"].get(0),
     ) {
         fields.remove("prefixLength");

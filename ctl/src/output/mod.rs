@@ -1,6 +1,7 @@
 //! Prints command results as a table, as JSON or YAML, or as names.
 
 pub(crate) mod age;
+pub(crate) mod plan;
 mod rows;
 mod sanitize;
 pub(crate) mod table;

@@ -92,6 +92,7 @@ pub(super) fn observe(server: &Server, call: &Call, outcome: &Outcome, revision:
         | Outcome::CredentialRepeated(_)
         | Outcome::CredentialDeleted(_)
         | Outcome::HostReported(..)
+        | Outcome::PlanChanged(_)
         | Outcome::RecoveryEnded(_) => {}
     }
 }

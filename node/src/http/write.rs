@@ -172,7 +172,11 @@ fn may_undo_something_newer(command: &Command) -> bool {
         Command::ClaimRelease(release) => any(release),
         Command::PoolDelete { if_revision, .. } => if_revision.is_none(),
         Command::PoolEdit(edit) => edit.if_revision.is_none(),
-        Command::ClaimEdit(_) | Command::TenantEdit(_) | Command::TenantDelete { .. } => true,
+        Command::PlanChange(change) => change.at_revision.is_none(),
+        Command::AliasDelete { .. }
+        | Command::ClaimEdit(_)
+        | Command::TenantEdit(_)
+        | Command::TenantDelete { .. } => true,
         Command::Batch { operations, .. } => operations.iter().any(|operation| match operation {
             Operation::ReleaseClaim(release) => any(release),
             Operation::CreateClaim(_) => false,

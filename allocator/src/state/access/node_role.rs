@@ -56,6 +56,7 @@ pub(super) fn may_set_claim(spec: &ClaimSpec) -> bool {
         ordinary: _,
         node_block: _,
         recovery: _,
+        preferred: _,
     } = spec;
     !reservation
 }

@@ -122,8 +122,8 @@ impl State {
             foreign: (0, 0),
             shown: Vec::new(),
         };
-        if pool.created_revision > asked.as_of_revision {
-            // A newer pool with the same name, which a late retry must not touch.
+        if pool.created_revision.max(pool.replanned_revision) > asked.as_of_revision {
+            // A newer pool with the same name, or one that may have absorbed others since, which a late retry must not touch.
             plan.newer = 1;
             return Ok((id, plan));
         }
@@ -177,7 +177,15 @@ impl State {
 
     fn cascade_allocation(&self, plan: &mut Cascade, id: AllocationId) -> Left {
         let allocation = self.tables.allocation(id);
-        let given = allocation.given_revision() <= plan.as_of_revision;
+        let mut given = allocation.given_revision() <= plan.as_of_revision;
+        if let Holder::Child { pool } = allocation.holder {
+            let child = self.tables.pool(pool);
+            if child.further.contains(&id) {
+                // The child pool is planned at its first block.
+                return Left::Nothing;
+            }
+            given &= child.replanned_revision <= plan.as_of_revision;
+        }
         match &allocation.holder {
             // It is removed with the pool.
             Holder::Reservation { .. } => Left::Nothing,

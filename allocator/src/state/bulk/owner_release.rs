@@ -60,17 +60,21 @@ impl State {
         owned: &OwnedBefore,
     ) -> Result<ReleaseOfMany, Rejection> {
         self.fence_check(owned.as_of_revision)?;
-        let pools: BTreeSet<PoolId> = owned
-            .pools
-            .iter()
-            .map(|pool| self.pool_resolve((tenant, name), pool))
-            .collect::<Result<_, _>>()?;
+        let mut pools: BTreeMap<PoolId, Vec<&Name>> = BTreeMap::new();
+        for pool in &owned.pools {
+            for id in self.pools_resolve((tenant, name), pool)? {
+                pools.entry(id).or_default().push(&pool.name);
+            }
+        }
         let meant = self
             .owned_allocations(tenant, &owned.owners)
             .filter_map(|id| {
                 let allocation = self.tables.allocation(id);
                 let given = allocation.given_revision() <= owned.as_of_revision;
-                let from = pools.is_empty() || pools.contains(&allocation.pool);
+                let spec = &self.tables.pool(allocation.pool).spec;
+                let mut names = pools.get(&allocation.pool).into_iter().flatten();
+                let from =
+                    pools.is_empty() || names.any(|name| spec.answers_to(name, allocation.block));
                 (given && from).then_some((allocation.block, id))
             })
             .collect();

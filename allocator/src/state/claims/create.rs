@@ -83,17 +83,19 @@ impl State {
                 }),
             };
         }
-        match (&spec.from, &spec.node_block) {
-            (ClaimFrom::Pool(reference), None) => {
-                let id = self.pool_resolve((tenant, &spec.tenant), reference)?;
-                self.claim_plan_in(spec, tenant, id)
-            }
-            (ClaimFrom::Pool(_), Some(_)) | (ClaimFrom::Selector(_), _) => {
-                let pools = self.claim_pools(spec)?;
-                self.claim_plan_among(spec, tenant, pools)
-                    .unwrap_or_else(|| Err(no_pool_matches(spec)))
-            }
+        if let (ClaimFrom::Pool(reference), None, None) =
+            (&spec.from, &spec.node_block, spec.preferred)
+            && let Ok(id) = self.pool_resolve((tenant, &spec.tenant), reference)
+        {
+            return self.claim_plan_in(spec, tenant, id);
         }
+        if let Some(kept) = self.returning_to_merged(spec, tenant) {
+            return Ok(ClaimPlan::Return { tenant, kept });
+        }
+        let mut pools = self.claim_pools(spec)?;
+        self.pools_prefer(spec, &mut pools)?;
+        self.claim_plan_among(spec, tenant, pools)
+            .unwrap_or_else(|| Err(no_pool_matches(spec)))
     }
 
     /// Rejects a claim that is, or could be, in a closed pool. A selector does not skip a closed pool, because the
@@ -106,7 +108,7 @@ impl State {
     ) -> Result<(), Rejection> {
         let pools = match (existing, &spec.from) {
             (Some(id), _) => vec![self.tables.allocation(id).pool],
-            (None, ClaimFrom::Pool(pool)) => vec![self.pool_resolve((tenant, &spec.tenant), pool)?],
+            (None, ClaimFrom::Pool(pool)) => self.pools_resolve((tenant, &spec.tenant), pool)?,
             (None, ClaimFrom::Selector(_)) => self.claim_pools(spec)?,
         };
         let mut pools = pools.into_iter();
@@ -142,13 +144,20 @@ impl State {
         }
         family_check("family", spec.family, pool.family)?;
         family_check("cidr", spec.cidr.map(Prefix::family), pool.family)?;
-        let spans = constraints::spans(&spec.within, pool)?;
+        let mut spans = constraints::spans(&spec.within, pool)?;
+        if let (ClaimFrom::Pool(named), None) = (&spec.from, &spec.node_block) {
+            spans = constraints::spans_through(spans, pool, &named.name);
+            if let Some(cidr) = spec.cidr {
+                constraints::through_check(cidr, pool, &named.name)?;
+            }
+        }
         let field = if spec.cidr.is_some() {
             "cidr"
         } else {
             "prefixLength"
         };
-        let asked = spec.cidr.map(Prefix::length).or(spec.prefix_length);
+        let block = spec.cidr.or(spec.preferred.filter(|it| !it.is_single()));
+        let asked = block.map(Prefix::length).or(spec.prefix_length);
         let length = if spec.reservation {
             reservation_length(field, asked, pool)?
         } else {
@@ -177,7 +186,12 @@ impl State {
             cidr
         } else {
             self.quota_check(tenant, some_block(pool, wanted.length))?;
-            self.next_free(id, wanted.length, &wanted.spans)?
+            let preferred = spec.preferred.filter(|it| pool.block_of(*it).is_some());
+            let preferred = preferred.and_then(|it| Prefix::around(it.first(), wanted.length));
+            match preferred.and_then(|it| self.next_free_from(id, it, &wanted.spans)) {
+                Some(block) => block,
+                None => self.next_free(id, wanted.length, &wanted.spans)?,
+            }
         };
         Ok(ClaimPlan::Take {
             tenant,
@@ -206,7 +220,7 @@ impl State {
             allocated_at_ms: self.meta.clock.wall_ms(),
             holder: Holder::Claim(self.claim_record(tenant, pool, spec, None)),
         });
-        if spec.cidr.is_some() {
+        if spec.cidr.is_some() || spec.preferred.is_some() {
             self.content_touch(pool);
         } else {
             self.content_hand_out(pool, block);
@@ -248,6 +262,22 @@ pub(super) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
             "it is not the length of cidr",
             format!("{} or absent", cidr.length()),
         ));
+    }
+    if let Some(preferred) = spec.preferred {
+        let length = spec.prefix_length.filter(|_| !preferred.is_single());
+        let contradiction = if spec.cidr.is_some() || spec.node_block.is_some() {
+            Some("it is set together with cidr or nodeBlock")
+        } else if length.is_some_and(|length| length != preferred.length()) {
+            Some("its length is not prefixLength")
+        } else if !spec.within.is_empty() && !constraints::covers(&spec.within, preferred) {
+            Some("it does not lie in within")
+        } else {
+            None
+        };
+        if let Some(problem) = contradiction {
+            let allowed = String::from("an address or block that the claim could get");
+            return Err(invalid("preferred", problem, allowed));
+        }
     }
     constraints::check_alone(spec)
 }

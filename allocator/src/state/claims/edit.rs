@@ -7,11 +7,10 @@ use crate::record::{Allocation, AllocationId, Claim, Extras, Holder};
 use crate::state::State;
 use crate::state::pools::closing::open_check;
 use crate::state::pools::constraints;
-use crate::state::pools::difference::same_pool;
 use crate::state::store::Actor;
 use crate::state::validation::{Problems, labels_check};
 use crate::types::{
-    ClaimChange, ClaimEdit, ClaimFrom, ClaimLifecycle, EventKind, Outcome, PoolRef, Rejection,
+    ClaimChange, ClaimEdit, ClaimFrom, ClaimLifecycle, EventKind, Outcome, Rejection,
 };
 
 use super::create::extras_of;
@@ -69,11 +68,7 @@ impl State {
                 ClaimChange::Pool(pool) => {
                     let same = match pool {
                         Some(pool) => {
-                            let there = PoolRef {
-                                tenant: Some(held_in.tenant.clone()),
-                                name: held_in.name.clone(),
-                            };
-                            same_pool(pool, &there, &spec.tenant)
+                            self.is_held_in((allocation.pool, allocation.block), pool, &spec.tenant)
                         }
                         None => matches!(spec.from, ClaimFrom::Selector(_)),
                     };
@@ -90,11 +85,16 @@ impl State {
                     problems.immutable("purpose", *reservation == spec.reservation);
                 }
                 ClaimChange::PrefixLength(length) => {
-                    let same = restated(*length, spec.prefix_length, allocation.block.length());
+                    let same = restated(*length, spec.prefix_length, allocation.block.length())
+                        || length.is_some_and(|length| allocation.has_had_length(length))
+                        // A claim that has grown may have been requested with the default length.
+                        || (length.is_none() && allocation.grown_from().is_some());
                     problems.immutable("prefixLength", same);
                 }
                 ClaimChange::Cidr(cidr) => {
-                    problems.immutable("cidr", restated(*cidr, spec.cidr, allocation.block));
+                    let same = restated(*cidr, spec.cidr, allocation.block)
+                        || cidr.is_some_and(|cidr| allocation.has_had_block(cidr));
+                    problems.immutable("cidr", same);
                 }
                 ClaimChange::Within(ranges) => {
                     problems.immutable("within", constraints::same(ranges, &spec.within));

@@ -6,7 +6,6 @@ use crate::record::{Allocation, AllocationId, Claim, PoolId};
 use crate::rules::Rule;
 use crate::state::State;
 use crate::state::pools::constraints;
-use crate::state::pools::difference::same_pool;
 use crate::state::validation;
 use crate::types::{ClaimFrom, ClaimSpec, Name, PoolRef, PoolSelector};
 
@@ -41,7 +40,9 @@ impl State {
         let (same_pool, same_selector) = match &spec.from {
             ClaimFrom::Pool(asked) => {
                 let same = match &spec.node_block {
-                    None => self.is_held_in(allocation.pool, asked, &spec.tenant),
+                    None => {
+                        self.is_held_in((allocation.pool, allocation.block), asked, &spec.tenant)
+                    }
                     Some(node) => self.is_held_on(allocation.pool, asked, &node.node, &spec.tenant),
                 };
                 (same, true)
@@ -67,9 +68,13 @@ impl State {
             ("purpose", !contradicts),
             (
                 "prefixLength",
-                is_or_open(spec.prefix_length, allocation.block.length()),
+                spec.prefix_length
+                    .is_none_or(|length| allocation.has_had_length(length)),
             ),
-            ("cidr", is_or_open(spec.cidr, allocation.block)),
+            (
+                "cidr",
+                spec.cidr.is_none_or(|cidr| allocation.has_had_block(cidr)),
+            ),
             (
                 "within",
                 spec.within.is_empty() || constraints::covers(&spec.within, allocation.block),
@@ -97,7 +102,8 @@ impl State {
         let selector = claim.selector();
         let (same_pool, same_selector) = match &spec.from {
             ClaimFrom::Pool(asked) => (
-                selector.is_none() && self.is_held_in(allocation.pool, asked, &spec.tenant),
+                selector.is_none()
+                    && self.is_held_in((allocation.pool, allocation.block), asked, &spec.tenant),
                 true,
             ),
             ClaimFrom::Selector(asked) => (selector.is_some(), selector == Some(&**asked)),
@@ -135,19 +141,8 @@ impl State {
         let pool = self.tables.pool(pool);
         let owner = pool.spec.owner.as_ref();
         owner.is_some_and(|owner| owner.as_str() == node.as_str())
-            && pool
-                .parent
-                .is_some_and(|(parent, _)| self.is_held_in(parent, asked, caller))
-    }
-
-    /// Whether this is the pool that the caller refers to.
-    fn is_held_in(&self, pool: PoolId, asked: &PoolRef, caller: &Name) -> bool {
-        let pool = &self.tables.pool(pool).spec;
-        let there = PoolRef {
-            tenant: Some(pool.tenant.clone()),
-            name: pool.name.clone(),
-        };
-        same_pool(asked, &there, caller)
+            && (pool.parent_id().zip(pool.blocks.first()))
+                .is_some_and(|(parent, block)| self.is_held_in((parent, block.cidr), asked, caller))
     }
 
     /// Whether the allocation's pool matches the selector.

@@ -208,16 +208,26 @@ impl State {
                 .map_or_else(|| spec.name.as_str(), Owner::as_str),
         };
         let Some(cidr) = spec.cidr else {
-            return self
-                .index
-                .lifecycle
-                .kept_for(&self.tables, &holding, wanted.length, will_do);
+            let (kept, tables) = (&self.index.lifecycle, &self.tables);
+            // A block may have grown beyond the addresses of the alias that its holder names.
+            let may_have_grown = |block: Prefix| {
+                let (first, last) = (address_number(block.first()), address_number(block.last()));
+                let mut spans = wanted.spans.iter();
+                will_do(block)
+                    || (spec.within.is_empty()
+                        && spans.any(|span| span.first <= last && first <= span.last)
+                        && !index.policy.withholds(block))
+            };
+            return kept
+                .kept_for(tables, &holding, wanted.length, will_do)
+                .or_else(|| kept.kept_grown_for(tables, &holding, wanted.length, may_have_grown));
         };
         let trie = index.trie(cidr)?;
         let id = trie.overlapping(&self.index.nodes, cidr)?;
         let allocation = self.tables.allocation(id);
-        (allocation.block == cidr
+        (allocation.has_had_block(cidr)
             && will_do(cidr)
+            && !index.policy.withholds(allocation.block)
             && LifecycleIndex::is_kept_for(allocation, &holding))
         .then_some(id)
     }
@@ -246,13 +256,18 @@ impl State {
                 .kept()
                 .map_or(kept.allocated_at_ms, |kept| kept.released_at_ms),
         };
+        let mut claim = self.claim_record(tenant, pool, spec, Some(past));
+        if let (Some(length), Some(lifecycle)) = (kept.grown_from(), &mut claim.lifecycle) {
+            Arc::make_mut(lifecycle).grown_from = Some(length);
+            claim.asked.prefix_length = (!claim.asked.cidr).then_some(kept.block.length());
+        }
         let allocation = Allocation {
             phase: Phase::Allocated,
             returned: true,
             generation,
             revision,
             allocated_at_ms: self.meta.clock.wall_ms(),
-            holder: Holder::Claim(self.claim_record(tenant, pool, spec, Some(past))),
+            holder: Holder::Claim(claim),
             ..kept.clone()
         };
         let ended = self.ended_of(id, EventKind::Returned);

@@ -11,3 +11,4 @@ pub(super) mod plan;
 pub(super) mod pool_selection;
 pub(super) mod recover;
 pub(super) mod release;
+pub(super) mod succession;

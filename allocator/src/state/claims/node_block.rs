@@ -9,8 +9,8 @@ use crate::state::State;
 use crate::state::store::Actor;
 use crate::state::validation::{Problems, invalid};
 use crate::types::{
-    ChildBlock, ClaimFrom, ClaimSpec, Name, NodeBlock, Outcome, Owner, PoolSource, PoolSpec,
-    Rejection, Strategy,
+    ChildBlock, ClaimFrom, ClaimSpec, Name, NodeBlock, Outcome, Owner, PoolRef, PoolSource,
+    PoolSpec, Rejection, Strategy,
 };
 
 /// Maximum number of a host's child pools that are examined.
@@ -64,7 +64,12 @@ impl State {
     }
 
     /// A host's blocks of a pool, oldest first.
-    pub(super) fn node_blocks(&self, tenant: TenantId, parent: PoolId, node: &Name) -> Vec<PoolId> {
+    pub(super) fn node_blocks(
+        &self,
+        tenant: TenantId,
+        parent: &PoolRef,
+        node: &Name,
+    ) -> Vec<PoolId> {
         let owned = self
             .index
             .owners
@@ -72,10 +77,7 @@ impl State {
             .of_owner(&self.tables, tenant, &owner_of(node));
         let mut blocks: Vec<PoolId> = owned
             .take(OWNED_MAX)
-            .filter(|id| {
-                let of = self.tables.pool(*id).parent;
-                of.is_some_and(|(of, _)| of == parent)
-            })
+            .filter(|id| self.is_child_of(self.tables.pool(*id), parent))
             .collect();
         blocks.sort_by_key(|id| self.tables.pool(*id).created_revision);
         blocks
@@ -92,9 +94,11 @@ impl State {
         let ClaimFrom::Pool(parent) = &spec.from else {
             return Err(needs_pool());
         };
-        let record = self
-            .tables
-            .pool(self.pool_resolve((tenant, &spec.tenant), parent)?);
+        let parents = self.pools_resolve((tenant, &spec.tenant), parent)?;
+        let first = parents
+            .first()
+            .expect("a reference that resolves has a pool");
+        let record = self.tables.pool(*first);
         // The generation of its allocation, which is unique.
         let number = self.meta.generation.saturating_add(1);
         let name = [

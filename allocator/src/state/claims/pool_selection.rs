@@ -1,11 +1,12 @@
 //! Chooses the pool for a claim with a label selector. Matching pools are tried in order of priority, then name.
 
-use alloc::vec;
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{Pool, PoolId, TenantId};
+use crate::record::{AllocationId, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::types::{ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
+use crate::state::validation::invalid;
+use crate::types::{Alias, ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
 
 use super::plan::ClaimPlan;
 
@@ -22,14 +23,76 @@ impl State {
             (ClaimFrom::Selector(selector), _) => Ok(self.candidates(&spec.tenant, selector)),
             (ClaimFrom::Pool(pool), None) => {
                 let tenant = self.tenant_find(&spec.tenant)?;
-                Ok(vec![self.pool_resolve((tenant, &spec.tenant), pool)?])
+                self.pools_resolve((tenant, &spec.tenant), pool)
             }
             (ClaimFrom::Pool(parent), Some(node)) => {
                 let tenant = self.tenant_find(&spec.tenant)?;
-                let parent = self.pool_resolve((tenant, &spec.tenant), parent)?;
+                self.pools_resolve((tenant, &spec.tenant), parent)?;
                 Ok(self.node_blocks(tenant, parent, &node.node))
             }
         }
+    }
+
+    /// Puts the pool first that has the claim's preferred block or, among the pools of an alias, its exact block.
+    pub(super) fn pools_prefer(
+        &self,
+        spec: &ClaimSpec,
+        pools: &mut [PoolId],
+    ) -> Result<(), Rejection> {
+        let named = spec.pool().filter(|_| spec.node_block.is_none());
+        let Some(block) = spec.preferred.or(named.and(spec.cidr)) else {
+            return Ok(());
+        };
+        let has_it = |id: &PoolId| {
+            let pool = self.tables.pool(*id);
+            pool.block_of(block).is_some()
+                && named.is_none_or(|named| pool.spec.answers_to(&named.name, block))
+        };
+        pools.sort_by_key(|id| !has_it(id));
+        if spec.preferred.is_some() && pools.first().is_some_and(|first| !has_it(first)) {
+            let allowed = String::from("an address or block of a pool that the claim may use");
+            return Err(invalid("preferred", "it does not lie in the pool", allowed));
+        }
+        Ok(())
+    }
+
+    /// The block in its grace period that the holder got by this selector, if its pool has since been merged into one
+    /// whose labels do not match.
+    pub(super) fn returning_to_merged(
+        &self,
+        spec: &ClaimSpec,
+        tenant: TenantId,
+    ) -> Option<AllocationId> {
+        let ClaimFrom::Selector(selector) = &spec.from else {
+            return None;
+        };
+        if self.index.aliases.is_empty() {
+            return None;
+        }
+        let (index, tables) = (&self.index, &self.tables);
+        let kept: Vec<AllocationId> = match &spec.owner {
+            Some(owner) => {
+                let kept = index.owners.kept.of_owner(tables, tenant, owner);
+                kept.take(CANDIDATES_MAX).collect()
+            }
+            None => Vec::from_iter(index.lifecycle.kept_of_name(tables, tenant, &spec.name)),
+        };
+        kept.into_iter().find_map(|id| {
+            let kept = tables.allocation(id);
+            let pool = tables.pool(kept.pool);
+            let allows = |alias: &Alias| {
+                alias.covers(kept.block)
+                    && (pool.tenant == tenant || alias.shared_with.allows(&spec.tenant))
+            };
+            if kept.claim()?.selector() != Some(&**selector)
+                || !pool.spec.aliases.iter().any(allows)
+            {
+                return None;
+            }
+            let wanted = self.claim_check(spec, kept.pool).ok()?;
+            self.returning(tenant, kept.pool, spec, &wanted)
+                .filter(|found| *found == id)
+        })
     }
 
     /// Plans a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
@@ -43,7 +106,10 @@ impl State {
     ) -> Option<Result<ClaimPlan, Rejection>> {
         let mut refused = None;
         let mut open = Vec::new();
-        for id in candidates {
+        // Of the pools of an alias, only the first can have an exact block, and explains best why it does not.
+        let is_exact = spec.pool().is_some() && spec.node_block.is_none() && spec.cidr.is_some();
+        let tried = if is_exact { 1 } else { usize::MAX };
+        for id in candidates.into_iter().take(tried) {
             match self.claim_check(spec, id) {
                 Ok(wanted) => {
                     if let Some(kept) = self.returning(tenant, id, spec, &wanted) {

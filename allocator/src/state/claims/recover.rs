@@ -52,26 +52,18 @@ impl State {
                     return Err(needs_cidr());
                 };
                 let tenant = state.tenant_find(&spec.tenant)?;
-                let parent = state.pool_resolve((tenant, &spec.tenant), parent)?;
-                if state.pool_find(tenant, &spec.name).is_none() {
-                    state.block_vacate(who, parent, cidr)?;
+                let mut parents = state.pools_resolve((tenant, &spec.tenant), parent)?;
+                parents.sort_by_key(|id| state.tables.pool(*id).block_of(cidr).is_none());
+                if let (None, Some(parent)) = (state.pool_find(tenant, &spec.name), parents.first())
+                {
+                    let further = spec.child_cidrs.iter().skip(1).map(|one| one.cidr);
+                    for cidr in [cidr].into_iter().chain(further) {
+                        state.block_vacate(who, *parent, cidr)?;
+                    }
                 }
             }
             state.pool_create_as(who, spec, Origin::Recovery)
         })
-    }
-
-    fn all_or_nothing(
-        &mut self,
-        attempt: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
-    ) -> Result<Outcome, Rejection> {
-        let savepoint = self.savepoint();
-        let result = attempt(self);
-        match result {
-            Ok(_) => self.savepoint_keep(&savepoint),
-            Err(_) => self.savepoint_restore(&savepoint),
-        }
-        result
     }
 
     fn claim_recover_attempt(
@@ -184,7 +176,11 @@ impl State {
             return Ok(());
         }
         for id in self.allocations_overlapping(pool, cidr)? {
-            match self.tables.allocation(id).holder {
+            // A child pool that was deleted for an earlier block took its other blocks along.
+            let Some(allocation) = self.tables.allocations.get(id) else {
+                continue;
+            };
+            match allocation.holder {
                 Holder::Claim(_) if self.is_replaceable(id) => self.replaced_end(who, id),
                 Holder::Child { pool: child } if self.is_abandoned(child)? => {
                     for claim in self.claims_in_block(child)? {
@@ -218,9 +214,10 @@ impl State {
 
     /// All allocations of a child pool but its own reservations.
     fn claims_in_block(&self, id: PoolId) -> Result<Vec<AllocationId>, Rejection> {
-        let block = self.tables.pool(id).blocks.first();
-        let block = block.expect("a child has its block").cidr;
-        let mut allocations = self.allocations_overlapping(id, block)?;
+        let mut allocations = Vec::new();
+        for block in &self.tables.pool(id).blocks {
+            allocations.extend(self.allocations_overlapping(id, block.cidr)?);
+        }
         allocations.retain(|id| !self.tables.allocation(*id).is_own_reservation());
         Ok(allocations)
     }

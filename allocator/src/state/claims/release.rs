@@ -171,6 +171,8 @@ impl State {
             freed: match kind {
                 EventKind::Returned => Some(FreedBy::Return),
                 EventKind::Reclaimed => Some(FreedBy::Reclaim),
+                EventKind::ClaimGrown => Some(FreedBy::Growth),
+                EventKind::ClaimHandedOver => Some(FreedBy::Handover),
                 _ => None,
             },
             allocated_at_ms: allocation.allocated_at_ms,

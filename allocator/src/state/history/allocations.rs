@@ -88,8 +88,26 @@ impl State {
             && passes(filter.claim.as_ref(), |name| {
                 of_claim && ended.name() == name
             })
-            && passes(filter.pool.as_ref(), |name| is(ended.pool, name))
+            && passes(filter.pool.as_ref(), |name| {
+                is(ended.pool, name) || self.is_same_pool_now(ended, name)
+            })
             && passes(filter.owner.as_ref(), |wanted| owner == Some(wanted))
+    }
+
+    /// Whether an alias joins the name of an ended allocation's pool and the given one, at its block.
+    fn is_same_pool_now(&self, ended: &Ended, name: &Name) -> bool {
+        if self.index.aliases.is_empty() {
+            return false;
+        }
+        let (tenant, then) = (
+            self.text_name(ended.pool_tenant),
+            self.text_name(ended.pool),
+        );
+        let pools = self.pools_named(&tenant, &then).unwrap_or_default();
+        pools.into_iter().any(|id| {
+            let spec = &self.tables.pool(id).spec;
+            spec.answers_to(name, ended.block) && spec.answers_to(&then, ended.block)
+        })
     }
 
     fn history_held(
@@ -162,7 +180,6 @@ impl State {
             let allocation = self.tables.allocation(id);
             let pool = self.tables.pool(allocation.pool);
             let passes = passes(filter.space.as_ref(), |space| pool.space == *space)
-                && passes(filter.pool.as_ref(), |name| pool.spec.name == *name)
                 && self.held_passes(allocation, filter);
             let item = passes.then(|| self.held_holding(allocation)).flatten();
             let key = HistoryKey::Held {
@@ -191,7 +208,9 @@ impl State {
             cidr,
         };
         let may_hold = passes(filter.space.as_ref(), |space| pool.space == *space)
-            && passes(filter.pool.as_ref(), |wanted| name == wanted);
+            && passes(filter.pool.as_ref(), |wanted| {
+                name == wanted || pool.spec.alias(wanted).is_some()
+            });
         let tries = &self.pool_index(id).tries;
         for trie in tries {
             let block = trie.cidr();
@@ -256,7 +275,11 @@ impl State {
             }
             Holder::Reservation { .. } => None,
         };
+        let pool = &self.tables.pool(allocation.pool).spec;
         passes(filter.cidr, |cidr| cidr.overlaps(allocation.block))
+            && passes(filter.pool.as_ref(), |name| {
+                pool.answers_to(name, allocation.block)
+            })
             && passes(filter.claim.as_ref(), |name| {
                 claim.is_some_and(|claim| claim.name == *name)
             })
@@ -379,7 +402,12 @@ impl State {
         let event = ring.get(number)?;
         let gives = matches!(
             event.kind,
-            EventKind::Allocated | EventKind::Returned | EventKind::PoolCreated
+            EventKind::Allocated
+                | EventKind::Returned
+                | EventKind::ClaimGrown
+                | EventKind::ClaimHandedOver
+                | EventKind::PoolCreated
+                | EventKind::PoolBlockAdded
         );
         (gives && event.generation == generation).then_some(event)
     }

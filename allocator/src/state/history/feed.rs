@@ -64,6 +64,8 @@ impl State {
                 | EventKind::Expired
                 | EventKind::Reclaimed
                 | EventKind::PoolDeleted
+                | EventKind::PoolBlockRemoved
+                | EventKind::ClaimSuperseded
         );
         view.end = view.end.filter(|_| has_begun_to_end);
         let is_in_use = self.holding_record(event);

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::record::{Event, TextId};
+use crate::record::{Event, PoolId, TextId};
 use crate::state::State;
 use crate::state::find::LIST_ROWS_MAX;
 use crate::types::{
@@ -105,7 +105,12 @@ impl State {
         };
         Some(Wanted {
             tenant: text(&filter.tenant)?,
-            pool: text(&filter.pool)?,
+            // An alias stands for events under other names, which only their views reveal.
+            pool: if self.index.aliases.is_empty() {
+                text(&filter.pool)?
+            } else {
+                None
+            },
         })
     }
 
@@ -140,12 +145,33 @@ impl State {
             None => self.watched_object(&view.tenant, view.pool.as_ref(), event),
         };
         WatchedEvent {
+            aliases: self.aliases_of(&object),
             id: view.id,
             kind: view.kind,
             at_ms: view.at_ms,
             tenant: view.tenant,
             pool: view.pool,
             object,
+        }
+    }
+
+    /// The other names under which a watch finds the object.
+    fn aliases_of(&self, object: &WatchedObject) -> Vec<Name> {
+        match object {
+            WatchedObject::Claim(claim) if !self.index.aliases.is_empty() => {
+                let pool = self.pool_get(&claim.pool_tenant, &claim.pool).ok();
+                let names = pool.into_iter().flat_map(|id| {
+                    let spec = &self.tables.pool(id).spec;
+                    let names = spec.aliases.iter().map(|alias| &alias.name);
+                    names.filter(|name| spec.answers_to(name, claim.block))
+                });
+                names.cloned().collect()
+            }
+            WatchedObject::Pool(pool) => {
+                let aliases = pool.spec.aliases.iter();
+                aliases.map(|alias| alias.name.clone()).collect()
+            }
+            WatchedObject::Claim(_) | WatchedObject::Tenant(_) | WatchedObject::Gone => Vec::new(),
         }
     }
 
@@ -165,6 +191,12 @@ impl State {
             } else {
                 WatchedObject::Gone
             };
+        }
+        if let Some(name) = pool {
+            let pools: Vec<PoolId> = self.index.aliases.pools(tenant, name).collect();
+            if !pools.is_empty() {
+                return WatchedObject::Pool(Box::new(self.named_view(name, &pools)));
+            }
         }
         let id = pool.and_then(|pool| self.pool_find(tenant, pool));
         match id.filter(|id| self.tables.pool(*id).created_revision <= event.revision) {

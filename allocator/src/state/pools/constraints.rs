@@ -11,7 +11,7 @@ use crate::record::{Pool, PoolId};
 use crate::state::State;
 use crate::state::layout::widest;
 use crate::state::validation::{blocks_text, invalid};
-use crate::types::{ClaimSpec, Family, Prefix, Range, Rejection, address_number};
+use crate::types::{ClaimSpec, Family, Name, Prefix, Range, Rejection, address_number};
 
 /// Maximum number of ranges per claim.
 const WITHIN_MAX: usize = 16;
@@ -81,6 +81,33 @@ pub(crate) fn spans(within: &[Range], pool: &Pool) -> Result<Cow<'static, [Span]
         "none of it lies in the pool",
         format!("addresses of {}", blocks_text(&pool.blocks)),
     ))
+}
+
+/// Narrows the spans of a request to the addresses of the alias that it names, if it names one.
+pub(crate) fn spans_through(
+    spans: Cow<'static, [Span]>,
+    pool: &Pool,
+    name: &Name,
+) -> Cow<'static, [Span]> {
+    let Some(alias) = pool.spec.alias(name).filter(|_| !pool.is_named(name)) else {
+        return spans;
+    };
+    let common = alias.cidrs.iter().flat_map(|cidr| {
+        spans.iter().map(move |span| Span {
+            first: span.first.max(address_number(cidr.first())),
+            last: span.last.min(address_number(cidr.last())),
+        })
+    });
+    Cow::Owned(common.filter(|span| span.first <= span.last).collect())
+}
+
+/// Checks that a block lies in the addresses of the alias that a request names, if it names one.
+pub(crate) fn through_check(cidr: Prefix, pool: &Pool, name: &Name) -> Result<(), Rejection> {
+    if pool.spec.alias(name).is_none_or(|alias| alias.covers(cidr)) {
+        return Ok(());
+    }
+    let allowed = format!("a block inside the addresses that the pool {name} had");
+    Err(invalid("cidr", "it does not lie in the pool", allowed))
 }
 
 /// Whether two lists of ranges cover the same addresses.

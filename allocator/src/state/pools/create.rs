@@ -1,31 +1,29 @@
 //! Creates root pools and child pools, and deletes empty pools.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::mem::take;
 use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, Span};
-use crate::record::{
-    Allocation, AllocationId, Ended, EndedHolder, Extras, Holder, PackedLabels, Pool, PoolId,
-    TenantId, TextId,
-};
+use crate::record::{AllocationId, Pool, PoolId, TenantId};
 use crate::state::State;
-use crate::state::layout::holder_network;
 use crate::state::store::{Actor, Happened};
 use crate::state::validation::revision_check;
 use crate::types::{
-    AllocationView, ChildBlock, EndReason, EventKind, Labels, Name, ObjectKind, Outcome, Phase,
-    PoolRef, PoolSource, PoolSpec, PoolView, Prefix, Rejection, count,
+    AllocationView, ChildBlock, EventKind, Name, ObjectKind, Outcome, PoolRef, PoolSource,
+    PoolSpec, PoolView, Prefix, Rejection, count,
 };
 
 use super::closing::{Origin, open_check};
-use super::constraints::{drain_check, family_check, length_check};
-use super::fields::{Bounds, Parent};
+use super::constraints::{drain_check, family_check, length_check, spans_through, through_check};
+use super::fields::Bounds;
 use super::network_config::check_network_config;
-use super::{difference, fields};
+use super::{aliases, difference, fields};
 
 /// Maximum number of holders listed when the deletion of a pool is rejected.
 pub(crate) const HOLDERS_SHOWN: usize = 10;
@@ -42,10 +40,16 @@ enum PoolPlan {
 struct Make {
     tenant: TenantId,
     fields: fields::Resolved,
-    /// The parent of a child pool, and the block to carve from it.
-    carve: Option<(PoolId, Prefix)>,
+    /// The pool from which the blocks of a child pool are carved.
+    parent: Option<PoolId>,
     /// The blocks to reserve, with their reasons.
     withheld: BTreeMap<Prefix, Arc<str>>,
+}
+
+impl Make {
+    fn cidrs(&self) -> Vec<Prefix> {
+        self.fields.blocks.iter().map(|block| block.cidr).collect()
+    }
 }
 
 impl State {
@@ -80,7 +84,15 @@ impl State {
                 // Like a repeated claim: the block may have changed hands.
                 open_check(self.tables.pool(parent))?;
             }
-            return match difference::difference(self.tables.pool(id), spec) {
+            let pool = self.tables.pool(id);
+            let mut asked = spec.clone();
+            if let (PoolSource::Child { parent, .. }, Some(there)) =
+                (&mut asked.source, pool.parent_id())
+                && self.is_child_of(pool, parent)
+            {
+                parent.name = self.pool_names(there).1;
+            }
+            return match difference::difference(pool, &asked) {
                 None => Ok(PoolPlan::Repeat(id)),
                 Some(field) => Err(Rejection::AlreadyExists {
                     kind: ObjectKind::Pool,
@@ -89,6 +101,7 @@ impl State {
                 }),
             };
         }
+        self.no_alias_check(tenant, &spec.name)?;
         let make = match &spec.source {
             PoolSource::Root { space, cidrs } => {
                 let fields = fields::root(spec, space.as_ref(), cidrs)?;
@@ -101,18 +114,20 @@ impl State {
                 Make {
                     tenant,
                     fields,
-                    carve: None,
+                    parent: None,
                     withheld,
                 }
             }
             PoolSource::Child { parent, block } => {
-                self.child_plan(spec, tenant, parent, *block, origin)?
+                self.child_plan_among(spec, tenant, parent, *block, origin)?
             }
         };
+        self.aliases_check(tenant, spec, &make.cidrs())?;
         Ok(PoolPlan::Make(Box::new(make)))
     }
 
-    fn child_plan(
+    /// Plans a child pool in its parent or, if that is an alias, in the first of its pools that has the block.
+    fn child_plan_among(
         &self,
         spec: &PoolSpec,
         tenant: TenantId,
@@ -120,7 +135,28 @@ impl State {
         asked: ChildBlock,
         origin: Origin,
     ) -> Result<Make, Rejection> {
-        let parent_id = self.pool_resolve((tenant, &spec.tenant), parent)?;
+        let mut parents = self.pools_resolve((tenant, &spec.tenant), parent)?;
+        if let ChildBlock::Cidr(cidr) = asked {
+            parents.sort_by_key(|id| self.tables.pool(*id).block_of(cidr).is_none());
+        }
+        let mut refused = None;
+        for id in parents {
+            match self.child_plan(spec, tenant, (id, &parent.name), asked, origin) {
+                Ok(make) => return Ok(make),
+                Err(refusal) => refused = refused.or(Some(refusal)),
+            }
+        }
+        Err(refused.expect("a reference that resolves has a pool"))
+    }
+
+    fn child_plan(
+        &self,
+        spec: &PoolSpec,
+        tenant: TenantId,
+        (parent_id, named): (PoolId, &Name),
+        asked: ChildBlock,
+        origin: Origin,
+    ) -> Result<Make, Rejection> {
         let parent = self.tables.pool(parent_id);
         fields::check_depth(parent)?;
         family_check("family", spec.family, parent.family)?;
@@ -133,7 +169,9 @@ impl State {
         };
         let length = length_check(field, Some(length), parent)?;
         // The bounds follow from the length of the block: they are checked before it is chosen.
-        Bounds::of(spec, parent.family, length)?;
+        let listed = spec.child_cidrs.iter().map(|one| one.cidr);
+        let widest = listed.clone().map(Prefix::length).fold(length, u8::min);
+        Bounds::of(spec, parent.family, widest)?;
         check_network_config(&spec.network_config, parent.family)?;
         if origin == Origin::Request {
             open_check(parent)?;
@@ -145,33 +183,32 @@ impl State {
         // reported only after the quota check.
         let block = match asked {
             ChildBlock::Length(_) => {
-                self.next_free(parent_id, length, &[Span::ALL])
-                    .or_else(|full| {
-                        self.pool_quota_check(tenant)?;
-                        Err(full)
-                    })?
+                let spans = spans_through(Cow::Borrowed(&[Span::ALL]), parent, named);
+                self.next_free(parent_id, length, &spans).or_else(|full| {
+                    self.pool_quota_check(tenant)?;
+                    Err(full)
+                })?
             }
             ChildBlock::Cidr(cidr) => {
                 self.inside_check("cidr", parent_id, cidr)?;
                 cidr
             }
         };
-        let inherited = parent
-            .block_of(block)
-            .expect("a block that is carved lies in the parent");
-        let parent = Parent {
-            space: &parent.space,
-            block: inherited,
-            depth: parent.depth,
-        };
-        let fields = fields::child(spec, &parent, block)?;
+        for cidr in listed.chain([block]) {
+            self.inside_check("cidrs", parent_id, cidr)?;
+            length_check("cidrs", Some(cidr.length()), parent)?;
+            through_check(cidr, parent, named)?;
+        }
+        let fields = fields::child(spec, parent, block)?;
         let withheld = fields::withheld(spec, &fields)?;
-        self.exact_check("cidr", parent_id, block)?;
+        for block in &fields.blocks {
+            self.exact_check("cidr", parent_id, block.cidr)?;
+        }
         self.pool_quota_check(tenant)?;
         Ok(Make {
             tenant,
             fields,
-            carve: Some((parent_id, block)),
+            parent: Some(parent_id),
             withheld,
         })
     }
@@ -195,69 +232,71 @@ impl State {
         make: Make,
         origin: Origin,
     ) -> PoolId {
-        let closure = self.closure_of_new(spec, make.carve.map(|(parent, _)| parent), origin);
+        let closure = self.closure_of_new(spec, make.parent, origin);
         let revision = self.revision_open();
         let wall_ms = self.meta.clock.wall_ms();
         let text = self.text_intern(spec.name.as_str());
         let pool = self.tables.pools.next_id();
-        let carved = make.carve.map(|(parent, block)| {
-            let generation = self.generation_next();
-            let id = self.allocation_insert(Allocation {
-                block,
-                phase: Phase::Allocated,
-                returned: false,
-                pool: parent,
-                generation,
-                revision,
-                allocated_at_ms: wall_ms,
-                holder: Holder::Child { pool },
-            });
-            match spec.source {
-                PoolSource::Child {
-                    block: ChildBlock::Length(_),
-                    ..
-                } => self.content_hand_out(parent, block),
-                PoolSource::Child { .. } | PoolSource::Root { .. } => self.content_touch(parent),
+        let mut spec = spec.clone();
+        spec.aliases = aliases::clipped(take(&mut spec.aliases), &make.cidrs());
+        let mut carved = Vec::new();
+        if let (Some(id), PoolSource::Child { parent, block }) = (make.parent, &mut spec.source) {
+            // The request may have named an alias.
+            parent.name = self.pool_names(id).1;
+            for (cidr, generation) in make.cidrs().into_iter().zip(self.generations_ahead()) {
+                let allocation = self.child_allocation((id, pool), cidr, generation);
+                carved.push(self.allocation_insert(allocation));
+                match block {
+                    ChildBlock::Length(_) => self.content_hand_out(id, cidr),
+                    ChildBlock::Cidr(_) => self.content_touch(id),
+                }
             }
-            (parent, id, generation)
-        });
+        }
         let id = self.pool_insert(Pool {
-            spec: Arc::new(spec.clone()),
+            draining_since_ms: spec.drain.then_some(wall_ms),
+            spec: Arc::new(spec),
             tenant: make.tenant,
             text,
             space: make.fields.space,
             family: make.fields.family,
-            parent: carved.map(|(parent, id, _)| (parent, id)),
+            parent: make.parent.zip(carved.first().copied()),
             depth: make.fields.depth,
             blocks: make.fields.blocks,
             min_prefix_length: make.fields.bounds.min,
             max_prefix_length: make.fields.bounds.max,
             default_prefix_length: make.fields.bounds.default,
-            draining_since_ms: spec.drain.then_some(wall_ms),
             revision,
             created_revision: revision,
             created_at_ms: wall_ms,
             updated_at_ms: wall_ms,
             closure,
+            further: carved.iter().skip(1).copied().collect(),
+            replanned_revision: 0,
         });
         assert!(id == pool, "a pool gets the id that its hold was given");
-        for (block, reason) in make.withheld {
+        let tenant = self.tables.tenant(make.tenant).text;
+        let mut happened = Happened::of(EventKind::PoolCreated, tenant, text);
+        let mut carved = carved.into_iter();
+        if let Some(allocation) = carved.next() {
+            (happened.generation, happened.allocation) = (self.generation_next(), allocation);
+        }
+        if carved.len() > 0 {
+            // The history finds the event of an allocation by the generation counter at that event.
+            self.event_push(who, happened);
+            carved.for_each(|allocation| self.block_added(who, allocation));
+            self.pool_reserve(pool, make.withheld);
+        } else {
+            self.pool_reserve(pool, make.withheld);
+            self.event_push(who, happened);
+        }
+        id
+    }
+
+    fn pool_reserve(&mut self, pool: PoolId, withheld: BTreeMap<Prefix, Arc<str>>) {
+        for (block, reason) in withheld {
             self.reserve(pool, block, reason);
         }
         self.content_touch(pool);
-        let tenant = self.tables.tenant(make.tenant).text;
-        let (generation, allocation) = carved.map_or((0, 0), |(_, allocation, generation)| {
-            (generation, allocation)
-        });
-        self.event_push(
-            who,
-            Happened {
-                generation,
-                allocation,
-                ..Happened::of(EventKind::PoolCreated, tenant, text)
-            },
-        );
-        id
     }
 
     pub(crate) fn pool_delete(
@@ -287,7 +326,7 @@ impl State {
             .claims
             .allocated
             .saturating_add(index.held.claims.released);
-        let children = count(index.held.children.len());
+        let children = count(index.held.child_pools.len());
         if claims > 0 || children > 0 {
             return Err(Rejection::PoolInUse {
                 pool: pool.clone(),
@@ -330,7 +369,7 @@ impl State {
     }
 
     pub(crate) fn pool_delete_commit(&mut self, who: Actor<'_>, id: PoolId) -> PoolView {
-        let revision = self.revision_open();
+        self.revision_open();
         let view = self.pool_view(id);
         for reservation in self.all_allocations(id) {
             self.allocation_remove(reservation);
@@ -342,8 +381,11 @@ impl State {
         match pool.parent {
             None => self.pool_remove(id),
             Some((parent, allocation)) => {
-                let space = self.space_text(parent);
-                let ended = self.ended_child(id, allocation, revision, space);
+                for further in pool.further.clone() {
+                    self.block_removed(who, further, None);
+                    self.allocation_end(further);
+                }
+                let ended = self.ended_child(allocation);
                 happened.generation = ended.generation;
                 happened.allocation = allocation;
                 self.ended_push(ended);
@@ -358,42 +400,6 @@ impl State {
         view
     }
 
-    /// Builds the history record for the end of a child pool's allocation.
-    fn ended_child(
-        &self,
-        id: PoolId,
-        allocation: AllocationId,
-        revision: u64,
-        space: TextId,
-    ) -> Ended {
-        let (pool, allocation) = (self.tables.pool(id), self.tables.allocation(allocation));
-        let parent = self.tables.pool(allocation.pool);
-        let (subnet, gateway) = holder_network(parent, allocation.block);
-        let tenant = self.tables.tenant(pool.tenant);
-        Ended {
-            block: allocation.block,
-            subnet_length: subnet.length(),
-            gateway,
-            returned: allocation.returned,
-            generation: allocation.generation,
-            revision,
-            gone: revision,
-            reason: EndReason::PoolDeleted,
-            freed: None,
-            allocated_at_ms: allocation.allocated_at_ms,
-            until_ms: self.meta.clock.wall_ms(),
-            tenant_serial: tenant.serial,
-            tenant: tenant.text,
-            pool_tenant: self.tables.tenant(parent.tenant).text,
-            pool: parent.text,
-            space,
-            holder: EndedHolder::Child {
-                name: pool.spec.name.clone(),
-                extras: child_extras(&pool.spec),
-            },
-        }
-    }
-
     /// All allocations of a pool, by address. For a pool that can be deleted, these are its reservations.
     fn all_allocations(&self, pool: PoolId) -> Vec<AllocationId> {
         let mut allocations = Vec::new();
@@ -406,18 +412,4 @@ impl State {
         }
         allocations
     }
-}
-
-/// A child pool's owner and labels, for its history record.
-fn child_extras(spec: &PoolSpec) -> Option<Arc<Extras>> {
-    (spec.owner.is_some() || !spec.labels.is_empty()).then(|| {
-        Arc::new(Extras {
-            owner: spec.owner.clone(),
-            within: Box::default(),
-            selector: None,
-            labels: PackedLabels::new(&spec.labels),
-            annotations: PackedLabels::new(&Labels::new()),
-            description: Box::from(""),
-        })
-    })
 }

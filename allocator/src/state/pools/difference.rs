@@ -55,14 +55,18 @@ fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> 
                 ChildBlock::Cidr(_) => "cidr",
             };
             let same_parent = same_pool(parent, asked_parent, &there.tenant);
-            validation::difference([("parent", same_parent), (block_field, block == asked)])
+            validation::difference([
+                ("parent", same_parent),
+                ("cidrs", same_cidrs(&there.child_cidrs, &spec.child_cidrs)),
+                (block_field, block == asked || !spec.child_cidrs.is_empty()),
+            ])
         }
         (PoolSource::Root { .. }, PoolSource::Child { .. })
         | (PoolSource::Child { .. }, PoolSource::Root { .. }) => Some("parent"),
     }
 }
 
-pub(crate) fn same_pool(one: &PoolRef, other: &PoolRef, tenant: &Name) -> bool {
+fn same_pool(one: &PoolRef, other: &PoolRef, tenant: &Name) -> bool {
     let tenant_of =
         |reference: &PoolRef| reference.tenant.clone().unwrap_or_else(|| tenant.clone());
     one.name == other.name && tenant_of(one) == tenant_of(other)

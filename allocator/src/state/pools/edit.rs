@@ -10,18 +10,18 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::Rule;
 use crate::state::State;
+use crate::state::layout::widest;
 use crate::state::store::{Actor, Happened};
 use crate::state::validation::{Problems, labels_check, revision_check};
 use crate::types::{
-    ChildBlock, EventKind, Name, Outcome, PoolChange, PoolEdit, PoolSource, PoolSpec, Prefix,
-    Rejection, SPACE_DEFAULT,
+    ChildBlock, EventKind, Name, Outcome, PoolChange, PoolEdit, PoolRef, PoolSource, PoolSpec,
+    Prefix, Rejection, SPACE_DEFAULT,
 };
 
 use super::constraints::family_check;
-use super::difference::same_pool;
-use super::fields::{Bounds, Parent, Resolved};
+use super::fields::{Bounds, Resolved};
 use super::network_config::{check_network_config, dns_changed, parameters_changed};
-use super::{fields, gateways};
+use super::{aliases, fields, gateways};
 
 /// The plan of an edit.
 struct Edited {
@@ -42,7 +42,7 @@ impl State {
         let id = self.pool_get(&edit.tenant, &edit.pool)?;
         let pool = self.tables.pool(id);
         revision_check(edit.if_revision, pool.revision)?;
-        let spec = changed(pool, &edit.changes)?;
+        let spec = changed(pool, &edit.changes, |parent| self.is_child_of(pool, parent))?;
         if spec != *pool.spec {
             let edited = self.pool_edit_plan(id, spec)?;
             if edited.spec != *self.tables.pool(id).spec {
@@ -95,6 +95,8 @@ impl State {
             let left_out = gateways::left_out(pool, &spec, &fields);
             spec.exclude.extend(left_out);
         }
+        let cidrs: Vec<Prefix> = fields.blocks.iter().map(|block| block.cidr).collect();
+        aliases::narrow(&pool.spec, &mut spec, &cidrs);
         check_network_config(&spec.network_config, fields.family)?;
         let withheld = fields::withheld(&spec, &fields)?;
         if pool.parent.is_none() {
@@ -142,23 +144,17 @@ impl State {
         let block = pool.blocks.first().expect("a child has its block");
         if spec.subnet != pool.spec.subnet || spec.gateway != pool.spec.gateway {
             let (parent, _) = pool.parent.expect("a child has a parent");
-            let parent = self.tables.pool(parent);
-            let parent = Parent {
-                space: &parent.space,
-                block: parent
-                    .block_of(block.cidr)
-                    .expect("a child lies in its parent"),
-                depth: parent.depth,
-            };
-            return fields::child(spec, &parent, block.cidr);
+            return fields::child(spec, self.tables.pool(parent), block.cidr);
         }
-        fields::check_private("privateOnly", block.cidr, spec)?;
+        for block in &pool.blocks {
+            fields::check_private("privateOnly", block.cidr, spec)?;
+        }
         Ok(Resolved {
             space: pool.space.clone(),
             family: pool.family,
             depth: pool.depth,
             blocks: pool.blocks.clone(),
-            bounds: Bounds::of(spec, pool.family, block.cidr.length())?,
+            bounds: Bounds::of(spec, pool.family, widest(pool.cidrs().into_iter()))?,
         })
     }
 
@@ -244,7 +240,11 @@ impl State {
 }
 
 /// The pool's specification after the changes.
-fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
+fn changed(
+    pool: &Pool,
+    changes: &[PoolChange],
+    is_parent: impl Fn(&PoolRef) -> bool,
+) -> Result<PoolSpec, Rejection> {
     let mut spec = PoolSpec::clone(&pool.spec);
     let mut problems = Problems::default();
     for change in changes {
@@ -259,25 +259,19 @@ fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
                 problems.immutable("family", family.is_none_or(|family| family == pool.family));
             }
             PoolChange::Parent(parent) => {
-                let same = match (&spec.source, parent) {
-                    (PoolSource::Root { .. }, None) => true,
-                    (PoolSource::Child { parent: there, .. }, Some(parent)) => {
-                        same_pool(there, parent, &spec.tenant)
-                    }
-                    (PoolSource::Root { .. }, Some(_)) | (PoolSource::Child { .. }, None) => false,
-                };
+                let same = parent.as_ref().map_or(pool.parent.is_none(), &is_parent);
                 problems.immutable("parent", same);
             }
             PoolChange::PrefixLength(length) => {
-                problems.immutable("prefixLength", *length == child_block(&spec.source).0);
+                problems.immutable("prefixLength", *length == child_block(&spec).0);
             }
             PoolChange::Cidr(cidr) => {
-                problems.immutable("cidr", *cidr == child_block(&spec.source).1);
+                problems.immutable("cidr", *cidr == child_block(&spec).1);
             }
             PoolChange::Owner(owner) => problems.immutable("owner", *owner == spec.owner),
             PoolChange::Cidrs(asked) => match &mut spec.source {
                 PoolSource::Root { cidrs, .. } => cidrs.clone_from(asked),
-                PoolSource::Child { .. } => problems.immutable("cidrs", asked.is_empty()),
+                PoolSource::Child { .. } => problems.immutable("cidrs", *asked == spec.child_cidrs),
             },
             PoolChange::Dns(parts) => dns_changed(&mut spec.network_config.dns, parts.as_deref()),
             PoolChange::Parameters(change) => {
@@ -292,8 +286,11 @@ fn changed(pool: &Pool, changes: &[PoolChange]) -> Result<PoolSpec, Rejection> {
 }
 
 /// The length and the block that a child was carved by.
-fn child_block(source: &PoolSource) -> (Option<u8>, Option<Prefix>) {
-    match source {
+fn child_block(spec: &PoolSpec) -> (Option<u8>, Option<Prefix>) {
+    if !spec.child_cidrs.is_empty() {
+        return (None, None);
+    }
+    match &spec.source {
         PoolSource::Root { .. } => (None, None),
         PoolSource::Child {
             block: ChildBlock::Length(length),

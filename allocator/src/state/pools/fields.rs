@@ -11,8 +11,8 @@ use crate::state::layout;
 use crate::state::layout::{RESERVATIONS_MAX, Singles, singles, widest};
 use crate::state::validation::{Problems, blocks_text, invalid, number_check};
 use crate::types::{
-    Address, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec, Prefix, Rejection,
-    SPACE_DEFAULT, address_number, count,
+    Address, ChildBlock, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec, Prefix, Rejection,
+    SPACE_DEFAULT, Strategy, address_number, count,
 };
 
 use super::constraints::family_check;
@@ -42,14 +42,6 @@ pub(crate) struct Bounds {
     pub(crate) default: Option<u8>,
 }
 
-/// The values that a child pool inherits from its parent.
-pub(crate) struct Parent<'a> {
-    pub(crate) space: &'a Name,
-    /// The block of the parent that it is carved from.
-    pub(crate) block: &'a PoolBlock,
-    pub(crate) depth: u8,
-}
-
 /// Validates the fields that need neither the state nor the family.
 pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
     let mut problems = Problems::default();
@@ -75,6 +67,19 @@ pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
                 &"absent, or a pool with a parent",
             );
         }
+    }
+    let first = spec
+        .child_cidrs
+        .first()
+        .map(|one| ChildBlock::Cidr(one.cidr));
+    let is_first = matches!(spec.source, PoolSource::Child { block, .. } if Some(block) == first);
+    if spec.child_cidrs.len() > CIDRS_MAX || (first.is_some() && !is_first) {
+        let allowed = &format_args!("1 to {CIDRS_MAX} blocks of the parent");
+        problems.add(&"cidrs", "they are not the blocks of a child pool", allowed);
+    }
+    if spec.sparse && spec.strategy != Strategy::FirstFit {
+        let allowed = &"false, or the strategy FirstFit";
+        problems.add(&"sparse", "it replaces the pool's strategy", allowed);
     }
     if spec.exclude.len() > EXCLUSIONS_MAX {
         problems.add(
@@ -162,39 +167,56 @@ pub(crate) fn root(
     })
 }
 
-/// Resolves the fields of a child pool. Its subnet is its own block, unless one is specified or the parent is a flat
-/// network. Its gateway defaults to the parent's rule.
-pub(crate) fn child(
-    spec: &PoolSpec,
-    parent: &Parent<'_>,
-    cidr: Prefix,
-) -> Result<Resolved, Rejection> {
-    let bounds = Bounds::of(spec, cidr.family(), cidr.length())?;
+/// Resolves the fields of a child pool whose blocks lie in the parent. `first` is its only block, unless it lists them.
+pub(crate) fn child(spec: &PoolSpec, parent: &Pool, first: Prefix) -> Result<Resolved, Rejection> {
+    let only = [PoolCidr {
+        cidr: first,
+        subnet: None,
+        gateway: None,
+    }];
+    let cidrs = match &*spec.child_cidrs {
+        [] => &only[..],
+        listed => listed,
+    };
+    check_disjoint(cidrs)?;
+    let bounds = Bounds::of(
+        spec,
+        parent.family,
+        widest(cidrs.iter().map(|one| one.cidr)),
+    )?;
+    let blocks = cidrs.iter().map(|one| child_block(spec, parent, one));
+    Ok(Resolved {
+        space: parent.space.clone(),
+        family: parent.family,
+        depth: parent.depth.saturating_add(1),
+        blocks: blocks.collect::<Result<_, _>>()?,
+        bounds,
+    })
+}
+
+/// Resolves one block of a child pool. It is its own subnet, unless one is specified or the parent is a flat network.
+/// Its gateway defaults to the parent's rule.
+fn child_block(spec: &PoolSpec, parent: &Pool, one: &PoolCidr) -> Result<PoolBlock, Rejection> {
+    let (cidr, own_subnet) = (one.cidr, one.subnet.or(spec.subnet));
+    let own_rule = one.gateway.or(spec.gateway);
+    let above = parent.block_of(cidr).expect("a child lies in its parent");
     check_private("cidr", cidr, spec)?;
-    check_subnet("subnet", cidr, spec.subnet)?;
-    let inherited = parent.block.flat.then_some(parent.block.subnet);
-    let stated = spec.subnet.or(inherited);
+    check_subnet("subnet", cidr, own_subnet)?;
+    let stated = own_subnet.or(above.flat.then_some(above.subnet));
     let subnet = stated.unwrap_or(cidr);
-    check_gateway("gateway", subnet, spec.gateway)?;
-    let rule = spec.gateway.or(parent.block.rule);
+    check_gateway("gateway", subnet, own_rule)?;
+    let rule = own_rule.or(above.rule);
     // A flat network has one gateway, which may have stayed where an edit of the parent left it.
-    let gateway = match (spec.subnet, spec.gateway) {
-        (None, None) if parent.block.flat => parent.block.gateway,
+    let gateway = match (own_subnet, own_rule) {
+        (None, None) if above.flat => above.gateway,
         _ => layout::gateway_of(subnet, rule),
     };
-    let block = PoolBlock {
+    Ok(PoolBlock {
         cidr,
         subnet,
         flat: stated.is_some(),
         rule,
         gateway,
-    };
-    Ok(Resolved {
-        space: parent.space.clone(),
-        family: cidr.family(),
-        depth: parent.depth.saturating_add(1),
-        blocks: alloc::vec![block],
-        bounds,
     })
 }
 
@@ -281,12 +303,12 @@ pub(crate) fn withheld(
     Ok(withheld)
 }
 
-fn default_space() -> Name {
+pub(crate) fn default_space() -> Name {
     Name::new(SPACE_DEFAULT).expect("the default space has a proper name")
 }
 
 /// Checks that the pool's CIDRs do not overlap. Once they are sorted, only neighbours can.
-fn check_disjoint(cidrs: &[PoolCidr]) -> Result<(), Rejection> {
+pub(crate) fn check_disjoint(cidrs: &[PoolCidr]) -> Result<(), Rejection> {
     let mut sorted: Vec<(Prefix, usize)> = cidrs
         .iter()
         .enumerate()

@@ -55,13 +55,18 @@ pub(crate) fn former(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<E
             layout::run_within(&fields.blocks, number, number)
                 && !withheld.keys().any(|other| other.contains(*block))
         })
-        .map(|(block, reason)| Exclusion {
-            first: block.first(),
-            last: block.last(),
-            reason: format!("{FORMER}{reason}").into(),
-            text: block.first().to_string().into(),
-        })
+        .map(|(address, reason)| former_exclusion(address, &reason))
         .collect()
+}
+
+/// The exclusion of a single address that was reserved for this reason.
+pub(crate) fn former_exclusion(address: Prefix, reason: &str) -> Exclusion {
+    Exclusion {
+        first: address.first(),
+        last: address.last(),
+        reason: format!("{FORMER}{reason}").into(),
+        text: address.first().to_string().into(),
+    }
 }
 
 /// The automatically added exclusions that an edit of the list omits. They are preserved, unless the edit empties the

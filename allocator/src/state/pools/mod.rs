@@ -1,5 +1,7 @@
 //! Commands on pools, and the choice of the next free block. This module does not depend on `claims`.
 
+pub(super) mod aliases;
+mod carved;
 pub(super) mod closing;
 pub(super) mod constraints;
 pub(super) mod create;

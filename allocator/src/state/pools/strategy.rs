@@ -31,7 +31,9 @@ impl State {
         let index = self.pool_index(pool);
         let nodes = &self.index.nodes;
         let search = Search { length, spans };
-        let found = match self.tables.pool(pool).spec.strategy {
+        let spec = &self.tables.pool(pool).spec;
+        let found = match spec.strategy {
+            Strategy::FirstFit if spec.sparse => index.widest(nodes, search),
             Strategy::FirstFit => index.lowest(nodes, search, Wanted::UpTo(length)),
             Strategy::BestFit => index.tightest(nodes, search),
             Strategy::NextFit => index.next(nodes, search, self.cursor(pool)),
@@ -48,6 +50,19 @@ impl State {
                 within: spans != [Span::ALL],
             }
         })
+    }
+
+    /// The preferred block if it is free, or else the next free one after it. The search wraps around.
+    pub(crate) fn next_free_from(
+        &self,
+        pool: PoolId,
+        preferred: Prefix,
+        spans: &[Span],
+    ) -> Option<Prefix> {
+        let length = preferred.length();
+        let before = address_number(preferred.first()).checked_sub(1);
+        self.pool_index(pool)
+            .next(&self.index.nodes, Search { length, spans }, before)
     }
 
     /// The last address that the pool allocated.
@@ -83,6 +98,13 @@ impl PoolIndex {
         });
         let tightest = holes.max()?;
         self.lowest(nodes, search, Wanted::Exactly(tightest))
+    }
+
+    /// The lowest block in the largest free block. Successive blocks thus halve the gaps between the earlier ones, as
+    /// in the leftmost method of RFC 3531.
+    fn widest(&self, nodes: &FreeNodes, search: Search<'_>) -> Option<Prefix> {
+        (self.largest()?..=search.length)
+            .find_map(|hole| self.lowest(nodes, search, Wanted::Exactly(hole)))
     }
 
     /// The lowest block after the cursor, or else the lowest overall.

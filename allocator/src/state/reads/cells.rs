@@ -6,7 +6,6 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
-use core::iter;
 
 use crate::free::Budget;
 use crate::free::CidrTrie;
@@ -14,9 +13,8 @@ use crate::record::{Holder, PoolId};
 use crate::state::State;
 use crate::state::validation::invalid;
 use crate::types::cells::{CellContent, CellUsage, CellView, GRID_BITS_MAX, GridView};
-use crate::types::{
-    Count, Name, Prefix, Rejection, address_number, address_of_number, minus, plus,
-};
+use crate::types::prefix_set::subnets;
+use crate::types::{Count, Name, Prefix, Rejection, minus, plus};
 
 /// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
 /// allocated takes about 1,040.
@@ -36,7 +34,7 @@ impl State {
         within: Option<Prefix>,
         length: Option<u8>,
     ) -> Result<GridView, Rejection> {
-        let id = self.pool_get(tenant, pool)?;
+        let id = self.pool_whole(tenant, pool)?;
         let index = self.pool_index(id);
         let cidr = within
             .or_else(|| index.tries.first().map(CidrTrie::cidr))
@@ -152,13 +150,4 @@ impl State {
         }
         (used, excluded)
     }
-}
-
-/// The subnets of `cidr` with prefix length `length`, by address.
-fn subnets(cidr: Prefix, length: u8) -> impl Iterator<Item = Prefix> {
-    iter::successors(Prefix::around(cidr.first(), length), move |previous| {
-        let number = address_number(previous.last()).checked_add(1)?;
-        let next = Prefix::around(address_of_number(cidr.family(), number)?, length)?;
-        cidr.contains(next).then_some(next)
-    })
 }

@@ -17,7 +17,9 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
-        Ok(self.tables.pool(self.pool_get(tenant, pool)?).family)
+        let pools = self.pools_named(tenant, pool)?;
+        let first = pools.first().expect("a name that resolves has a pool");
+        Ok(self.tables.pool(*first).family)
     }
 
     /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
@@ -32,7 +34,7 @@ impl State {
         prefix_length: Option<u8>,
         limit: usize,
     ) -> Result<Vec<Prefix>, Rejection> {
-        let index = self.pool_index(self.pool_get(tenant, pool)?);
+        let index = self.pool_index(self.pool_whole(tenant, pool)?);
         let limit = limit.min(LIST_ROWS_MAX);
         Ok(match prefix_length {
             Some(length) => self.blocks_of_length(index, length, limit),
@@ -50,7 +52,7 @@ impl State {
         pool: &Name,
         prefix_length: Option<u8>,
     ) -> Result<Count, Rejection> {
-        let index = self.pool_index(self.pool_get(tenant, pool)?);
+        let index = self.pool_index(self.pool_whole(tenant, pool)?);
         Ok(if let Some(length) = prefix_length {
             index.blocks_available(length)
         } else {

@@ -140,12 +140,12 @@ impl State {
             .after(key, self.tables.tenant_keys())
     }
 
-    /// One pool.
+    /// One pool, or an alias as a pool.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn pool(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
-        Ok(self.pool_view(self.pool_get(tenant, pool)?))
+        Ok(self.named_view(pool, &self.pools_named(tenant, pool)?))
     }
 
     /// Pools of a tenant by name.
@@ -208,10 +208,11 @@ impl State {
             .parent
             .map(|(parent, _)| &*self.tables.pool(parent).spec)
             .filter(|parent| sight == Visibility::All || parent.tenant == pool.spec.tenant)
-            .map(|parent| &parent.name);
+            .zip(pool.blocks.first());
         let owner = pool.spec.owner.as_ref();
-        passes(filter.parent.as_ref(), |name| parent == Some(name))
-            && passes(filter.space.as_ref(), |space| pool.space == *space)
+        passes(filter.parent.as_ref(), |name| {
+            parent.is_some_and(|(parent, block)| parent.answers_to(name, block.cidr))
+        }) && passes(filter.space.as_ref(), |space| pool.space == *space)
             && passes(filter.family, |family| pool.family == family)
             && passes(filter.phase, |phase| self.pool_phase(id) == phase)
             && owner_passes(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
@@ -309,7 +310,8 @@ impl State {
     ) -> bool {
         let pool = self.tables.pool(allocation.pool);
         passes(filter.pool.as_ref(), |name| {
-            pool.spec.name == *name && (sight == Visibility::All || pool.tenant == claim.tenant)
+            pool.spec.answers_to(name, allocation.block)
+                && (sight == Visibility::All || pool.tenant == claim.tenant)
         }) && passes(filter.purpose, |purpose| allocation.purpose() == purpose)
             && passes(filter.space.as_ref(), |space| pool.space == *space)
             && passes(filter.phase, |phase| allocation.phase == phase)

@@ -62,10 +62,14 @@ impl State {
         };
         let begun = own.and_then(|(pool, cidr)| Some((self.pool_find(tenant, pool)?, Some(cidr))));
         let rest: Box<dyn Iterator<Item = PoolId>> = match &filter.pool {
-            Some(name) if own.is_none_or(|(at, _)| name > at) => {
-                Box::new(self.pool_find(tenant, name).into_iter())
+            Some(name) => {
+                let named = self.pools_named(self.tenant_name(tenant), name);
+                let mut pools = named.unwrap_or_default();
+                let name_of = |id: &PoolId| &self.tables.pool(*id).spec.name;
+                pools.retain(|id| own.is_none_or(|(at, _)| name_of(id) > at));
+                pools.sort_by_key(name_of);
+                Box::new(pools.into_iter())
             }
-            Some(_) => Box::new(core::iter::empty()),
             None => Box::new(self.pools_after(tenant, own.map(|(pool, _)| pool))),
         };
         let rest = rest.map(|id| (id, None));
@@ -188,7 +192,10 @@ impl State {
             (None, Some(child)) => child.labels.get(key).map(|value| &**value),
             (None, None) => None,
         };
-        passes(filter.purpose, |purpose| allocation.purpose() == purpose)
+        let pool = &self.tables.pool(allocation.pool).spec;
+        passes(filter.pool.as_ref(), |name| {
+            pool.answers_to(name, allocation.block)
+        }) && passes(filter.purpose, |purpose| allocation.purpose() == purpose)
             && passes(filter.phase, |phase| allocation.phase == phase)
             && block_passes(allocation.block, None, filter.within, filter.contains)
             && owner_passes(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
@@ -225,8 +232,9 @@ impl State {
 }
 
 fn allocations_pool_passes(pool: &Pool, filter: &AllocationFilter) -> bool {
-    passes(filter.pool.as_ref(), |name| pool.spec.name == *name)
-        && passes(filter.space.as_ref(), |space| pool.space == *space)
+    passes(filter.pool.as_ref(), |name| {
+        pool.spec.name == *name || pool.spec.alias(name).is_some()
+    }) && passes(filter.space.as_ref(), |space| pool.space == *space)
         && passes(filter.family, |family| pool.family == family)
 }
 

@@ -66,11 +66,9 @@ impl State {
         let owners = owners(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
         let index = &self.index.owners;
         let kept = index.kept.matching(&self.tables, tenant, &owners);
-        let carved = self.owned_pools(tenant, &owners).filter_map(|id| {
-            self.tables
-                .pool(id)
-                .parent
-                .map(|(_, allocation)| allocation)
+        let carved = self.owned_pools(tenant, &owners).flat_map(|id| {
+            let carved = self.tables.pool(id).carved();
+            carved.map(|(_, allocation)| allocation)
         });
         let all = self
             .owned_allocations(tenant, &owners)

@@ -34,7 +34,7 @@ impl State {
         from: Option<Address>,
         limit: usize,
     ) -> Result<MapView, Rejection> {
-        let id = self.pool_get(tenant, pool)?;
+        let id = self.pool_whole(tenant, pool)?;
         let pool = self.tables.pool(id);
         let bits = pool.family.bits();
         if length.is_some_and(|length| length > bits) {

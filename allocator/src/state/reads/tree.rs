@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::record::PoolId;
 use crate::state::State;
 use crate::state::views::{capacity, utilization_e4};
-use crate::types::{Name, Rejection, TreeNode, count};
+use crate::types::{Name, Prefix, Rejection, TreeNode, count};
 
 /// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
@@ -17,7 +17,7 @@ impl State {
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
     pub fn tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
-        let top = self.pool_get(tenant, pool)?;
+        let top = self.pool_whole(tenant, pool)?;
         let owner = self.tables.pool(top).tenant;
         // Breadth first: each pool with the index of its parent, which precedes it.
         let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
@@ -27,7 +27,12 @@ impl State {
             // The contents of another tenant's child pool are private.
             let seen = self.tables.pool(*id).tenant == owner;
             let room = if seen { room } else { 0 };
-            let children = self.pool_index(*id).held.children.iter().take(room);
+            let blocks = self.pool_index(*id).held.children.iter();
+            let is_first = |(block, child): &&(Prefix, PoolId)| {
+                let first = self.tables.pool(*child).blocks.first();
+                first.is_some_and(|first| first.cidr == *block)
+            };
+            let children = blocks.filter(is_first).take(room);
             let children: Vec<_> = children.map(|(_, child)| (*child, Some(place))).collect();
             order.extend(children);
             place = place.saturating_add(1);
@@ -60,7 +65,7 @@ impl State {
             utilization_e4: utilization_e4(&capacity),
             held_below: index.held_below,
             labels: pool.spec.labels.clone(),
-            children_total: count(index.held.children.len()),
+            children_total: count(index.held.child_pools.len()),
             children: Vec::new(),
         }
     }

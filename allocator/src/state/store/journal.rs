@@ -9,7 +9,9 @@ use crate::record::{
     ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
 };
 use crate::state::State;
-use crate::types::{EventKind, Swept};
+use crate::types::{EventKind, Outcome, Rejection, Swept};
+
+use super::swap::Swap;
 
 /// Who requested a change.
 #[derive(Debug, Clone, Copy)]
@@ -64,6 +66,7 @@ pub(crate) enum Undo {
     CredentialReplaced(CredentialId, Credential),
     EventPushed,
     EndedPushed,
+    Swapped(Swap),
 }
 
 /// A point to which the state can be rolled back.
@@ -140,6 +143,20 @@ impl State {
         );
     }
 
+    /// Rolls back the writes of an attempt that is rejected.
+    pub(crate) fn all_or_nothing(
+        &mut self,
+        attempt: impl FnOnce(&mut Self) -> Result<Outcome, Rejection>,
+    ) -> Result<Outcome, Rejection> {
+        let savepoint = self.savepoint();
+        let result = attempt(self);
+        match result {
+            Ok(_) => self.savepoint_keep(&savepoint),
+            Err(_) => self.savepoint_restore(&savepoint),
+        }
+        result
+    }
+
     /// Undoes one write. Journaling is off here, so this is not recorded.
     fn undo(&mut self, undo: Undo) {
         match undo {
@@ -160,6 +177,7 @@ impl State {
             Undo::CredentialInserted(id) => self.credential_remove(id),
             Undo::CredentialRemoved(id, credential) => self.credential_put(id, credential),
             Undo::CredentialReplaced(id, credential) => self.credential_replace(id, credential),
+            Undo::Swapped(swap) => self.swap(swap),
             Undo::EventPushed => {
                 let event = self
                     .tables

@@ -12,6 +12,7 @@ pub(super) mod memory;
 pub(super) mod persistence;
 mod redate;
 pub(super) mod suspects;
+pub(super) mod swap;
 pub(super) mod tables;
 
 use alloc::sync::Arc;
@@ -97,7 +98,7 @@ impl State {
     }
 
     pub(crate) fn pool_remove(&mut self, id: PoolId) {
-        self.content_set(id, self.tables.contents.get(id).copied(), None);
+        self.content_remove(id);
         let pool = self.tables.pools.remove(id, self.epoch);
         self.index.pool_remove(&self.tables, id, &pool);
         self.digest_subtract(table::POOLS, u64::from(id), &pool);

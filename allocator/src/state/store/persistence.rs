@@ -155,12 +155,13 @@ fn index_present(tables: &Tables, index: &mut Index) -> Result<(), Contradiction
     }
     for (id, pool) in tables.pools.iter() {
         index.pool_add(tables, id, pool)?;
-        if let Some((parent, allocation)) = pool.parent {
+        for (_, allocation) in pool.carved() {
             let carved = tables
                 .allocations
                 .get(allocation)
                 .is_some_and(|allocation| {
-                    allocation.holder == Holder::Child { pool: id } && allocation.pool == parent
+                    allocation.holder == Holder::Child { pool: id }
+                        && Some(allocation.pool) == pool.parent_id()
                 });
             if !carved {
                 return Err("a child pool is not held from its parent");
@@ -172,7 +173,7 @@ fn index_present(tables: &Tables, index: &mut Index) -> Result<(), Contradiction
             && tables
                 .pools
                 .get(pool)
-                .is_none_or(|child| child.parent != Some((allocation.pool, id)))
+                .is_none_or(|child| !child.carved().any(|(_, carved)| carved == id))
         {
             return Err("a block is held for a child pool that is not there");
         }

@@ -6,7 +6,7 @@ use alloc::string::String;
 
 use crate::record::{Allocation, AllocationId};
 use crate::state::State;
-use crate::types::Phase;
+use crate::types::{Phase, count};
 
 use super::{VerifyFailure, check, verify_index};
 
@@ -41,6 +41,12 @@ impl State {
             tables.end_keys(),
             &due,
         )?;
+        let grown = kept
+            .iter()
+            .filter_map(|id| tables.allocation(*id).grown_from());
+        check(lifecycle.kept_grown == count(grown.count()), 7, || {
+            String::from("the number of kept blocks that have grown")
+        })?;
         let generations = kept
             .iter()
             .map(|id| (tables.allocation(*id).generation, *id));

@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod owners;
+mod plans;
 mod pools;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -73,6 +74,8 @@ impl State {
         let allocations = self.verify_allocations()?;
         self.verify_roots()?;
         self.verify_children()?;
+        self.verify_sources()?;
+        self.verify_aliases()?;
         self.verify_sums(&allocations)?;
         self.verify_strategies(&allocations)?;
         self.verify_withheld(&allocations)?;
@@ -214,12 +217,12 @@ impl State {
     fn verify_children(&self) -> Result<(), VerifyFailure> {
         for (id, pool) in self.tables.pools.iter() {
             let sound = match pool.parent {
-                None => pool.depth == 1,
-                Some((parent, allocation)) => self.child_is_sound(id, pool, parent, allocation),
+                None => pool.depth == 1 && pool.further.is_empty(),
+                Some((parent, _)) => self.child_is_sound(id, pool, parent),
             };
             check(sound, 3, || format!("pool {}", pool.spec.name))?;
-            let revisions =
-                pool.created_revision <= pool.revision && pool.revision <= self.meta.revision;
+            let revisions = pool.created_revision.max(pool.replanned_revision) <= pool.revision
+                && pool.revision <= self.meta.revision;
             check(revisions, 8, || {
                 format!("revision of pool {}", pool.spec.name)
             })?;
@@ -228,7 +231,7 @@ impl State {
             if let Holder::Child { pool } = allocation.holder {
                 let child = self.tables.pools.get(pool);
                 check(
-                    child.is_some_and(|child| child.parent == Some((allocation.pool, id))),
+                    child.is_some_and(|child| child.carved().any(|(_, carved)| carved == id)),
                     3,
                     || format!("{}", allocation.block),
                 )?;
@@ -237,22 +240,17 @@ impl State {
         Ok(())
     }
 
-    fn child_is_sound(
-        &self,
-        id: PoolId,
-        pool: &Pool,
-        parent: PoolId,
-        allocation: AllocationId,
-    ) -> bool {
-        let (Some(parent), Some(allocation)) = (
-            self.tables.pools.get(parent),
-            self.tables.allocations.get(allocation),
-        ) else {
+    fn child_is_sound(&self, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
+        let Some(parent) = self.tables.pools.get(parent_id) else {
             return false;
         };
-        let blocks: Vec<Prefix> = pool.blocks.iter().map(|block| block.cidr).collect();
-        allocation.holder == Holder::Child { pool: id }
-            && blocks == [allocation.block]
+        let is_carved = |(block, allocation): (Prefix, AllocationId)| {
+            self.tables.allocations.get(allocation).is_some_and(|it| {
+                it.holder == Holder::Child { pool: id } && (it.pool, it.block) == (parent_id, block)
+            })
+        };
+        pool.blocks.len() == pool.further.len().saturating_add(1)
+            && pool.carved().all(is_carved)
             && pool.family == parent.family
             && pool.space == parent.space
             && Some(pool.depth) == parent.depth.checked_add(1)

@@ -4,6 +4,8 @@
 mod naive;
 mod node_blocks;
 mod owned;
+mod plan_changes;
+mod plan_model;
 mod world;
 
 use std::collections::BTreeMap;

@@ -50,6 +50,14 @@ pub(crate) fn line(rejection: &Rejection) -> String {
         Rejection::GenerationStale { given, current } => {
             format!("generation_stale {given} {current:?}")
         }
+        Rejection::PlanBlocked(obstacle) => {
+            let holders = obstacle
+                .holders
+                .iter()
+                .map(|held| format!(" {}", held.cidr));
+            format!("plan_blocked{}", holders.collect::<String>())
+        }
+        Rejection::PoolIsAlias { alias, .. } => format!("pool_is_alias {alias}"),
         Rejection::NotTheHolder { claim } => format!("not_the_holder {claim}"),
         Rejection::NotReleased { held } => format!("not_released {} {:?}", held.cidr, held.phase),
         Rejection::RevisionMismatch { given, current } => {

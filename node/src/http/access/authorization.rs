@@ -6,6 +6,7 @@ use allocator::State;
 use allocator::access::PresentedCredential;
 use allocator::answer::{Outcome, Rejection};
 use allocator::name::Name;
+use allocator::view::AllocationView;
 use api::problem::{Problem, Viewer};
 use raft_store::AppliedState;
 
@@ -76,19 +77,21 @@ impl Admitted {
         let Some(identity) = self.identity.as_ref().filter(|_| self.credential.is_some()) else {
             return;
         };
+        let conceal = |held: &mut AllocationView| {
+            let is_third = |holder: &Name| *holder != held.tenant && !identity.sees(holder);
+            if !identity.sees(&held.tenant) && held.holder_tenant().is_some_and(is_third) {
+                (held.claim, held.child) = (None, None);
+                (held.owner, held.reason) = (None, None);
+            }
+        };
         match refusal {
             Rejection::BatchRefused { reasons, .. } => {
                 for reason in reasons {
                     self.conceal_holder(reason);
                 }
             }
-            Rejection::AddressTaken { held, .. } | Rejection::NotReleased { held } => {
-                let is_third = |holder: &Name| *holder != held.tenant && !identity.sees(holder);
-                if !identity.sees(&held.tenant) && held.holder_tenant().is_some_and(is_third) {
-                    (held.claim, held.child) = (None, None);
-                    (held.owner, held.reason) = (None, None);
-                }
-            }
+            Rejection::AddressTaken { held, .. } | Rejection::NotReleased { held } => conceal(held),
+            Rejection::PlanBlocked(obstacle) => obstacle.holders.iter_mut().for_each(conceal),
             _ => {}
         }
     }

@@ -32,8 +32,7 @@ impl Question<'_> {
                     let pool = applied.read(|state| state.pool(&grant.tenant, pool));
                     pool.ok()?.spec.owner.clone()
                 };
-                grant.pools.is_empty()
-                    || grant.pools.contains(pool)
+                applied.read(|state| state.node_lists(grant, pool))
                     || owner().is_some_and(|owner| is_own(&owner))
             }
             // After a restore the CNI agent looks for the pool of an address. It may show each of these pools anyway.

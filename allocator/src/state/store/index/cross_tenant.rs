@@ -31,10 +31,12 @@ impl CrossTenantIndex {
         };
     }
 
-    /// Adds or removes a child pool's allocation.
+    /// Adds or removes a child pool's allocations.
     pub(crate) fn child_change(&mut self, tables: &Tables, pool: &Pool, step: Step) {
-        if let (Some((parent, allocation)), Some(block)) = (pool.parent, pool.blocks.first()) {
-            self.change(tables, parent, (pool.tenant, block.cidr, allocation), step);
+        if let Some(parent) = pool.parent_id() {
+            for (block, allocation) in pool.carved() {
+                self.change(tables, parent, (pool.tenant, block, allocation), step);
+            }
         }
     }
 

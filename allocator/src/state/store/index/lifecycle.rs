@@ -22,6 +22,8 @@ pub(crate) struct LifecycleIndex {
     pub(crate) due: OrderedIndex,
     /// Allocations by pool and end time.
     pub(crate) ends: OrderedIndex,
+    /// The number of blocks in a grace period that have grown.
+    pub(crate) kept_grown: u64,
 }
 /// Maximum number of a holder's blocks in a grace period that a claim examines, the most recently released first.
 const LOOKED_AT_MAX: usize = 64;
@@ -44,6 +46,8 @@ impl LifecycleIndex {
                 return Err("two releases have one number");
             }
             self.generations.insert(allocation.generation, id);
+            let grown = u64::from(allocation.grown_from().is_some());
+            self.kept_grown = self.kept_grown.saturating_add(grown);
         }
         if allocation.due_ms().is_some() {
             let added = self
@@ -70,6 +74,8 @@ impl LifecycleIndex {
                 removed == [true; 3],
                 "a kept block is indexed by its holder, its claim and its generation"
             );
+            let grown = u64::from(allocation.grown_from().is_some());
+            self.kept_grown = self.kept_grown.saturating_sub(grown);
         }
         if allocation.due_ms().is_some() {
             let removed = [
@@ -78,6 +84,47 @@ impl LifecycleIndex {
             ];
             assert!(removed == [true; 2], "what is due is indexed by its time");
         }
+    }
+
+    /// Removes an allocation from the indexes by pool, before its pool changes.
+    pub(crate) fn pool_leave(&mut self, id: AllocationId, allocation: &Allocation) {
+        let removed = (allocation.kept().is_none() || self.kept.remove(kept_key(allocation), id))
+            && (allocation.due_ms().is_none() || self.ends.remove(end_key(id, allocation), id));
+        assert!(removed, "an allocation is indexed by its pool");
+    }
+
+    /// Adds an allocation to the indexes by pool, after its pool has changed.
+    pub(crate) fn pool_enter(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) {
+        let (kept, ends) = (&mut self.kept, &mut self.ends);
+        let added = (allocation.kept().is_none()
+            || kept.insert(kept_key(allocation), id, tables.kept_keys()))
+            && (allocation.due_ms().is_none()
+                || ends.insert(end_key(id, allocation), id, tables.end_keys()));
+        assert!(added, "an allocation is indexed once");
+    }
+
+    /// A holder's acceptable block in a grace period that has grown from this length.
+    pub(crate) fn kept_grown_for(
+        &self,
+        tables: &Tables,
+        holding: &Holding<'_>,
+        length: u8,
+        will_do: impl Fn(Prefix) -> bool,
+    ) -> Option<AllocationId> {
+        if self.kept_grown == 0 {
+            return None;
+        }
+        let kept = self.kept.after(holding.key(0), tables.kept_keys());
+        kept.take(LOOKED_AT_MAX)
+            .map(|id| (id, tables.allocation(id)))
+            .take_while(|(_, allocation)| Self::is_kept_for(allocation, holding))
+            .find(|(_, kept)| kept.has_had_length(length) && will_do(kept.block))
+            .map(|(id, _)| id)
     }
 
     /// The holder's most recently released block of this length that is acceptable.

@@ -3,6 +3,7 @@
 //! None of it is persisted, hashed or replicated. It changes only together with a record, through the methods in this
 //! module.
 
+pub(crate) mod aliases;
 pub(crate) mod credentials;
 pub(crate) mod cross_tenant;
 pub(crate) mod ended;
@@ -12,6 +13,7 @@ pub(crate) mod policy;
 pub(crate) mod pool;
 pub(crate) mod selectors;
 pub(crate) mod suspects;
+mod swap;
 pub(crate) mod usage;
 pub(crate) mod utilization;
 
@@ -25,10 +27,11 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, Pool, PoolBlock, PoolId, Tenant, TenantId,
 };
 use crate::state::layout;
-use crate::types::{Name, Phase, Prefix, Usage, usage_of};
+use crate::types::{Count, Name, Phase, Prefix, Usage, usage_of};
 
 use super::keys::{claim_key, pool_key, tenant_key};
 use super::tables::{Contradiction, Tables};
+use aliases::AliasIndex;
 use credentials::CredentialIndex;
 use cross_tenant::CrossTenantIndex;
 use ended::EndedIndex;
@@ -51,6 +54,8 @@ pub(crate) struct Index {
     pub(crate) tenant_names: OrderedIndex,
     /// Pools by tenant and name.
     pub(crate) pool_names: OrderedIndex,
+    /// Pools by tenant and alias.
+    pub(crate) aliases: AliasIndex,
     /// Active claims by tenant and name. Those in a grace period are in `lifecycle`.
     pub(crate) claim_names: OrderedIndex,
     pub(crate) ended: EndedIndex,
@@ -119,6 +124,12 @@ impl Index {
         id: PoolId,
         pool: &Pool,
     ) -> Result<(), Contradiction> {
+        put(&mut self.pools, id, Box::new(PoolIndex::new(pool)));
+        self.pool_link(tables, id, pool)
+    }
+
+    /// Adds a pool to the indexes that lead to it.
+    fn pool_link(&mut self, tables: &Tables, id: PoolId, pool: &Pool) -> Result<(), Contradiction> {
         if !self
             .pool_names
             .insert(pool_key(pool), id, tables.pool_keys())
@@ -128,7 +139,7 @@ impl Index {
         self.owners.pool_add(tables, id, pool)?;
         let usage = self.usage_mut(pool.tenant).ok_or("a pool has no tenant")?;
         usage.pools = usage.pools.saturating_add(1);
-        put(&mut self.pools, id, Box::new(PoolIndex::new(pool)));
+        self.aliases.change(id, pool, Step::Comes);
         self.foreign.child_change(tables, pool, Step::Comes);
         self.selectors.add(id, pool);
         if pool.parent.is_none() {
@@ -147,15 +158,25 @@ impl Index {
     }
 
     pub(crate) fn pool_remove(&mut self, tables: &Tables, id: PoolId, pool: &Pool) {
-        let removed = self.pool_names.remove(pool_key(pool), id);
-        assert!(removed, "a pool is indexed by its name");
-        self.owners.pool_remove(id, pool);
+        self.pool_index_drop(id);
+        self.pool_unlink(tables, id, pool);
+    }
+
+    fn pool_index_drop(&mut self, id: PoolId) {
         let index = self.pools.get_mut(place(id)).and_then(Option::take);
         let available = index.map(|index| (index.available(), index.total));
         assert!(
             available.is_some_and(|(available, total)| available == total),
             "only a pool that holds nothing is removed"
         );
+    }
+
+    /// Removes a pool from the indexes that lead to it.
+    fn pool_unlink(&mut self, tables: &Tables, id: PoolId, pool: &Pool) {
+        let removed = self.pool_names.remove(pool_key(pool), id);
+        assert!(removed, "a pool is indexed by its name");
+        self.owners.pool_remove(id, pool);
+        self.aliases.change(id, pool, Step::Goes);
         let usage = self.usage_mut(pool.tenant).expect("a pool has a tenant");
         usage.pools = usage.pools.saturating_sub(1);
         self.foreign.child_change(tables, pool, Step::Goes);
@@ -194,6 +215,13 @@ impl Index {
             self.selectors.remove(id, before);
             self.selectors.add(id, after);
         }
+        self.aliases.change(id, before, Step::Goes);
+        self.aliases.change(id, after, Step::Comes);
+        self.pool_reshape(tables, id, after);
+    }
+
+    /// Updates a pool's tries and policy. The CIDRs that it lost hold nothing.
+    fn pool_reshape(&mut self, tables: &Tables, id: PoolId, after: &Pool) {
         let withheld = layout::withheld_of(after);
         let Some(index) = self.pools.get_mut(place(id)).and_then(Option::as_deref_mut) else {
             return;
@@ -289,7 +317,8 @@ impl Index {
                     allocation.block,
                     step,
                 );
-                self.held_below_change(tables, allocation, step);
+                let size = allocation.block.size();
+                self.held_below_change(tables, Some(allocation.pool), size, step);
             }
             Holder::Child { .. } => {}
             Holder::Reservation { .. } => {
@@ -375,11 +404,16 @@ impl Index {
     }
 
     /// Updates the subtree usage of a pool and its ancestors, of which there are at most 16.
-    fn held_below_change(&mut self, tables: &Tables, allocation: &Allocation, step: Step) {
-        let mut next = Some(allocation.pool);
+    fn held_below_change(
+        &mut self,
+        tables: &Tables,
+        mut next: Option<PoolId>,
+        size: Count,
+        step: Step,
+    ) {
         while let Some(id) = next {
             if let Some(index) = self.pool_mut(id) {
-                step.addresses(&mut index.held_below, allocation.block.size());
+                step.addresses(&mut index.held_below, size);
             }
             next = tables
                 .pools

@@ -65,6 +65,11 @@ impl Policy {
             })
     }
 
+    /// Whether a holder has a block of this length.
+    pub(crate) fn has_holder_of(&self, length: u8) -> bool {
+        self.lengths.contains_key(&length)
+    }
+
     /// Adds or removes a holder.
     pub(crate) fn change(&mut self, block: Prefix, step: Step) {
         count(&mut self.lengths, block, step);

@@ -1,6 +1,6 @@
 //! A pool's usage counters, updated whenever an allocation is added or removed.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{Allocation, Holder, PoolId};
 use crate::types::{ClaimCounts, Count, Phase, Prefix, minus, plus};
@@ -37,8 +37,10 @@ pub(crate) struct Held {
     pub(crate) released: Count,
     pub(crate) reserved: Count,
     pub(crate) claims: ClaimCounts,
-    /// Child pools by address.
+    /// The blocks of child pools, by address.
     pub(crate) children: BTreeSet<(Prefix, PoolId)>,
+    /// Child pools, with the number of their blocks.
+    pub(crate) child_pools: BTreeMap<PoolId, u64>,
 }
 
 impl Held {
@@ -52,6 +54,11 @@ impl Held {
                     Step::Comes => self.children.insert(child),
                     Step::Goes => self.children.remove(&child),
                 };
+                let blocks = self.child_pools.entry(*pool).or_default();
+                step.number(blocks, 1);
+                if *blocks == 0 {
+                    self.child_pools.remove(pool);
+                }
                 (&mut self.allocated, None)
             }
             (Holder::Claim(claim), _) if claim.asked.reservation => {

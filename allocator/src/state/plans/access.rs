@@ -1,0 +1,136 @@
+//! Checks that no tenant or token gains access through a change of the plan, and says what changes for them.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::Pool;
+use crate::state::State;
+use crate::types::{Grant, Name, Rejection, Sharing};
+
+use super::draft::{blocked, listed};
+use super::placement::Checked;
+
+/// A pool that the change is about, with the pools whose addresses it gets.
+struct Successor<'a> {
+    pool: &'a Pool,
+    sources: Vec<&'a Pool>,
+}
+
+impl State {
+    /// Returns what changes for other tenants, tokens and the quota, as sentences.
+    pub(super) fn plan_access_check(&self, checked: &Checked) -> Result<Vec<String>, Rejection> {
+        let mut successors: BTreeMap<&Name, Successor<'_>> = BTreeMap::new();
+        let mut before: BTreeMap<&Name, &Pool> = BTreeMap::new();
+        for (id, draft) in &checked.redraft.pools {
+            let pool = self.pool_after(checked, *id);
+            let sources: Vec<&Pool> = draft
+                .sources
+                .iter()
+                .map(|id| self.tables.pool(*id))
+                .collect();
+            let is_renamed = sources.iter().any(|it| it.spec.name != pool.spec.name);
+            if !draft.is_reshaped && !is_renamed {
+                continue;
+            }
+            let (name, shared) = (&pool.spec.name, &pool.spec.shared_with);
+            if let Some(source) = sources
+                .iter()
+                .find(|it| !shared.is_within(&it.spec.shared_with))
+            {
+                return Err(blocked(format!(
+                    "The pool {name} is shared with {}, and the pool {} is not shared with all of them. Edit sharedWith first.",
+                    tenants(shared),
+                    source.spec.name
+                )));
+            }
+            before.extend(sources.iter().map(|source| (&source.spec.name, *source)));
+            successors.insert(name, Successor { pool, sources });
+        }
+        let bound = self.tokens_check(checked, &successors, &before)?;
+        let mut notes = Vec::new();
+        for (name, source) in before {
+            let effect = match successors.get(name).map(|it| it.pool) {
+                None => format!(
+                    "keep their access to {} through the alias {name}",
+                    listed(source.cidrs())
+                ),
+                Some(pool) if pool.cidrs() != source.cidrs() || pool.space != source.space => {
+                    format!(
+                        "may use {} in the space {}",
+                        listed(pool.cidrs()),
+                        pool.space
+                    )
+                }
+                Some(_) => continue,
+            };
+            if source.spec.shared_with != Sharing::Private {
+                let tenants = tenants(&source.spec.shared_with);
+                notes.push(format!(
+                    "The tenants that share {name} ({tenants}) {effect}."
+                ));
+            }
+            if let Some(tokens) = bound.get(name) {
+                notes.push(format!(
+                    "The tokens and bindings for {name} ({tokens}) {effect}."
+                ));
+            }
+        }
+        let (tenant, added) = (checked.redraft.tenant, self.pools_added(checked));
+        if let (Some(limit), 1..) = (self.tables.tenant(tenant).spec.quota.pools, added) {
+            let used = self.index.usage(tenant).map_or(0, |usage| usage.pools);
+            let after = used.saturating_add(added);
+            notes.push(format!(
+                "The tenant uses {after} of its {limit} pools, up from {used}."
+            ));
+        }
+        Ok(notes)
+    }
+
+    /// Checks the grants that list pools. Returns how many list each of the pools in `before`.
+    fn tokens_check<'a>(
+        &self,
+        checked: &Checked,
+        successors: &BTreeMap<&Name, Successor<'_>>,
+        before: &BTreeMap<&'a Name, &Pool>,
+    ) -> Result<BTreeMap<&'a Name, u64>, Rejection> {
+        let tenant = self.tenant_name(checked.redraft.tenant);
+        let lists = |grant: &Grant| matches!(grant, Grant::Node(node) if node.tenant == *tenant && !node.pools.is_empty());
+        let mut bound: BTreeMap<&'a Name, u64> = BTreeMap::new();
+        for (_, credential) in self.tables.credentials.iter() {
+            if !credential.spec.grants.iter().any(lists) {
+                continue;
+            }
+            let grants = self.grants_now(credential).filter(|grant| lists(grant));
+            let names = grants.flat_map(|grant| match grant {
+                Grant::Node(node) => &*node.pools,
+                Grant::Role { .. } => &[],
+            });
+            let names: Vec<&Name> = names.collect();
+            for name in &names {
+                let sources = successors.get(*name).into_iter().flat_map(|it| &it.sources);
+                let mut others = sources.filter(|it| !names.iter().any(|name| it.is_named(name)));
+                if let Some(other) = others.next() {
+                    return Err(blocked(format!(
+                        "The token or binding {} is for the pool {name}, and would gain the addresses of the pool {}. Replace it, or use another name: a token keeps only the old addresses of a renamed pool.",
+                        credential.spec.name, other.spec.name
+                    )));
+                }
+                if let Some((name, _)) = before.get_key_value(*name) {
+                    let tokens = bound.entry(*name).or_default();
+                    *tokens = tokens.saturating_add(1);
+                }
+            }
+        }
+        Ok(bound)
+    }
+}
+
+fn tenants(sharing: &Sharing) -> String {
+    match sharing {
+        Sharing::Private => String::from("no tenant"),
+        Sharing::With(tenants) => listed(tenants),
+        Sharing::Everyone => String::from("all tenants"),
+    }
+}

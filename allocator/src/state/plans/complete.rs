@@ -1,0 +1,337 @@
+//! Completes a draft: adds the pools below that change with it, and derives and validates the record of each pool.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::iter;
+use core::mem::take;
+
+use crate::record::{Closure, Pool, PoolBlock, PoolId};
+use crate::state::State;
+use crate::state::layout::{self, gateway_of, is_counted, singles, widest};
+use crate::state::pools::aliases::clipped;
+use crate::state::pools::fields::{self, Bounds, DEPTH_MAX, Resolved};
+use crate::state::pools::gateways::former_exclusion;
+use crate::state::validation::number_check;
+use crate::types::{
+    Alias, ChildBlock, Exclusion, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef, PoolSource, PoolSpec,
+    Prefix, Range, Rejection, Route, address_number, count,
+};
+
+use super::draft::{Draft, Redraft, blocked};
+
+impl State {
+    /// Drafts the children of the pools that go, and of those whose name, depth, space or routes change.
+    pub(super) fn descendants_draft(&self, redraft: &mut Redraft) -> Result<(), Rejection> {
+        let gone: Vec<(PoolId, Vec<PoolId>)> = redraft.gone.clone().into_iter().collect();
+        for (id, heirs) in gone {
+            for (block, child) in &self.pool_index(id).held.children {
+                let overlaps = |heir: &&PoolId| {
+                    let blocks = self.blocks_after(redraft, **heir);
+                    blocks.iter().any(|there| there.cidr.overlaps(*block))
+                };
+                // A child that does not fit this heir is found to be in the way later.
+                let parent = heirs.iter().find(overlaps).copied();
+                redraft.pools.entry(*child).or_insert_with(|| Draft {
+                    parent,
+                    ..self.draft_of(*child)
+                });
+                Self::pools_limit_check(redraft)?;
+            }
+        }
+        let mut open: Vec<PoolId> = redraft.pools.keys().copied().collect();
+        while let Some(id) = open.pop() {
+            let Some(before) = self.tables.pools.get(id) else {
+                continue;
+            };
+            let is_same = self.spec_after(redraft, id).name == before.spec.name
+                && self.position_after(redraft, id) == (before.depth, before.space.clone())
+                && self.routes_after(redraft, id) == self.effective_network_config(before).routes;
+            if is_same {
+                continue;
+            }
+            for child in self.pool_index(id).held.child_pools.keys() {
+                if !redraft.pools.contains_key(child) && !redraft.gone.contains_key(child) {
+                    redraft.pools.insert(*child, self.draft_of(*child));
+                    Self::pools_limit_check(redraft)?;
+                    open.push(*child);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn pools_limit_check(redraft: &Redraft) -> Result<(), Rejection> {
+        if redraft.pools.len() <= PLAN_POOLS_MAX {
+            return Ok(());
+        }
+        Err(blocked(format!(
+            "The change would rewrite more than {PLAN_POOLS_MAX} pools. Do it in steps: move the child pools one at a time, or insert a level above a part of them at a time."
+        )))
+    }
+
+    /// The record of a drafted pool. Its revisions and its allocations in the parent are set when it is committed.
+    pub(super) fn record_of(
+        &self,
+        redraft: &Redraft,
+        id: PoolId,
+        draft: &Draft,
+    ) -> Result<Pool, Rejection> {
+        let (depth, space) = self.position_after(redraft, id);
+        if depth > DEPTH_MAX {
+            return Err(blocked(format!(
+                "Pools would be nested more than {DEPTH_MAX} deep."
+            )));
+        }
+        let cidrs: Vec<Prefix> = draft.blocks.iter().map(|block| block.cidr).collect();
+        let family = cidrs.first().expect("a draft has a block").family();
+        let widest = widest(cidrs.iter().copied());
+        let mut spec = draft.spec.clone();
+        if draft.is_reshaped {
+            spec.aliases = clipped(take(&mut spec.aliases), &cidrs);
+            spec.exclude = exclusions_in(&spec.exclude, &draft.blocks);
+            spec.min_prefix_length = spec.min_prefix_length.map(|min| min.max(widest));
+            self.source_derive(redraft, id, draft, &mut spec)?;
+        }
+        self.place_name(redraft, draft, &space, &mut spec);
+        number_check(
+            "aliases",
+            count(spec.aliases.len()),
+            count(Alias::PER_POOL_MAX),
+        )?;
+        let fields = Resolved {
+            space,
+            family,
+            depth,
+            blocks: draft.blocks.clone(),
+            bounds: Bounds::of(&spec, family, widest)?,
+        };
+        if draft.is_reshaped {
+            let former = self.former_addresses(draft, &spec, &fields);
+            spec.exclude.extend(former);
+            fields::check_alone(&spec)?;
+            fields::withheld(&spec, &fields)?;
+            for cidr in cidrs {
+                fields::check_private("cidrs", cidr, &spec)?;
+            }
+        }
+        let before = self.tables.pools.get(id);
+        let source = draft.sources.first().map(|id| self.tables.pool(*id));
+        Ok(Pool {
+            spec: Arc::new(spec),
+            tenant: before.map_or(redraft.tenant, |pool| pool.tenant),
+            text: None,
+            space: fields.space,
+            family,
+            parent: draft.parent.map(|parent| (parent, 0)),
+            depth,
+            blocks: fields.blocks,
+            min_prefix_length: fields.bounds.min,
+            max_prefix_length: fields.bounds.max,
+            default_prefix_length: fields.bounds.default,
+            draining_since_ms: source.and_then(|pool| pool.draining_since_ms),
+            revision: 0,
+            created_revision: 0,
+            created_at_ms: 0,
+            updated_at_ms: 0,
+            closure: source.map_or(Closure::Never, |pool| pool.closure),
+            further: Vec::new(),
+            replanned_revision: 0,
+        })
+    }
+
+    /// Writes the blocks into the specification, so that a pool that is created from it gets the same subnets and
+    /// gateway rules. A setting that no longer fits all blocks moves to the blocks that have it.
+    fn source_derive(
+        &self,
+        redraft: &Redraft,
+        id: PoolId,
+        draft: &Draft,
+        spec: &mut PoolSpec,
+    ) -> Result<(), Rejection> {
+        let blocks = &draft.blocks;
+        spec.subnet = spec
+            .subnet
+            .filter(|subnet| blocks.iter().all(|block| block.subnet == *subnet));
+        spec.gateway = spec.gateway.filter(|rule| {
+            let has_it = |block: &PoolBlock| {
+                block.rule == Some(*rule) || (is_counted(Some(*rule)) && block.rule.is_some())
+            };
+            blocks.iter().all(has_it)
+        });
+        let above = draft
+            .parent
+            .map_or(&[][..], |parent| self.blocks_after(redraft, parent));
+        let mut cidrs: Vec<PoolCidr> = blocks
+            .iter()
+            .map(|block| stated(block, spec, above))
+            .collect();
+        fields::check_disjoint(&cidrs)?;
+        let was_listed = match &spec.source {
+            PoolSource::Root { cidrs, .. } => cidrs,
+            PoolSource::Child { .. } => &spec.child_cidrs,
+        };
+        let has_own = |one: &PoolCidr| one.subnet.is_some() || one.gateway.is_some();
+        let stays_listed = self.tables.pools.get(id).is_some() && was_listed.iter().any(has_own);
+        let is_plain = cidrs.len() == 1 && !stays_listed;
+        if let (true, Some(only)) = (is_plain, cidrs.first_mut()) {
+            spec.subnet = only.subnet.take().or(spec.subnet);
+            spec.gateway = only.gateway.take().or(spec.gateway);
+        }
+        let first = blocks.first().expect("a draft has a block").cidr;
+        let block = match spec.source {
+            PoolSource::Child {
+                block: ChildBlock::Length(_),
+                ..
+            } if is_plain && draft.sources == [id] => ChildBlock::Length(first.length()),
+            PoolSource::Child { .. } | PoolSource::Root { .. } => ChildBlock::Cidr(first),
+        };
+        // `place_name` fills in the parent and the space.
+        let parent = PoolRef {
+            tenant: None,
+            name: spec.name.clone(),
+        };
+        (spec.source, spec.child_cidrs) = match (draft.parent, is_plain) {
+            (None, _) => (PoolSource::Root { space: None, cidrs }, Vec::new()),
+            (Some(_), true) => (PoolSource::Child { parent, block }, Vec::new()),
+            (Some(_), false) => (PoolSource::Child { parent, block }, cidrs),
+        };
+        Ok(())
+    }
+
+    /// Writes the parent's name or the space into the specification.
+    fn place_name(&self, redraft: &Redraft, draft: &Draft, space: &Name, spec: &mut PoolSpec) {
+        match (&mut spec.source, draft.parent) {
+            (PoolSource::Child { parent, .. }, Some(id)) => {
+                let above = self.spec_after(redraft, id);
+                parent.name = above.name.clone();
+                parent.tenant = (above.tenant != spec.tenant).then(|| above.tenant.clone());
+            }
+            (PoolSource::Root { space: stated, .. }, None) => *stated = Some(space.clone()),
+            (PoolSource::Child { .. }, None) | (PoolSource::Root { .. }, Some(_)) => {
+                unreachable!("a pool that gains or loses its parent is reshaped")
+            }
+        }
+    }
+
+    /// Exclusions for the gateway, network and broadcast addresses of the sources that would become allocatable.
+    fn former_addresses(
+        &self,
+        draft: &Draft,
+        spec: &PoolSpec,
+        fields: &Resolved,
+    ) -> Vec<Exclusion> {
+        let now = singles(spec.usable_only, fields.bounds.default, fields.family);
+        let withheld = layout::withheld(&fields.blocks, fields.family, now, &spec.exclude);
+        let is_withheld = |address: Prefix| {
+            let near = withheld.range(..=address).next_back();
+            near.is_some_and(|(near, _)| near.contains(address))
+        };
+        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        sources
+            .flat_map(special_addresses)
+            .filter(|(address, _)| {
+                let mut blocks = fields.blocks.iter();
+                blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
+            })
+            .map(|(address, reason)| former_exclusion(address, &reason))
+            .collect()
+    }
+
+    fn spec_after<'a>(&'a self, redraft: &'a Redraft, id: PoolId) -> &'a PoolSpec {
+        match redraft.pools.get(&id) {
+            Some(draft) => &draft.spec,
+            None => &self.tables.pool(id).spec,
+        }
+    }
+
+    fn blocks_after<'a>(&'a self, redraft: &'a Redraft, id: PoolId) -> &'a [PoolBlock] {
+        match redraft.pools.get(&id) {
+            Some(draft) => &draft.blocks,
+            None => &self.tables.pool(id).blocks,
+        }
+    }
+
+    /// A pool and its ancestors after the change, upwards; more than the maximum depth if they would nest too deep.
+    pub(super) fn lineage_after<'a>(
+        &'a self,
+        redraft: &'a Redraft,
+        id: PoolId,
+    ) -> impl Iterator<Item = PoolId> {
+        let above = |id: &PoolId| match redraft.pools.get(id) {
+            Some(draft) => draft.parent,
+            None => self.tables.pool(*id).parent_id(),
+        };
+        iter::successors(Some(id), above).take(usize::from(DEPTH_MAX).saturating_add(1))
+    }
+
+    /// A pool's depth and space after the change.
+    fn position_after(&self, redraft: &Redraft, id: PoolId) -> (u8, Name) {
+        let lineage = self.lineage_after(redraft, id);
+        let (root, depth) = lineage.zip(1..=u8::MAX).last().unwrap_or((id, 1));
+        match redraft.pools.get(&root) {
+            Some(draft) => (depth, draft.space.clone()),
+            None => (depth, self.tables.pool(root).space.clone()),
+        }
+    }
+
+    /// A pool's effective routes after the change.
+    pub(super) fn routes_after(&self, redraft: &Redraft, id: PoolId) -> Option<Arc<[Route]>> {
+        self.lineage_after(redraft, id)
+            .find_map(|id| self.spec_after(redraft, id).network_config.routes.clone())
+    }
+}
+
+/// The gateway, network and broadcast addresses that a pool reserves, with the reasons.
+pub(super) fn special_addresses(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
+    let singles = singles(
+        pool.spec.usable_only,
+        pool.default_prefix_length,
+        pool.family,
+    );
+    layout::withheld(&pool.blocks, pool.family, singles, &[])
+}
+
+/// A block as a request would state it, given the pool's settings and the parent's blocks.
+fn stated(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -> PoolCidr {
+    let above = above.iter().find(|above| above.cidr.contains(block.cidr));
+    let flat_above = above.filter(|above| above.flat);
+    let subnet = spec.subnet.or(flat_above.map(|above| above.subnet));
+    let rule = spec.gateway.or(above.and_then(|above| above.rule));
+    let follows = subnet.unwrap_or(block.cidr) == block.subnet && (subnet.is_some() || !block.flat);
+    PoolCidr {
+        cidr: block.cidr,
+        subnet: (!follows).then_some(block.subnet),
+        gateway: (block.rule)
+            .filter(|_| rule != block.rule && gateway_of(block.subnet, block.rule).is_some()),
+    }
+}
+
+/// The parts of the exclusions that lie in the blocks.
+fn exclusions_in(exclusions: &[Exclusion], blocks: &[PoolBlock]) -> Vec<Exclusion> {
+    let mut kept = Vec::new();
+    for exclusion in exclusions {
+        let (first, last) = (exclusion.first, exclusion.last);
+        if layout::run_within(blocks, address_number(first), address_number(last)) {
+            kept.push(exclusion.clone());
+            continue;
+        }
+        let parts = blocks.iter().map(|block| Range {
+            first: first.max(block.cidr.first()),
+            last: last.min(block.cidr.last()),
+        });
+        kept.extend(
+            parts
+                .filter(|part| part.first <= part.last)
+                .map(|part| Exclusion {
+                    first: part.first,
+                    last: part.last,
+                    reason: exclusion.reason.clone(),
+                    text: part.to_string().into(),
+                }),
+        );
+    }
+    kept
+}

@@ -1,0 +1,227 @@
+//! The draft of a change: the pools as they are to be, and the subnets and gateways of their blocks.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolBlock, PoolId, TenantId};
+use crate::state::State;
+use crate::state::layout::{gateway_fits, gateway_of, is_counted};
+use crate::state::pools::constraints::family_check;
+use crate::state::pools::fields::CIDRS_MAX;
+use crate::state::validation::invalid;
+use crate::types::prefix_set::coalesced;
+use crate::types::{
+    Alias, EventKind, Family, Name, ObjectKind, Obstacle, PoolSpec, Prefix, Rejection,
+};
+
+/// The pools that a command changes. The pools below them follow by themselves.
+pub(super) struct Redraft {
+    pub(super) tenant: TenantId,
+    /// The pools that change or appear. If there are none, nothing changes.
+    pub(super) pools: BTreeMap<PoolId, Draft>,
+    /// The pools that go, each with those that get its allocations.
+    pub(super) gone: BTreeMap<PoolId, Vec<PoolId>>,
+    /// The events that say what kind of change it is, each with a pool's name.
+    pub(super) events: Vec<(EventKind, Name)>,
+}
+
+/// One pool as it is to be.
+pub(super) struct Draft {
+    /// Its settings. Its source is derived from the other fields.
+    pub(super) spec: PoolSpec,
+    pub(super) parent: Option<PoolId>,
+    /// Its space, if it is a root.
+    pub(super) space: Name,
+    pub(super) blocks: Vec<PoolBlock>,
+    /// The existing pools whose addresses it gets, itself included.
+    pub(super) sources: Vec<PoolId>,
+    /// Whether its blocks or its place change, so that its specification is derived and validated again.
+    pub(super) is_reshaped: bool,
+}
+
+impl Redraft {
+    pub(super) fn new(tenant: TenantId) -> Self {
+        Self {
+            tenant,
+            pools: BTreeMap::new(),
+            gone: BTreeMap::new(),
+            events: Vec::new(),
+        }
+    }
+
+    /// A change of one pool.
+    pub(super) fn of(kind: EventKind, pool: &Pool, id: PoolId, draft: Draft) -> Self {
+        Self {
+            pools: BTreeMap::from([(id, draft)]),
+            events: Vec::from([(kind, pool.spec.name.clone())]),
+            ..Self::new(pool.tenant)
+        }
+    }
+}
+
+impl State {
+    /// A pool as it is.
+    pub(super) fn draft_of(&self, id: PoolId) -> Draft {
+        let pool = self.tables.pool(id);
+        Draft {
+            spec: PoolSpec::clone(&pool.spec),
+            parent: pool.parent_id(),
+            space: pool.space.clone(),
+            blocks: pool.blocks.clone(),
+            sources: Vec::from([id]),
+            is_reshaped: false,
+        }
+    }
+
+    /// A pool with other blocks.
+    pub(super) fn draft_with(&self, id: PoolId, blocks: Vec<PoolBlock>) -> Draft {
+        Draft {
+            blocks,
+            is_reshaped: true,
+            ..self.draft_of(id)
+        }
+    }
+
+    /// The ids for new pools.
+    pub(super) fn vacant_pool_ids(&self) -> impl Iterator<Item = PoolId> {
+        let pools = &self.tables.pools;
+        (pools.next_id()..PoolId::MAX).filter(|id| pools.get(*id).is_none())
+    }
+
+    /// Checks that neither a pool nor an alias has the name.
+    pub(super) fn new_name_check(&self, tenant: TenantId, name: &Name) -> Result<(), Rejection> {
+        if self.pool_find(tenant, name).is_none() {
+            return self.no_alias_check(tenant, name);
+        }
+        Err(Rejection::AlreadyExists {
+            kind: ObjectKind::Pool,
+            name: name.clone(),
+            field: String::from("cidrs"),
+        })
+    }
+
+    /// Whether the pool has claims of single addresses, whose holders use its subnets and gateways.
+    pub(super) fn has_hosts(&self, id: PoolId) -> bool {
+        let bits = self.tables.pool(id).family.bits();
+        self.pool_index(id).policy.has_holder_of(bits)
+    }
+
+    /// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
+    /// its own subnet if the pool only contains other networks.
+    pub(super) fn part_of(&self, id: PoolId, whole: &PoolBlock, cidr: Prefix) -> PoolBlock {
+        let pool = self.tables.pool(id);
+        let awaits_hosts = whole.gateway.is_some()
+            && pool.default_prefix_length == Some(pool.family.bits())
+            && self.pool_index(id).held.children.is_empty();
+        if cidr == whole.cidr {
+            *whole
+        } else if whole.flat || awaits_hosts || self.has_hosts(id) {
+            PoolBlock {
+                cidr,
+                flat: true,
+                ..*whole
+            }
+        } else {
+            own_subnet(cidr, whole)
+        }
+    }
+}
+
+/// A block that is its own subnet. The gateway of `base` stays if it fits; otherwise a rule chooses a new one.
+pub(super) fn own_subnet(cidr: Prefix, base: &PoolBlock) -> PoolBlock {
+    let stays = base.gateway.filter(|gateway| gateway_fits(*gateway, cidr));
+    let rule = base
+        .rule
+        .filter(|_| stays.is_some() || is_counted(base.rule));
+    PoolBlock {
+        cidr,
+        subnet: cidr,
+        flat: false,
+        rule,
+        gateway: stays.or_else(|| gateway_of(cidr, rule)),
+    }
+}
+
+/// The block that replaces those of `before` that it overlaps; `None` if there are none. It follows the first of them
+/// that has a gateway, and keeps a specified subnet that contains it.
+pub(super) fn successor(cidr: Prefix, before: &[PoolBlock]) -> Option<PoolBlock> {
+    let overlapping = before.iter().filter(|block| block.cidr.overlaps(cidr));
+    let base = overlapping.min_by_key(|block| block.gateway.is_none())?;
+    Some(
+        if base.cidr == cidr || (base.flat && base.subnet.contains(cidr)) {
+            PoolBlock { cidr, ..*base }
+        } else {
+            PoolBlock {
+                flat: base.flat,
+                ..own_subnet(cidr, base)
+            }
+        },
+    )
+}
+
+/// A block that is new to a pool, with those of the pool's and the parent's settings that fit it.
+pub(super) fn additional(cidr: Prefix, spec: &PoolSpec, parent: Option<&Pool>) -> PoolBlock {
+    let above = parent.and_then(|parent| parent.block_of(cidr));
+    let flat_above = above.filter(|above| above.flat);
+    let own_subnet = spec.subnet.filter(|subnet| subnet.contains(cidr));
+    let stated = own_subnet.or(flat_above.map(|above| above.subnet));
+    let subnet = stated.unwrap_or(cidr);
+    let own_rule = spec
+        .gateway
+        .filter(|rule| gateway_of(subnet, Some(*rule)).is_some());
+    let rule = own_rule.or(above.and_then(|above| above.rule));
+    PoolBlock {
+        cidr,
+        subnet,
+        flat: stated.is_some(),
+        rule,
+        gateway: match (own_subnet, own_rule, flat_above) {
+            (None, None, Some(above)) => above.gateway,
+            _ => gateway_of(subnet, rule),
+        },
+    }
+}
+
+/// The aliases that a pool's successors get: its own, and its name.
+pub(super) fn aliases_left_by(pool: &Pool) -> Vec<Alias> {
+    let own = Alias {
+        name: pool.spec.name.clone(),
+        cidrs: coalesced(pool.cidrs()),
+        shared_with: pool.spec.shared_with.clone(),
+    };
+    pool.spec.aliases.iter().cloned().chain([own]).collect()
+}
+
+/// Checks the number and the family of requested CIDRs.
+pub(super) fn cidrs_check(cidrs: &[Prefix], family: Option<Family>) -> Result<Family, Rejection> {
+    let Some(first) = cidrs.first().filter(|_| cidrs.len() <= CIDRS_MAX) else {
+        let allowed = format!("1 to {CIDRS_MAX}");
+        return Err(invalid("cidrs", "has too few or too many entries", allowed));
+    };
+    let family = family.unwrap_or(first.family());
+    for (place, cidr) in cidrs.iter().enumerate() {
+        family_check(&format!("cidrs[{place}]"), Some(cidr.family()), family)?;
+    }
+    Ok(family)
+}
+
+/// The rejection for a reason that no allocation is to blame for.
+pub(super) fn blocked(reason: String) -> Rejection {
+    Rejection::PlanBlocked(Box::new(Obstacle {
+        reason,
+        holders: Vec::new(),
+        alternatives: Vec::new(),
+    }))
+}
+
+/// The first few items, for a message.
+pub(super) fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    const SHOWN: usize = 4;
+    let mut items = items.into_iter().map(|item| item.to_string());
+    let mut shown: Vec<String> = items.by_ref().take(SHOWN).collect();
+    shown.extend(items.next().map(|_| String::from("…")));
+    shown.join(", ")
+}

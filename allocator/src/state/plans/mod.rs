@@ -1,0 +1,71 @@
+//! Changes of the address plan: resize, split, merge, move, insert and rename.
+//!
+//! Each command only drafts the pools as they are to be ([`draft::Redraft`]). One general operation then completes the
+//! draft, checks it against what is allocated, describes it, and commits it as one swap of records.
+//!
+//! Invariants:
+//! 1. A claim keeps its block, generation, revision, lease and grace period. Only its pool may change.
+//! 2. Every address that a pool reserved stays reserved for as long as the pool or one of its successors has it.
+//! 3. A name that a pool loses becomes an alias of the pools that get its addresses.
+//! 4. No tenant or token gains access to the addresses of another pool.
+//! 5. A preview runs the same checks as the change, and writes nothing.
+
+mod access;
+mod commit;
+mod complete;
+mod draft;
+mod placement;
+mod preview;
+mod regroup;
+mod relocate;
+mod resize;
+
+use alloc::boxed::Box;
+
+use crate::types::{Outcome, PlanAction, PlanChange, PlanChanged, Rejection};
+
+use super::State;
+use super::store::Actor;
+
+impl State {
+    pub(super) fn plan_change(
+        &mut self,
+        who: Actor<'_>,
+        change: &PlanChange,
+    ) -> Result<Outcome, Rejection> {
+        let tenant = self.tenant_find(&change.tenant)?;
+        let pool = || self.pool_get(&change.tenant, &change.pool);
+        let check = |redraft| self.plan_check(redraft);
+        let checked = match &change.action {
+            PlanAction::Resize(cidrs) => self.resize_plan(pool()?, cidrs),
+            PlanAction::ResizeTo(length) => {
+                let id = pool()?;
+                self.resize_plan(id, &[self.block_of_length(id, *length)?])
+            }
+            PlanAction::Split {
+                length,
+                routed,
+                names,
+            } => check(self.split_draft(pool()?, *length, *routed, names)?),
+            PlanAction::Merge(others) => check(self.merge_draft(pool()?, others)?),
+            PlanAction::Move { to, resize_parents } => {
+                check(self.move_draft(pool()?, to, *resize_parents)?)
+            }
+            PlanAction::Insert { at, cidrs } => {
+                check(self.insert_draft(tenant, &change.pool, at, cidrs)?)
+            }
+            PlanAction::Rename(name) => check(self.rename_draft(pool()?, name)?),
+        }?;
+        let changed = PlanChanged {
+            access: self.plan_access_check(&checked)?,
+            ..self.plan_describe(&checked, change)?
+        };
+        if change.preview || checked.pools.is_empty() {
+            return Ok(Outcome::PlanChanged(Box::new(changed)));
+        }
+        self.all_or_nothing(|state| {
+            state.plan_commit(who, checked)?;
+            Ok(Outcome::PlanChanged(Box::new(changed)))
+        })
+    }
+}

@@ -1,0 +1,239 @@
+//! Describes a checked change: the pools before and after, and the holders whose network configuration changes.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::ControlFlow;
+
+use crate::record::{AllocationId, Pool, PoolId};
+use crate::state::State;
+use crate::state::layout::holder_network;
+use crate::state::views::cidr_view;
+use crate::types::{
+    EventKind, HolderChange, PLAN_CLAIMS_MAX, PlanChange, PlanChanged, PlanPool, PoolSource,
+    PoolSpec, PoolView, Rejection, RoutesChange, count,
+};
+
+use super::placement::Checked;
+
+/// Maximum number of holders that the result of a change lists. A preview lists all.
+const HOLDERS_APPLIED_MAX: usize = 100;
+/// Maximum number of pools in each tree, and of changes of routes.
+const POOLS_SHOWN_MAX: usize = 1_000;
+
+impl State {
+    /// Describes the change, without `access`. Fails if it is not the one that the caller has seen.
+    pub(super) fn plan_describe(
+        &self,
+        checked: &Checked,
+        change: &PlanChange,
+    ) -> Result<PlanChanged, Rejection> {
+        let tenant = checked.redraft.tenant;
+        let mut changed = PlanChanged {
+            at_revision: self.meta.revision,
+            merged: self.merged_views(checked),
+            ..PlanChanged::default()
+        };
+        (changed.before, changed.after) = self.trees(checked);
+        let rerouted = self.rerouted(checked);
+        for (id, routes) in &rerouted {
+            let claims = self.pool_index(*id).held.claims.allocated;
+            changed.holders_total = changed.holders_total.saturating_add(claims);
+            if self.tables.pool(*id).tenant == tenant && changed.routes.len() < POOLS_SHOWN_MAX {
+                changed.routes.push(routes.clone());
+            }
+        }
+        let claims = self.claims_affected(checked, &rerouted);
+        if let Some(given) = change.at_revision {
+            self.unchanged_check(checked, &claims, given)?;
+        }
+        let most = if change.preview {
+            PLAN_CLAIMS_MAX
+        } else {
+            HOLDERS_APPLIED_MAX
+        };
+        for (held, home) in claims {
+            let allocation = self.tables.allocation(held);
+            let (block, pool) = (allocation.block, self.tables.pool(allocation.pool));
+            let before = holder_network(pool, block);
+            let after = holder_network(self.pool_after(checked, home), block);
+            let routes = rerouted.contains_key(&allocation.pool);
+            if allocation.kept().is_some() || (before == after && !routes) {
+                continue;
+            }
+            changed.holders_total = changed.holders_total.saturating_add(u64::from(!routes));
+            if changed.holders.len() < most {
+                let claim = allocation.claim().filter(|claim| claim.tenant == tenant);
+                changed.holders.push(HolderChange {
+                    claim: claim.map(|claim| claim.name.clone()),
+                    block,
+                    before,
+                    after,
+                    routes,
+                });
+            }
+        }
+        changed.holders.sort_by_key(|holder| holder.block);
+        Ok(changed)
+    }
+
+    /// The existing pools whose holders get other routes.
+    fn rerouted(&self, checked: &Checked) -> BTreeMap<PoolId, RoutesChange> {
+        let redraft = &checked.redraft;
+        let staying = redraft.pools.keys().map(|id| (*id, *id));
+        let gone = redraft.gone.iter();
+        let gone = gone.filter_map(|(id, heirs)| Some((*id, *heirs.first()?)));
+        let changes = staying.chain(gone).filter_map(|(id, heir)| {
+            let pool = self.tables.pools.get(id)?;
+            let change = RoutesChange {
+                pool: pool.spec.name.clone(),
+                before: self.effective_network_config(pool).routes,
+                after: self.routes_after(redraft, heir),
+            };
+            let differs = change.before.as_deref().unwrap_or_default()
+                != change.after.as_deref().unwrap_or_default();
+            differs.then_some((id, change))
+        });
+        changes.collect()
+    }
+
+    /// The claims that get another CIDR or pool and, up to the limit, those that get other routes; each with its pool
+    /// afterwards. The contents of other tenants' pools are private.
+    fn claims_affected(
+        &self,
+        checked: &Checked,
+        rerouted: &BTreeMap<PoolId, RoutesChange>,
+    ) -> Vec<(AllocationId, PoolId)> {
+        let mut claims = checked.claims.clone();
+        for id in rerouted.keys() {
+            let after = checked.pools.get(id);
+            let Some(after) = after.filter(|pool| pool.tenant == checked.redraft.tenant) else {
+                continue;
+            };
+            let tries = self.pool_index(*id).tries.iter();
+            for trie in tries.filter(|trie| after.has_cidr(trie.cidr())) {
+                let _end = trie.allocations_from(&self.index.nodes, None, &mut |held| {
+                    if claims.len() >= PLAN_CLAIMS_MAX {
+                        return ControlFlow::Break(());
+                    }
+                    claims.extend(self.tables.allocation(held).claim().map(|_| (held, *id)));
+                    ControlFlow::Continue(())
+                });
+            }
+        }
+        claims
+    }
+
+    /// Checks that no affected pool, no ancestor of one and no affected claim is newer than a revision. Renewals and
+    /// releases do not count, so a change can be previewed and applied in a busy pool.
+    fn unchanged_check(
+        &self,
+        checked: &Checked,
+        claims: &[(AllocationId, PoolId)],
+        given: u64,
+    ) -> Result<(), Rejection> {
+        let redraft = &checked.redraft;
+        let after = redraft
+            .pools
+            .keys()
+            .flat_map(|id| self.lineage_after(redraft, *id));
+        let existing = after.chain(redraft.gone.keys().copied());
+        let existing: BTreeSet<PoolId> = existing
+            .filter(|id| self.tables.pools.get(*id).is_some())
+            .collect();
+        let pools = existing.into_iter().flat_map(|id| self.lineage(Some(id)));
+        let pools = pools.map(|id| self.tables.pool(id).revision);
+        let claims = claims
+            .iter()
+            .map(|(held, _)| self.tables.allocation(*held).given_revision());
+        let newest = pools.chain(claims).max().unwrap_or(0);
+        if (newest..=self.meta.revision).contains(&given) {
+            return Ok(());
+        }
+        Err(Rejection::RevisionMismatch {
+            given,
+            current: self.meta.revision,
+        })
+    }
+
+    /// The tenant's affected pools with their parents, before and after; each by depth and address.
+    fn trees(&self, checked: &Checked) -> (Vec<PlanPool>, Vec<PlanPool>) {
+        let redraft = &checked.redraft;
+        let mut ids: BTreeSet<PoolId> = checked
+            .pools
+            .keys()
+            .chain(redraft.gone.keys())
+            .copied()
+            .collect();
+        for (id, pool) in &checked.pools {
+            ids.extend(pool.parent_id());
+            ids.extend(self.tables.pools.get(*id).and_then(Pool::parent_id));
+        }
+        let claims_before = |id: PoolId| {
+            let claims = self.index.pool(id).map(|index| index.held.claims);
+            claims.map_or(0, |claims| claims.allocated.saturating_add(claims.released))
+        };
+        let mut gained: BTreeMap<PoolId, usize> = BTreeMap::new();
+        for (held, home) in &checked.claims {
+            if self.tables.allocation(*held).pool != *home {
+                let claims = gained.entry(*home).or_default();
+                *claims = claims.saturating_add(1);
+            }
+        }
+        let before = ids
+            .iter()
+            .filter_map(|id| Some((self.tables.pools.get(*id)?, claims_before(*id))));
+        let after = ids
+            .iter()
+            .filter(|id| !redraft.gone.contains_key(id))
+            .map(|id| {
+                let gained = count(gained.get(id).copied().unwrap_or(0));
+                (
+                    self.pool_after(checked, *id),
+                    claims_before(*id).saturating_add(gained),
+                )
+            });
+        let tree = |mut pools: Vec<(&Pool, u64)>| -> Vec<PlanPool> {
+            pools.retain(|(pool, _)| pool.tenant == redraft.tenant);
+            pools.sort_by_key(|(pool, _)| (pool.depth, pool.blocks.first().map(|it| it.cidr)));
+            let shown = pools.into_iter().take(POOLS_SHOWN_MAX);
+            shown
+                .map(|(pool, claims)| plan_pool(pool, claims))
+                .collect()
+        };
+        (tree(before.collect()), tree(after.collect()))
+    }
+
+    /// For a merge: the pool that stays with its new specification, then the others.
+    fn merged_views(&self, checked: &Checked) -> Vec<PoolView> {
+        let redraft = &checked.redraft;
+        let is_merge = redraft
+            .events
+            .iter()
+            .any(|(kind, _)| *kind == EventKind::PoolMerged);
+        let Some(kept) = redraft.gone.values().flatten().next().filter(|_| is_merge) else {
+            return Vec::new();
+        };
+        let after = self.pool_after(checked, *kept);
+        let kept = PoolView {
+            spec: PoolSpec::clone(&after.spec),
+            cidrs: after.blocks.iter().map(cidr_view).collect(),
+            ..self.pool_view(*kept)
+        };
+        let others = redraft.gone.keys().map(|id| self.pool_view(*id));
+        [kept].into_iter().chain(others).collect()
+    }
+}
+
+fn plan_pool(pool: &Pool, claims: u64) -> PlanPool {
+    PlanPool {
+        name: pool.spec.name.clone(),
+        parent: match &pool.spec.source {
+            PoolSource::Root { .. } => None,
+            PoolSource::Child { parent, .. } => Some(parent.clone()),
+        },
+        space: pool.space.clone(),
+        cidrs: pool.blocks.iter().map(cidr_view).collect(),
+        aliases: pool.spec.aliases.clone(),
+        claims,
+    }
+}

@@ -1,0 +1,182 @@
+//! Drafts a split and a merge.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::{PoolBlock, PoolId};
+use crate::state::State;
+use crate::state::layout::{gateway_of, widest};
+use crate::state::validation::{invalid, labels_check, number_check};
+use crate::types::prefix_set::{coalesced, subnets};
+use crate::types::{EventKind, Gateway, Name, PLAN_PARTS_MAX, Prefix, Rejection, count};
+
+use super::draft::{Redraft, aliases_left_by, blocked, own_subnet, successor};
+
+impl State {
+    pub(super) fn split_draft(
+        &self,
+        id: PoolId,
+        length: u8,
+        routed: bool,
+        names: &[Name],
+    ) -> Result<Redraft, Rejection> {
+        let pool = self.tables.pool(id);
+        let parts = self.split_parts(id, length, routed)?;
+        let names = self.split_names(id, parts.len(), names)?;
+        let aliases = aliases_left_by(pool);
+        for alias in &aliases {
+            let others = self.index.aliases.pools(pool.tenant, &alias.name);
+            let others = others.filter(|other| *other != id).count();
+            let has_it = |part: &&PoolBlock| pool.spec.answers_to(&alias.name, part.cidr);
+            let pools = others.saturating_add(parts.iter().filter(has_it).count());
+            number_check("pools with one alias", count(pools), count(PLAN_PARTS_MAX))?;
+        }
+        let mut redraft = Redraft::new(pool.tenant);
+        for ((part, name), new) in parts.into_iter().zip(names).zip(self.vacant_pool_ids()) {
+            let mut draft = self.draft_with(id, Vec::from([part]));
+            (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
+            redraft.pools.insert(new, draft);
+        }
+        redraft
+            .gone
+            .insert(id, redraft.pools.keys().copied().collect());
+        redraft
+            .events
+            .push((EventKind::PoolSplit, pool.spec.name.clone()));
+        Ok(redraft)
+    }
+
+    /// The blocks of the parts, by address. A CIDR that is no wider than a part is one part.
+    fn split_parts(
+        &self,
+        id: PoolId,
+        length: u8,
+        routed: bool,
+    ) -> Result<Vec<PoolBlock>, Rejection> {
+        let pool = self.tables.pool(id);
+        let mut wholes = pool.blocks.clone();
+        wholes.sort_by_key(|whole| whole.cidr);
+        let parts = wholes.iter().flat_map(|whole| {
+            subnets(whole.cidr, length.max(whole.cidr.length())).map(move |cidr| {
+                if !routed {
+                    return self.part_of(id, whole, cidr);
+                }
+                let mut part = own_subnet(cidr, whole);
+                if whole.gateway.is_some() && part.gateway.is_none() {
+                    part.rule = Some(Gateway::First);
+                    part.gateway = gateway_of(cidr, part.rule);
+                }
+                part
+            })
+        });
+        let parts: Vec<PoolBlock> = parts.take(PLAN_PARTS_MAX.saturating_add(1)).collect();
+        if length <= pool.family.bits() && (2..=PLAN_PARTS_MAX).contains(&parts.len()) {
+            return Ok(parts);
+        }
+        let widest = widest(pool.cidrs().into_iter());
+        Err(invalid(
+            "prefixLength",
+            &format!("it does not divide a /{widest} into 2 to {PLAN_PARTS_MAX} parts"),
+            String::from("a length that does; for more parts, split the parts again"),
+        ))
+    }
+
+    fn split_names(
+        &self,
+        id: PoolId,
+        parts: usize,
+        names: &[Name],
+    ) -> Result<Vec<Name>, Rejection> {
+        let pool = self.tables.pool(id);
+        let numbered = (1..=parts).map(|number| Name::new(&format!("{}-{number}", pool.spec.name)));
+        let names: Vec<Name> = match names {
+            [] => numbered.flatten().collect(),
+            names => names.to_vec(),
+        };
+        if names.len() != parts || names.iter().collect::<BTreeSet<_>>().len() != parts {
+            let allowed = format!("{parts} different names, one for each part");
+            return Err(invalid("names", "they do not fit the parts", allowed));
+        }
+        for name in &names {
+            self.new_name_check(pool.tenant, name)?;
+        }
+        Ok(names)
+    }
+
+    /// The pool that stays keeps its settings. It gains the others' exclusions, and the labels, annotations and
+    /// description that it lacks.
+    pub(super) fn merge_draft(&self, id: PoolId, others: &[Name]) -> Result<Redraft, Rejection> {
+        let kept = self.tables.pool(id);
+        if !(1..PLAN_PARTS_MAX).contains(&others.len()) {
+            let allowed = format!("1 to {}", PLAN_PARTS_MAX.saturating_sub(1));
+            return Err(invalid("pools", "has too few or too many entries", allowed));
+        }
+        let mut draft = self.draft_with(id, kept.blocks.clone());
+        let mut redraft = Redraft::new(kept.tenant);
+        for name in others {
+            let other_id = self.pool_get(&kept.spec.tenant, name)?;
+            if draft.sources.contains(&other_id) {
+                let problem = format!("it has the pool {name} twice, or the pool that stays");
+                return Err(invalid(
+                    "pools",
+                    &problem,
+                    String::from("other pools, each once"),
+                ));
+            }
+            self.siblings_check(id, other_id)?;
+            let (other, spec) = (self.tables.pool(other_id), &mut draft.spec);
+            spec.exclude.extend_from_slice(&other.spec.exclude);
+            spec.aliases.extend(aliases_left_by(other));
+            for (ours, theirs) in [
+                (&mut spec.labels, &other.spec.labels),
+                (&mut spec.annotations, &other.spec.annotations),
+            ] {
+                for (key, value) in theirs {
+                    ours.entry(key.clone()).or_insert_with(|| value.clone());
+                }
+            }
+            if spec.description.is_empty() {
+                spec.description.clone_from(&other.spec.description);
+            }
+            draft.blocks.extend_from_slice(&other.blocks);
+            draft.sources.push(other_id);
+            redraft.gone.insert(other_id, Vec::from([id]));
+            redraft.events.push((EventKind::PoolMerged, name.clone()));
+        }
+        labels_check(&draft.spec.labels, &draft.spec.annotations)?;
+        draft.blocks = joined(&draft.blocks, &kept.cidrs());
+        redraft.pools.insert(id, draft);
+        Ok(redraft)
+    }
+
+    fn siblings_check(&self, kept: PoolId, other: PoolId) -> Result<(), Rejection> {
+        let (kept, other) = (self.tables.pool(kept), self.tables.pool(other));
+        let problem = if kept.family != other.family {
+            "have different address families"
+        } else if kept.parent_id() != other.parent_id() || kept.space != other.space {
+            "have different parents or spaces. Move one of them first"
+        } else if kept.spec.owner != other.spec.owner {
+            "have different owners"
+        } else {
+            return Ok(());
+        };
+        let (kept, other) = (&kept.spec.name, &other.spec.name);
+        Err(blocked(format!("The pools {kept} and {other} {problem}.")))
+    }
+}
+
+/// The blocks of merged pools, with neighbours joined. Neighbours that were both the kept pool's stay apart.
+fn joined(blocks: &[PoolBlock], kept: &[Prefix]) -> Vec<PoolBlock> {
+    let mut joined = Vec::new();
+    for cidr in coalesced(blocks.iter().map(|block| block.cidr)) {
+        let parts = blocks.iter().filter(|block| cidr.contains(block.cidr));
+        if parts.clone().all(|part| kept.contains(&part.cidr)) {
+            joined.extend(parts);
+        } else {
+            joined.extend(successor(cidr, blocks));
+        }
+    }
+    joined
+}

@@ -1,0 +1,207 @@
+//! The aliases of pools: validates, narrows, shows and frees them.
+//!
+//! An alias stands for the addresses and the sharing that its pool had when it lost the name. Both can only shrink.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolId, TenantId};
+use crate::state::State;
+use crate::state::store::{Actor, Happened};
+use crate::state::validation::{invalid, number_check};
+use crate::state::views::{cidr_view, utilization_e4};
+use crate::types::prefix_set::{coalesced, intersection};
+use crate::types::{
+    Alias, Capacity, ChildBlock, ClaimCounts, EventKind, Name, Outcome, PLAN_PARTS_MAX, PoolCidr,
+    PoolCidrView, PoolSource, PoolSpec, PoolView, Prefix, Rejection, count, plus,
+};
+
+/// The aliases that a pool with these CIDRs keeps of the given ones: one for each name, by name.
+pub(crate) fn clipped(aliases: impl IntoIterator<Item = Alias>, cidrs: &[Prefix]) -> Vec<Alias> {
+    let mut kept: Vec<Alias> = Vec::new();
+    for mut alias in aliases {
+        alias.cidrs = intersection(&alias.cidrs, cidrs);
+        if alias.cidrs.is_empty() {
+            continue;
+        }
+        match kept.iter_mut().find(|there| there.name == alias.name) {
+            Some(there) => {
+                there.cidrs = coalesced(there.cidrs.iter().copied().chain(alias.cidrs));
+                there.shared_with = there.shared_with.and(&alias.shared_with);
+            }
+            None => kept.push(alias),
+        }
+    }
+    kept.sort_by(|one, other| one.name.cmp(&other.name));
+    kept
+}
+
+/// Narrows the aliases to an edited pool's CIDRs. If the edit excludes a tenant, they allow only what the pool allows.
+pub(crate) fn narrow(before: &PoolSpec, spec: &mut PoolSpec, cidrs: &[Prefix]) {
+    spec.aliases = clipped(core::mem::take(&mut spec.aliases), cidrs);
+    if !before.shared_with.is_within(&spec.shared_with) {
+        for alias in &mut spec.aliases {
+            alias.shared_with = alias.shared_with.and(&spec.shared_with);
+        }
+    }
+}
+
+impl State {
+    /// Checks that no alias has the name that a pool is to get.
+    pub(crate) fn no_alias_check(&self, tenant: TenantId, name: &Name) -> Result<(), Rejection> {
+        self.alias_refusal(tenant, name, true).map_or(Ok(()), Err)
+    }
+
+    /// Checks the aliases that a new pool brings along, as in an import.
+    pub(crate) fn aliases_check(
+        &self,
+        tenant: TenantId,
+        spec: &PoolSpec,
+        cidrs: &[Prefix],
+    ) -> Result<(), Rejection> {
+        number_check(
+            "aliases",
+            count(spec.aliases.len()),
+            count(Alias::PER_POOL_MAX),
+        )?;
+        for (place, alias) in spec.aliases.iter().enumerate() {
+            let field = format!("aliases[{place}]");
+            let mut earlier = spec.aliases.iter().take(place);
+            if alias.name == spec.name
+                || self.pool_find(tenant, &alias.name).is_some()
+                || earlier.any(|other| other.name == alias.name)
+            {
+                let allowed = String::from("a name that no pool has, listed once");
+                return Err(invalid(&field, "its name is taken", allowed));
+            }
+            let inside = intersection(&alias.cidrs, cidrs);
+            if inside.is_empty() || inside != coalesced(alias.cidrs.iter().copied()) {
+                let allowed = String::from("at least one block, and only blocks of the pool");
+                return Err(invalid(&field, "it does not lie in the pool", allowed));
+            }
+            let others = self.index.aliases.pools(tenant, &alias.name).count();
+            let pools = count(others).saturating_add(1);
+            number_check("pools with one alias", pools, count(PLAN_PARTS_MAX))?;
+        }
+        Ok(())
+    }
+
+    /// Removes an alias from all its pools.
+    pub(crate) fn alias_delete(
+        &mut self,
+        who: Actor<'_>,
+        tenant: &Name,
+        alias: &Name,
+    ) -> Result<Outcome, Rejection> {
+        let pools = self.pools_named(tenant, alias)?;
+        if self.pool_get(tenant, alias).is_ok() {
+            let allowed = String::from("a former name of a pool");
+            return Err(invalid("alias", "it is the name of a pool", allowed));
+        }
+        let view = self.alias_view(alias, &pools);
+        let revision = self.revision_open();
+        for id in pools {
+            let mut pool = self.tables.pool(id).clone();
+            let aliases = &mut Arc::make_mut(&mut pool.spec).aliases;
+            aliases.retain(|there| there.name != *alias);
+            (pool.revision, pool.updated_at_ms) = (revision, self.meta.clock.wall_ms());
+            let tenant = self.tables.tenant(pool.tenant).text;
+            let happened = Happened::of(EventKind::PoolChanged, tenant, pool.text);
+            self.pool_replace(id, pool);
+            self.event_push(who, happened);
+        }
+        Ok(Outcome::PoolDeleted(Box::new(view)))
+    }
+
+    /// The view of a pool, or of an alias and its pools.
+    pub(crate) fn named_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
+        match *pools {
+            [id] if self.tables.pool(id).spec.name == *name => self.pool_view(id),
+            _ => self.alias_view(name, pools),
+        }
+    }
+
+    /// An alias as a pool: its own name, addresses and sharing, the settings of its first pool, and the sums of the
+    /// figures of all.
+    fn alias_view(&self, name: &Name, pools: &[PoolId]) -> PoolView {
+        let views = pools.iter().map(|id| self.pool_view(*id));
+        let mut view = views.reduce(sum).expect("an alias has a pool");
+        let pools: Vec<&Pool> = pools.iter().map(|id| self.tables.pool(*id)).collect();
+        view.alias_of = pools.iter().map(|pool| pool.spec.name.clone()).collect();
+        if let Some(alias) = view.spec.alias(name).cloned() {
+            view.spec.shared_with = alias.shared_with;
+        }
+        view.spec.name = name.clone();
+        view.spec.aliases.clear();
+        if matches!(*pools, [only] if only.is_named(name)) {
+            return view;
+        }
+        view.cidrs = pools.iter().flat_map(|pool| parts(pool, name)).collect();
+        let blocks = coalesced(view.cidrs.iter().map(|one| one.cidr));
+        let plain = |cidr: &Prefix| PoolCidr {
+            cidr: *cidr,
+            subnet: None,
+            gateway: None,
+        };
+        let listed: Vec<PoolCidr> = blocks.iter().map(plain).collect();
+        match (&mut view.spec.source, &*blocks) {
+            (PoolSource::Root { cidrs, .. }, _) => *cidrs = listed,
+            (PoolSource::Child { block, .. }, [only]) => {
+                *block = ChildBlock::Cidr(*only);
+                view.spec.child_cidrs.clear();
+            }
+            (PoolSource::Child { .. }, _) => view.spec.child_cidrs = listed,
+        }
+        view
+    }
+}
+
+/// The parts of a pool's CIDRs that an alias stands for.
+fn parts(pool: &Pool, name: &Name) -> Vec<PoolCidrView> {
+    let cidrs = pool.spec.alias(name).map_or(&[][..], |alias| &alias.cidrs);
+    let parts = pool.blocks.iter().flat_map(|block| {
+        let parts = intersection(&[block.cidr], cidrs).into_iter();
+        parts.map(|cidr| PoolCidrView {
+            cidr,
+            ..cidr_view(block)
+        })
+    });
+    parts.collect()
+}
+
+/// The first view with the figures of both.
+#[expect(clippy::needless_pass_by_value, reason = "the signature of `reduce`")]
+fn sum(mut one: PoolView, other: PoolView) -> PoolView {
+    let (ours, theirs) = (one.capacity, other.capacity);
+    one.capacity = Capacity {
+        total: plus(ours.total, theirs.total),
+        allocated: plus(ours.allocated, theirs.allocated),
+        in_use: plus(ours.in_use, theirs.in_use),
+        released: plus(ours.released, theirs.released),
+        reserved: plus(ours.reserved, theirs.reserved),
+        available: plus(ours.available, theirs.available),
+    };
+    one.utilization_e4 = utilization_e4(&one.capacity);
+    if let (Some(ours), Some(theirs)) = (&mut one.blocks, other.blocks) {
+        ours.total = plus(ours.total, theirs.total);
+        ours.available = plus(ours.available, theirs.available);
+    }
+    one.claims = ClaimCounts {
+        allocated: one.claims.allocated.saturating_add(other.claims.allocated),
+        in_use: one.claims.in_use.saturating_add(other.claims.in_use),
+        released: one.claims.released.saturating_add(other.claims.released),
+    };
+    one.children = one.children.saturating_add(other.children);
+    one.out_of_policy = one.out_of_policy.saturating_add(other.out_of_policy);
+    let largest = [&one, &other].map(|view| view.largest_free_prefix_length);
+    one.largest_free_prefix_length = largest.into_iter().flatten().min();
+    one.exhausted_since_ms = one.exhausted_since_ms.and(other.exhausted_since_ms);
+    one.draining_since_ms = one.draining_since_ms.and(other.draining_since_ms);
+    one.closed_since_ms = one.closed_since_ms.or(other.closed_since_ms);
+    one.revision = one.revision.max(other.revision);
+    one.content_revision = one.content_revision.max(other.content_revision);
+    one
+}

@@ -1,0 +1,44 @@
+//! The index of pools by their aliases.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::record::{Pool, PoolId, TenantId};
+use crate::types::{Name, Prefix};
+
+use super::usage::Step;
+
+/// The pools that have an alias, by the alias's first block in each.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct AliasIndex(BTreeMap<(TenantId, Name), BTreeSet<(Option<Prefix>, PoolId)>>);
+
+impl AliasIndex {
+    /// Adds or removes the aliases of a pool.
+    pub(crate) fn change(&mut self, id: PoolId, pool: &Pool, step: Step) {
+        for alias in &pool.spec.aliases {
+            let key = (pool.tenant, alias.name.clone());
+            let entry = (alias.cidrs.first().copied(), id);
+            let pools = self.0.entry(key.clone()).or_default();
+            match step {
+                Step::Comes => pools.insert(entry),
+                Step::Goes => pools.remove(&entry),
+            };
+            if pools.is_empty() {
+                self.0.remove(&key);
+            }
+        }
+    }
+
+    /// The pools that have this alias, by address.
+    pub(crate) fn pools(
+        &self,
+        tenant: TenantId,
+        name: &Name,
+    ) -> impl Iterator<Item = PoolId> + use<'_> {
+        let pools = self.0.get(&(tenant, name.clone()));
+        pools.into_iter().flatten().map(|(_, id)| *id)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

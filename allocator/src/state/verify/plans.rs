@@ -1,0 +1,71 @@
+//! Consistency checks for what changes of the plan rewrite: the sources of pools, and aliases.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::Pool;
+use crate::state::State;
+use crate::state::store::index::aliases::AliasIndex;
+use crate::state::store::index::usage::Step;
+use crate::types::prefix_set::intersection;
+use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_DEFAULT};
+
+use super::{VerifyFailure, check};
+
+impl State {
+    /// Invariant 19.
+    pub(crate) fn verify_sources(&self) -> Result<(), VerifyFailure> {
+        for (_, pool) in self.tables.pools.iter() {
+            check(self.source_is_true(pool), 19, || {
+                format!("the source of pool {}", pool.spec.name)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn source_is_true(&self, pool: &Pool) -> bool {
+        let (spec, blocks) = (&pool.spec, pool.cidrs());
+        let lists = |cidrs: &[PoolCidr]| {
+            let listed: Vec<Prefix> = cidrs.iter().map(|one| one.cidr).collect();
+            listed == blocks
+        };
+        match (&spec.source, pool.parent_id()) {
+            (PoolSource::Root { space, cidrs }, None) => {
+                let space = space.as_ref().map_or(SPACE_DEFAULT, Name::as_str);
+                space == pool.space.as_str() && lists(cidrs) && spec.child_cidrs.is_empty()
+            }
+            (PoolSource::Child { parent, block }, Some(id)) => {
+                let tenant = parent.tenant.as_ref().unwrap_or(&spec.tenant);
+                let is_first = blocks.first().is_some_and(|first| match *block {
+                    ChildBlock::Length(length) => length == first.length(),
+                    ChildBlock::Cidr(cidr) => cidr == *first,
+                });
+                let is_all =
+                    lists(&spec.child_cidrs) || (spec.child_cidrs.is_empty() && blocks.len() == 1);
+                is_first && is_all && self.pool_names(id) == (tenant.clone(), parent.name.clone())
+            }
+            (PoolSource::Root { .. }, Some(_)) | (PoolSource::Child { .. }, None) => false,
+        }
+    }
+
+    /// Invariant 20, and 7 for the index of aliases.
+    pub(crate) fn verify_aliases(&self) -> Result<(), VerifyFailure> {
+        let mut index = AliasIndex::default();
+        for (id, pool) in self.tables.pools.iter() {
+            index.change(id, pool, Step::Comes);
+            let aliases = &pool.spec.aliases;
+            let is_sound = |alias: &Alias| {
+                !alias.cidrs.is_empty()
+                    && alias.cidrs == intersection(&alias.cidrs, &pool.cidrs())
+                    && self.pool_find(pool.tenant, &alias.name).is_none()
+            };
+            let sound = aliases.iter().all(is_sound)
+                && aliases.is_sorted_by(|one, next| one.name < next.name);
+            check(sound, 20, || format!("aliases of pool {}", pool.spec.name))?;
+        }
+        check(index == self.index.aliases, 7, || {
+            String::from("the pools by alias")
+        })
+    }
+}

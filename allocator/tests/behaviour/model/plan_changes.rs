@@ -1,0 +1,344 @@
+//! Random changes of the plan among claims, compared with the reference model and verified after each command.
+//!
+//! In half of the worlds the pools have gateways and reserved addresses, which the model does not know. There it only
+//! checks what the allocator accepts.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::RngExt;
+use proptest::test_runner::{RngAlgorithm, TestRng};
+
+use crate::plans::{PlanAction, PlanChange, PlanChanged, PoolPlace, change};
+use crate::prelude::*;
+
+use super::plan_model::{Holder, Plan, PlanPool, parts};
+
+/// The number of accepted changes after which a world ends, since its history makes each check slower.
+const CHANGES_PER_WORLD: u64 = 25;
+
+#[test]
+fn random_changes_among_claims_match_the_model() {
+    run(1_000);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn random_changes_among_claims_match_the_model_at_full_size() {
+    run(100_000);
+}
+
+fn run(changes: u64) {
+    for seed in 0..changes / CHANGES_PER_WORLD {
+        let mut world = World::new(seed);
+        while world.changes < CHANGES_PER_WORLD {
+            match world.rng.random_range(0..10) {
+                0..=3 => world.host_step(),
+                _ => world.plan_step(),
+            }
+        }
+        State::verify_snapshot(&world.harness.state.snapshot()).unwrap();
+    }
+}
+
+struct World {
+    seed: u64,
+    rng: TestRng,
+    harness: Harness,
+    plan: Plan,
+    has_networks: bool,
+    /// The request of each host, which it never changes.
+    requests: BTreeMap<Name, ClaimSpec>,
+    changes: u64,
+}
+
+impl World {
+    fn new(seed: u64) -> Self {
+        let bytes = [seed.to_le_bytes(); 4].concat();
+        let mut world = Self {
+            seed,
+            rng: TestRng::from_seed(RngAlgorithm::ChaCha, &bytes),
+            harness: Harness::newest(),
+            plan: Plan::default(),
+            has_networks: seed % 2 == 1,
+            requests: BTreeMap::new(),
+            changes: 0,
+        };
+        for mut spec in [
+            root("site", "10.0.0.0/26"),
+            child("east", "site", "10.0.0.0/28"),
+            child("west", "site", "10.0.0.16/28"),
+            root("lab", "10.0.0.96/28"),
+        ] {
+            if world.has_networks && spec.name.as_str() != "site" {
+                spec.gateway = Some(*pick(&mut world.rng, &[Gateway::First, Gateway::Last]));
+                spec.usable_only = true;
+            }
+            world.harness.pool(living(spec, grace(86_400)));
+        }
+        world.plan = world.observed();
+        world
+    }
+
+    /// A host claims, repeats, releases or returns; or an operator frees its block.
+    fn host_step(&mut self) {
+        let host = name(&format!("h{}", self.rng.random_range(0..12)));
+        match self.plan.holders.get(&host).cloned() {
+            None => self.first_claim(host),
+            Some(holder) if holder.is_released && self.rng.random_bool(0.3) => {
+                self.harness
+                    .ok(Command::AllocationReclaim(AllocationReclaim {
+                        tenant: name(TENANT),
+                        space: self.plan.pools[&holder.pool].space.clone(),
+                        cidr: holder.block,
+                        generation: holder.generation,
+                    }));
+                self.plan.holders.remove(&host);
+            }
+            Some(holder) if holder.is_released => {
+                let generation = self.harness.claim(self.requests[&host].clone()).generation;
+                let is_released = false;
+                self.plan.holders.insert(
+                    host,
+                    Holder {
+                        generation,
+                        is_released,
+                        ..holder
+                    },
+                );
+            }
+            Some(holder) => {
+                self.harness.repeats(self.requests[&host].clone());
+                self.harness
+                    .ok(renew(host.as_str(), None, Some(holder.generation), None));
+                if self.rng.random_bool(0.4) {
+                    if self.harness.release(host.as_str()).reclaim_at_ms
+                        > self.harness.state.clock().wall_ms().into()
+                    {
+                        self.plan.holders.get_mut(&host).unwrap().is_released = true;
+                    } else {
+                        // An inserted pool has no grace period.
+                        self.plan.holders.remove(&host);
+                    }
+                }
+            }
+        }
+        assert_eq!(self.observed(), self.plan, "seed {}", self.seed);
+    }
+
+    fn first_claim(&mut self, host: Name) {
+        let pools = self.plan.pools.iter();
+        let names: Vec<&Name> = pools
+            .flat_map(|(name, pool)| pool.aliases.keys().chain([name]))
+            .collect();
+        let named = (*pick(&mut self.rng, &names)).clone();
+        let length = *pick(&mut self.rng, &[32, 32, 32, 31]);
+        let mut spec = claim(host.as_str(), named.as_str(), &length.to_string());
+        spec.lifecycle.ttl_seconds = Some(86_400);
+        let got = match self.harness.answer(spec.clone()).result {
+            Ok(Outcome::ClaimCreated(view)) => Some(view),
+            Ok(other) => panic!("{other:?}"),
+            Err(_) => None,
+        };
+        if !self.has_networks {
+            let got = got.as_ref().map(|view| (view.pool.clone(), view.block));
+            assert_eq!(
+                got,
+                self.plan.first_fit(&named, length),
+                "seed {}",
+                self.seed
+            );
+        }
+        if let Some(view) = got {
+            let holder = Holder {
+                pool: view.pool,
+                block: view.block,
+                generation: view.generation,
+                is_released: false,
+            };
+            self.plan.holders.insert(host.clone(), holder);
+            self.requests.insert(host, spec);
+            assert!(self.plan.is_sound(), "seed {}", self.seed);
+        }
+    }
+
+    fn plan_step(&mut self) {
+        let asked = self.some_change();
+        let expected = self.plan.changed(&asked.pool, &asked.action);
+        let before = self.networks();
+        let context = format!("seed {}: {asked:?}", self.seed);
+        match self.harness.answer(asked.clone()).result {
+            Ok(Outcome::PlanChanged(changed)) => {
+                self.plan = expected.unwrap_or_else(|| panic!("{context} was accepted"));
+                assert_eq!(self.observed(), self.plan, "{context}");
+                self.holders_check(&asked, &changed, &before, &context);
+                self.changes += u64::from(!changed.after.is_empty());
+            }
+            Ok(other) => panic!("{other:?}"),
+            Err(refused) => assert!(
+                self.has_networks || expected.is_none(),
+                "{context}: {refused:?}"
+            ),
+        }
+    }
+
+    /// The change lists exactly the hosts whose network changed, and moves a gateway only where it was asked to.
+    fn holders_check(
+        &self,
+        asked: &PlanChange,
+        changed: &PlanChanged,
+        before: &Networks,
+        context: &str,
+    ) {
+        let mut differing = self.networks();
+        differing.retain(|host, after| before[host] != *after);
+        let listed = changed
+            .holders
+            .iter()
+            .map(|it| (it.claim.clone().unwrap(), it.after));
+        assert_eq!(listed.collect::<Networks>(), differing, "{context}");
+        let joins = matches!(
+            asked.action,
+            PlanAction::Merge(_) | PlanAction::Resize(_) | PlanAction::Split { routed: true, .. }
+        );
+        for holder in changed
+            .holders
+            .iter()
+            .filter(|holder| holder.block.is_single())
+        {
+            assert!(joins || holder.before.1 == holder.after.1, "{context}");
+            assert_ne!(holder.after.1, Some(holder.block.first()), "{context}");
+        }
+    }
+
+    fn some_change(&mut self) -> PlanChange {
+        let names: Vec<Name> = self.plan.pools.keys().cloned().collect();
+        let rng = &mut self.rng;
+        let (pool, other) = (pick(rng, &names).clone(), pick(rng, &names).clone());
+        let there = &self.plan.pools[&pool];
+        let mut cidrs: Vec<Prefix> = there.cidrs.iter().copied().collect();
+        let cidr = *pick(rng, &cidrs);
+        let wider = cidr
+            .parent()
+            .filter(|wider| wider.length() >= 25)
+            .unwrap_or(cidr);
+        let finer = (cidr.length() + rng.random_range(1..=2)).min(31);
+        let fresh = |number: usize| name(&format!("p{}-{number}", self.harness.index));
+        let action = match rng.random_range(0..9) {
+            0..=2 => {
+                let anywhere = parts(block("10.0.0.0/25"), rng.random_range(27..=30));
+                let new = match rng.random_range(0..4) {
+                    0 => vec![wider],
+                    1 => vec![*pick(rng, &parts(cidr, finer))],
+                    2 => vec![cidr, *pick(rng, &anywhere)],
+                    _ => vec![*pick(rng, &anywhere)],
+                };
+                cidrs.retain(|there| *there != cidr);
+                PlanAction::Resize([cidrs, new].concat())
+            }
+            3 if names.len() < 10 => {
+                let count = cidrs.iter().flat_map(|cidr| parts(*cidr, finer)).count();
+                PlanAction::Split {
+                    length: finer,
+                    routed: rng.random_bool(0.5),
+                    names: (0..count.min(8)).map(fresh).collect(),
+                }
+            }
+            3..=5 => {
+                let siblings = self
+                    .plan
+                    .pools
+                    .iter()
+                    .filter(|(name, it)| **name != pool && it.parent == there.parent);
+                let others: Vec<Name> = siblings
+                    .map(|(name, _)| name.clone())
+                    .take(rng.random_range(1..3))
+                    .collect();
+                PlanAction::Merge(if others.is_empty() {
+                    vec![other]
+                } else {
+                    others
+                })
+            }
+            6 => {
+                let tops = [None, Some(name("default")), Some(name("red"))].map(PoolPlace::Top);
+                let places = [
+                    &tops[..],
+                    &[PoolPlace::Below(other.clone()), PoolPlace::Below(other)],
+                ]
+                .concat();
+                PlanAction::Move {
+                    to: pick(rng, &places).clone(),
+                    resize_parents: rng.random_bool(0.8),
+                }
+            }
+            7 => {
+                let at = there
+                    .parent
+                    .clone()
+                    .map_or(PoolPlace::Top(Some(there.space.clone())), PoolPlace::Below);
+                let cidrs = vec![wider];
+                return change(fresh(0).as_str(), PlanAction::Insert { at, cidrs });
+            }
+            _ => PlanAction::Rename(fresh(0)),
+        };
+        change(pool.as_str(), action)
+    }
+
+    fn networks(&self) -> Networks {
+        let claims = self
+            .harness
+            .state
+            .claims(&name(TENANT), &ClaimFilter::default(), None, 100);
+        let claims = claims.unwrap().items.into_iter();
+        claims
+            .map(|view| (view.spec.name, (view.subnet, view.gateway)))
+            .collect()
+    }
+
+    /// The allocator's state in the terms of the model.
+    fn observed(&self) -> Plan {
+        let pools = self
+            .harness
+            .state
+            .pools(&name(TENANT), &PoolFilter::default(), None, 1_000);
+        let pools = pools.unwrap().items.into_iter().map(|view| {
+            let aliases = view.spec.aliases.iter().map(|alias| {
+                let addresses = alias.cidrs.iter().flat_map(|cidr| parts(*cidr, 32));
+                (alias.name.clone(), addresses.collect())
+            });
+            let pool = PlanPool {
+                aliases: aliases.collect(),
+                parent: match view.spec.source {
+                    PoolSource::Root { .. } => None,
+                    PoolSource::Child { parent, .. } => Some(parent.name),
+                },
+                space: view.space,
+                cidrs: view.cidrs.iter().map(|one| one.cidr).collect(),
+            };
+            (view.spec.name, pool)
+        });
+        let held = self
+            .harness
+            .allocations(TENANT, &AllocationFilter::default());
+        let holders = held.into_iter().filter_map(|view| {
+            let holder = Holder {
+                pool: view.pool,
+                block: view.cidr,
+                generation: view.generation,
+                is_released: view.phase == Phase::Released,
+            };
+            Some((view.claim?.1, holder))
+        });
+        Plan {
+            pools: pools.collect(),
+            holders: holders.collect(),
+        }
+    }
+}
+
+/// The subnet and gateway of each host.
+type Networks = BTreeMap<Name, (Prefix, Option<Address>)>;
+
+fn pick<'a, T>(rng: &mut TestRng, items: &'a [T]) -> &'a T {
+    &items[rng.random_range(0..items.len())]
+}

@@ -1,0 +1,145 @@
+//! Sparse pools, growth, preferred addresses and handover.
+
+use super::*;
+
+fn grow(text: &str, generation: u64, prefix_length: u8) -> Command {
+    Command::ClaimGrow(ClaimGrow {
+        tenant: name(TENANT),
+        name: name(text),
+        generation,
+        prefix_length,
+    })
+}
+
+fn handover(text: &str, generation: u64, to: &str) -> Command {
+    Command::ClaimHandover(ClaimHandover {
+        tenant: name(TENANT),
+        name: name(text),
+        generation,
+        owner: owner(to),
+    })
+}
+
+fn history(harness: &Harness, claim: &str) -> Vec<HoldingView> {
+    let filter = HistoryFilter {
+        claim: Some(name(claim)),
+        ..HistoryFilter::default()
+    };
+    harness.state.history(&filter, None, 100).items
+}
+
+#[test]
+fn each_customer_of_a_sparse_pool_grows_to_four_times_the_size() {
+    let mut harness = Harness::newest();
+    harness.pool(PoolSpec {
+        sparse: true,
+        ..living(root("p", "2001:db8::/52"), grace(60))
+    });
+    let customers = ["a", "b", "c", "d"];
+    let got = customers.map(|customer| harness.take(customer, "p", "56"));
+    assert_eq!(
+        got.join(" "),
+        "2001:db8::/56 2001:db8:0:800::/56 2001:db8:0:400::/56 2001:db8:0:c00::/56"
+    );
+    for customer in customers {
+        let before = harness.held(customer);
+        harness.ok(grow(customer, before.generation, 54));
+        harness.ok(grow(customer, before.generation, 54));
+        let after = harness.held(customer);
+        assert!(after.block.contains(before.block) && after.generation > before.generation);
+        let late = harness.ok(release(customer, Some(before.generation)));
+        assert!(matches!(late, Outcome::ClaimAlreadyReleased(_)));
+        let blocks: Vec<Prefix> = history(&harness, customer)
+            .iter()
+            .map(|it| it.cidr)
+            .collect();
+        assert_eq!(blocks, [before.block, after.block]);
+        for length in ["56", "54"] {
+            harness.repeats(claim(customer, "p", length));
+            harness.release(customer);
+            assert_eq!(harness.take(customer, "p", length), after.block.to_string());
+        }
+    }
+    let generation = harness.held("a").generation;
+    harness.refuses(grow("a", generation, 53), "address_taken");
+    harness.refuses(grow("a", generation, 55), "invalid_field prefixLength");
+    harness.refuses(grow("a", generation - 1, 53), "generation_stale");
+    let next_fit = PoolChange::Strategy(Strategy::NextFit);
+    harness.refuses(pool_edit("p", vec![next_fit]), "invalid_field sparse");
+}
+
+#[test]
+fn growth_counts_against_the_quota() {
+    let mut harness = Harness::newest();
+    harness.pool(root("p", "10.0.0.0/24"));
+    let generation = harness.claim(claim("a", "p", "10.0.0.16/28")).generation;
+    harness.ok(tenant_edit(vec![TenantChange::QuotaIpv4Addresses(Some(
+        32,
+    ))]));
+    harness.refuses(grow("a", generation, 26), "quota");
+    harness.ok(grow("a", generation, 27));
+    harness.repeats(claim("a", "p", "10.0.0.16/28"));
+}
+
+#[test]
+fn a_preferred_address_is_taken_if_free_and_otherwise_the_next() {
+    let mut harness = Harness::newest();
+    harness.pool(network(root("p", "10.0.0.0/24")));
+    let wish = |text: &str, address: &str| ClaimSpec {
+        preferred: Some(block(address)),
+        ..claim(text, "p", "")
+    };
+    for (text, address, got) in [
+        ("a", "10.0.0.50/32", "10.0.0.50/32"),
+        ("b", "10.0.0.50/32", "10.0.0.51/32"),
+        ("c", "10.0.0.255/32", "10.0.0.2/32"),
+        ("d", "10.0.0.48/28", "10.0.0.64/28"),
+    ] {
+        assert_eq!(harness.claim(wish(text, address)).block, block(got));
+        harness.repeats(wish(text, address));
+    }
+    harness.release("b");
+    let back = harness.claim(wish("b", "10.0.0.99/32"));
+    assert_eq!(back.block, block("10.0.0.51/32"), "a return comes first");
+    harness.refuses(wish("e", "10.9.0.1/32"), "invalid_field preferred");
+}
+
+#[test]
+fn a_handover_never_frees_the_address() {
+    let (mut harness, mut hosts) = (Harness::newest(), Hosts::default());
+    harness.pool(root("p", "10.0.0.0/24"));
+    hosts.add(&mut harness, claim("vm", "p", ""));
+    let (before, revision) = (harness.held("vm"), harness.state.revision());
+    harness.ok(handover("vm", before.generation, "host-2"));
+    harness.ok(handover("vm", before.generation, "host-2"));
+    harness.refuses(
+        handover("vm", before.generation, "host-3"),
+        "generation_stale",
+    );
+    harness.ok(release("vm", Some(before.generation)));
+    harness.refuses(renew("vm", Some("vm"), None, None), "not_the_holder");
+    harness.ok(renew("vm", Some("host-2"), None, None));
+    assert_eq!(harness.held("vm").block, before.block);
+    let owners: Vec<_> = history(&harness, "vm")
+        .into_iter()
+        .map(|it| it.owner.unwrap())
+        .collect();
+    assert_eq!(owners, [owner("vm"), owner("host-2")]);
+    for (at, expected) in [(revision, "vm"), (revision + 1, "host-2")] {
+        let (tenant, space) = (name(TENANT), name("default"));
+        let past = harness
+            .state
+            .lookup_at(&tenant, &space, before.block, Moment::Revision(at));
+        assert_eq!(
+            past.unwrap().lookup.allocation.unwrap().owner,
+            Some(owner(expected))
+        );
+    }
+    let events = harness
+        .state
+        .events(Some(EventId::end_of(revision)), 9)
+        .unwrap()
+        .items;
+    let kinds: Vec<EventKind> = events.iter().map(|event| event.kind).collect();
+    assert_eq!(kinds, [EventKind::ClaimHandedOver, EventKind::Renewed]);
+}

@@ -1,0 +1,158 @@
+//! Changes of the address plan, with hosts that go on with their own requests meanwhile.
+
+mod access;
+mod claims;
+mod refusals;
+mod situations;
+
+pub(crate) use allocator::plan::*;
+
+use crate::prelude::*;
+
+pub(crate) fn change(pool: &str, action: PlanAction) -> PlanChange {
+    PlanChange {
+        tenant: name(TENANT),
+        pool: name(pool),
+        action,
+        at_revision: None,
+        preview: false,
+    }
+}
+
+fn blocks(cidrs: &str) -> Vec<Prefix> {
+    cidrs.split_whitespace().map(block).collect()
+}
+
+fn resize(pool: &str, cidrs: &str) -> PlanChange {
+    change(pool, PlanAction::Resize(blocks(cidrs)))
+}
+
+fn split(pool: &str, length: u8, routed: bool) -> PlanChange {
+    let names = Vec::new();
+    change(
+        pool,
+        PlanAction::Split {
+            length,
+            routed,
+            names,
+        },
+    )
+}
+
+fn merge(kept: &str, others: &str) -> PlanChange {
+    let others = others.split_whitespace().map(name).collect();
+    change(kept, PlanAction::Merge(others))
+}
+
+fn moved(pool: &str, to: PoolPlace, resize_parents: bool) -> PlanChange {
+    change(pool, PlanAction::Move { to, resize_parents })
+}
+
+fn insert(pool: &str, at: PoolPlace, cidrs: &str) -> PlanChange {
+    let cidrs = blocks(cidrs);
+    change(pool, PlanAction::Insert { at, cidrs })
+}
+
+fn rename(pool: &str, to: &str) -> PlanChange {
+    change(pool, PlanAction::Rename(name(to)))
+}
+
+fn below(parent: &str) -> PoolPlace {
+    PoolPlace::Below(name(parent))
+}
+
+fn space(space: &str) -> PoolPlace {
+    PoolPlace::Top(Some(name(space)))
+}
+
+/// A network of hosts: with a gateway, and a grace period.
+fn network(spec: PoolSpec) -> PoolSpec {
+    PoolSpec {
+        usable_only: true,
+        ..living(gateway(spec, Gateway::First), grace(3_600))
+    }
+}
+
+impl From<PlanChange> for Given {
+    fn from(change: PlanChange) -> Self {
+        Self(Command::PlanChange(Box::new(change)), None)
+    }
+}
+
+/// Hosts with leases, each with its request and what it got.
+#[derive(Default)]
+struct Hosts(Vec<(ClaimSpec, ClaimView)>);
+
+impl Hosts {
+    fn add(&mut self, harness: &mut Harness, mut spec: ClaimSpec) {
+        spec.lifecycle.ttl_seconds = Some(600);
+        spec.owner = Some(owner(spec.name.as_str()));
+        self.0.push((spec.clone(), harness.claim(spec)));
+    }
+
+    /// Makes a change while the first host is in its grace period. Afterwards that one returns, and all repeat their
+    /// claims and renew their leases.
+    fn through(&mut self, harness: &mut Harness, change: PlanChange) -> PlanChanged {
+        harness.release(self.0[0].0.name.as_str());
+        let revision = harness.state.revision();
+        let changed = harness.plan(change);
+        let events = harness.state.events(Some(EventId::end_of(revision)), 1_000);
+        let mut kinds = events.unwrap().items.into_iter().map(|event| event.kind);
+        assert!(kinds.all(|kind| kind.concerns() == Some(WatchedKind::Pool)));
+        let (spec, had) = &mut self.0[0];
+        let back = harness.claim(spec.clone());
+        assert_eq!((back.block, back.returned), (had.block, true));
+        *had = back;
+        for (spec, had) in &self.0 {
+            harness.repeats(spec.clone());
+            let text = spec.name.as_str();
+            harness.ok(renew(text, Some(text), Some(had.generation), None));
+            assert_eq!(harness.held(text).block, had.block);
+        }
+        changed
+    }
+}
+
+impl Harness {
+    /// Previews a change, and makes it at the revision of the preview.
+    fn plan(&mut self, change: PlanChange) -> PlanChanged {
+        let mut run = |change: PlanChange| match self.ok(change) {
+            Outcome::PlanChanged(changed) => *changed,
+            other => panic!("{other:?}"),
+        };
+        let preview = run(PlanChange {
+            preview: true,
+            ..change.clone()
+        });
+        let changed = run(PlanChange {
+            at_revision: Some(preview.at_revision),
+            ..change
+        });
+        assert_eq!(changed, preview);
+        State::verify_snapshot(&self.state.snapshot()).unwrap();
+        changed
+    }
+
+    fn obstacle(&mut self, change: PlanChange) -> Obstacle {
+        match self.refused(change) {
+            Rejection::PlanBlocked(obstacle) => *obstacle,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// A claim's pool, subnet and gateway.
+    fn network_of(&self, claim: &str) -> String {
+        let view = self.held(claim);
+        let gateway = view.gateway.map(|gateway| gateway.to_string());
+        format!(
+            "{} {} {}",
+            view.pool,
+            view.subnet,
+            gateway.unwrap_or_default()
+        )
+    }
+
+    fn cidrs_of(&self, pool: &str) -> Vec<Prefix> {
+        self.view(pool).cidrs.iter().map(|one| one.cidr).collect()
+    }
+}

@@ -1,0 +1,146 @@
+//! Changes of the plan that are refused, and the limit on their size.
+
+use allocator::state::RestoreOptions;
+
+use super::*;
+
+#[test]
+fn a_refusal_names_what_is_in_the_way() {
+    let mut harness = Harness::newest();
+    harness.pool(root("site", "10.0.0.0/16"));
+    harness.pool(root("six", "2001:db8::/32"));
+    harness.pool(network(child("lan", "site", "10.0.0.0/24")));
+    let mut strict = network(child("strict", "site", "10.0.1.0/24"));
+    strict.lifecycle.max_ttl_seconds = Some(60);
+    harness.pool(strict);
+    harness.pool(gateway(child("late", "site", "10.0.4.0/24"), Gateway::Last));
+    let mut hosts = Hosts::default();
+    hosts.add(&mut harness, claim("host", "lan", "10.0.0.65/32"));
+    harness.take("wide", "lan", "10.0.0.128/27");
+    harness.take("loose", "site", "10.0.9.0/24");
+    harness.take("user", "late", "");
+    for (change, expected) in [
+        (resize("lan", "10.0.0.0/25"), "plan_blocked 10.0.0.128/27"),
+        (resize("lan", "10.0.0.0/23"), "plan_blocked 10.0.1.0/24"),
+        (resize("lan", "10.0.0.0/24 10.1.0.0/24"), "plan_blocked"),
+        (
+            resize("lan", "10.0.0.0/24 10.0.0.0/25"),
+            "invalid_field cidrs[1]",
+        ),
+        (resize("lan", "2001:db8::/64"), "family_mismatch"),
+        (resize("lan", ""), "invalid_field cidrs"),
+        (resize("late", "10.0.4.0/25"), "plan_blocked"),
+        (resize("site", "10.0.0.0/21"), "plan_blocked 10.0.9.0/24"),
+        (split("lan", 28, false), "plan_blocked 10.0.0.128/27"),
+        (split("lan", 26, true), "plan_blocked 10.0.0.65/32"),
+        (split("lan", 24, false), "invalid_field prefixLength"),
+        (split("site", 25, false), "invalid_field prefixLength"),
+        (merge("strict", "lan"), "plan_blocked 10.0.0.65/32"),
+        (merge("lan", "site"), "plan_blocked"),
+        (merge("lan", "lan"), "invalid_field pools"),
+        (merge("site", "six"), "plan_blocked"),
+        (moved("site", below("lan"), true), "plan_blocked"),
+        (moved("lan", below("six"), true), "plan_blocked"),
+        (
+            insert("new", below("site"), "10.0.8.0/21"),
+            "plan_blocked 10.0.9.0/24",
+        ),
+        (
+            insert("new", below("site"), "10.0.0.0/25"),
+            "plan_blocked 10.0.0.0/24",
+        ),
+        (
+            insert("new", PoolPlace::Top(None), "10.0.0.0/17"),
+            "plan_blocked",
+        ),
+        (
+            insert("lan", below("site"), "10.0.0.0/22"),
+            "already_exists",
+        ),
+        (rename("lan", "site"), "already_exists"),
+        (rename("none", "new"), "pool_not_found"),
+    ] {
+        harness.refuses(change, expected);
+    }
+    harness.ok(tenant_edit(vec![TenantChange::QuotaPools(Some(5))]));
+    harness.refuses(split("lan", 25, false), "quota");
+    harness.plan(merge("lan", "strict"));
+}
+
+#[test]
+fn a_change_at_the_revision_of_a_preview_is_refused_after_a_new_claim_or_an_edit() {
+    let (mut harness, mut hosts) = (Harness::newest(), Hosts::default());
+    harness.pool(root("site", "10.0.0.0/16"));
+    harness.pool(child("lan", "site", "24"));
+    hosts.add(&mut harness, claim("a", "lan", ""));
+    let at = |revision: u64| PlanChange {
+        at_revision: Some(revision),
+        ..resize("lan", "10.0.0.0/23")
+    };
+    let seen = harness.state.revision();
+    harness.take("b", "lan", "");
+    harness.refuses(at(seen), "revision_mismatch");
+    harness.edit("site", vec![PoolChange::Mtu(Some(1_400))]);
+    harness.refuses(at(seen + 1), "revision_mismatch");
+    harness.refuses(at(seen + 9), "revision_mismatch");
+    harness.ok(renew("a", Some("a"), None, None));
+    harness.take("elsewhere", "site", "10.0.9.0/24");
+    harness.ok(at(seen + 2));
+}
+
+#[test]
+fn a_late_cascade_spares_what_was_merged_into_its_pool() {
+    let mut harness = Harness::newest();
+    harness.pool(root("a", "10.0.0.0/24"));
+    harness.pool(root("b", "10.0.1.0/24"));
+    harness.take("host", "b", "");
+    let as_of_revision = harness.state.revision();
+    harness.plan(merge("a", "b"));
+    harness.ok(Command::PoolCascade(PoolCascade {
+        tenant: name(TENANT),
+        pool: name("a"),
+        as_of_revision,
+        limit: None,
+        if_revision: None,
+    }));
+    assert_eq!(harness.held("host").pool, name("a"));
+}
+
+#[test]
+fn a_restored_state_has_the_changes_and_accepts_no_more_while_it_is_closed() {
+    let mut harness = Harness::newest();
+    harness.pool(root("lan", "10.0.0.0/24"));
+    harness.plan(split("lan", 25, false));
+    harness.state = State::from_pages(harness.state.snapshot().pages()).unwrap();
+    harness.state.restore(RestoreOptions {
+        keep_tokens: false,
+        random: 1,
+        wall_ms: 2_000_000,
+    });
+    harness.refuses(merge("lan-1", "lan-2"), "pool_closed");
+    harness.refuses(claim("a", "lan", ""), "pool_closed");
+    let recovered = harness.claim(ClaimSpec {
+        recovery: true,
+        ..claim("a", "lan", "10.0.0.200/32")
+    });
+    assert_eq!(recovered.pool, name("lan-2"));
+}
+
+#[test]
+fn one_change_moves_65536_claims_and_no_more() {
+    let mut harness = Harness::newest();
+    harness.pool(root("p", "10.0.0.0/15"));
+    let claims =
+        (0..=PLAN_CLAIMS_MAX).map(|number| Given::from(claim(&format!("c{number}"), "p", "")).0);
+    let run =
+        |harness: &mut Harness, given: Given| harness.state.command_apply(&envelope(given)).result;
+    for command in claims {
+        run(&mut harness, command.into()).unwrap();
+    }
+    let refused = run(&mut harness, split("p", 18, false).into());
+    assert!(matches!(refused, Err(Rejection::PlanBlocked(it)) if it.reason.contains("in steps")));
+    run(&mut harness, release("c0", None).into()).unwrap();
+    run(&mut harness, split("p", 18, false).into()).unwrap();
+    assert_eq!(harness.view("p-4").claims.allocated, 16_384);
+    harness.state.verify().unwrap();
+}

@@ -1,0 +1,299 @@
+//! Situations that users of other systems have reported.
+
+use super::*;
+
+/// A site with the network `lan`, and three hosts in it.
+fn lan(cidr: &str) -> (Harness, Hosts) {
+    let (mut harness, mut hosts) = (Harness::newest(), Hosts::default());
+    harness.pool(root("site", "172.16.0.0/12"));
+    harness.pool(network(child("lan", "site", cidr)));
+    for host in ["a", "b", "c"] {
+        hosts.add(&mut harness, claim(host, "lan", ""));
+    }
+    (harness, hosts)
+}
+
+#[test]
+fn a_full_network_grows_into_the_free_block_next_to_it() {
+    let (mut harness, mut hosts) = lan("172.20.1.0/24");
+    let changed = hosts.through(&mut harness, resize("lan", "172.20.0.0/23"));
+    assert_eq!(harness.network_of("b"), "lan 172.20.0.0/23 172.20.1.1");
+    let holders = changed.holders.iter().map(|it| it.claim.clone().unwrap());
+    assert_eq!(holders.collect::<Vec<_>>(), [name("b"), name("c")]);
+    assert_eq!(harness.view("site").capacity.allocated, Count::new(512));
+    harness.refuses(claim("x", "lan", "172.20.1.0/32"), "address_taken");
+    assert_eq!(harness.take("d", "lan", ""), "172.20.0.1/32");
+    assert_eq!(harness.plan(resize("lan", "172.20.0.0/23")).after, []);
+}
+
+#[test]
+fn a_site_shrinks_and_gives_the_rest_back() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/16");
+    hosts.add(&mut harness, claim("last", "lan", "172.20.1.44/32"));
+    let obstacle = harness.obstacle(resize("lan", "172.20.0.0/24"));
+    assert_eq!(obstacle.holders[0].cidr, block("172.20.1.44/32"));
+    assert_eq!(obstacle.alternatives, [blocks("172.20.0.0/23")]);
+    hosts.through(&mut harness, change("lan", PlanAction::ResizeTo(23)));
+    assert_eq!(harness.network_of("last"), "lan 172.20.0.0/23 172.20.0.1");
+    harness.pool(child("next", "site", "172.20.2.0/23"));
+}
+
+#[test]
+fn a_child_has_several_blocks_and_is_deleted_with_all() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/24");
+    harness.pool(child("other", "site", "172.20.1.0/24"));
+    let obstacle = harness.obstacle(resize("lan", "172.20.0.0/23"));
+    assert_eq!(
+        obstacle.holders[0].child,
+        Some((name(TENANT), name("other")))
+    );
+    assert_eq!(
+        obstacle.alternatives,
+        [blocks("172.20.0.0/24 172.20.2.0/24")]
+    );
+    hosts.through(&mut harness, resize("lan", "172.20.0.0/24 172.20.2.0/24"));
+    harness.take("d", "lan", "172.20.2.9/32");
+    assert_eq!(harness.network_of("d"), "lan 172.20.2.0/24 172.20.2.1");
+    let tree = harness.state.tree(&name(TENANT), &name("site")).unwrap();
+    assert_eq!((tree.children.len(), tree.children_total), (2, 2));
+    let copy = harness.view("lan").spec;
+    harness.repeats(copy.clone());
+    harness.edit("lan", vec![PoolChange::Gateway(Some(Gateway::Last))]);
+    let cascade = |pool: &str, as_of_revision| {
+        Command::PoolCascade(PoolCascade {
+            tenant: name(TENANT),
+            pool: name(pool),
+            as_of_revision,
+            limit: None,
+            if_revision: None,
+        })
+    };
+    harness.ok(cascade("lan", harness.state.revision()));
+    assert_eq!(harness.view("site").capacity.allocated, Count::new(256));
+    assert_eq!(harness.pool(copy).cidrs.len(), 2);
+    harness.ok(cascade("site", harness.state.revision()));
+    assert_eq!(harness.pools(&PoolFilter::default()), "");
+}
+
+#[test]
+fn two_neighbours_become_one_network() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/25");
+    let mut annex = network(child("annex", "site", "172.20.0.128/25"));
+    (annex.labels, annex.description) = (labels(&[("floor", "2")]), "upstairs".into());
+    harness.pool(exclude(annex, &[("172.20.0.200", "printer")]));
+    hosts.add(&mut harness, claim("d", "annex", ""));
+    hosts.add(&mut harness, claim("e", "annex", ""));
+    hosts.0.reverse();
+    let changed = hosts.through(&mut harness, merge("lan", "annex"));
+    assert_eq!((changed.holders_total, changed.merged.len()), (4, 2));
+    assert_eq!(harness.network_of("d"), "lan 172.20.0.0/24 172.20.0.1");
+    let spec = harness.view("lan").spec;
+    assert_eq!((spec.labels.len(), &*spec.description), (1, "upstairs"));
+    for taken in ["172.20.0.127/32", "172.20.0.129/32", "172.20.0.200/32"] {
+        harness.refuses(claim("x", "lan", taken), "address_taken");
+    }
+    // The alias stays within its old addresses.
+    assert_eq!(harness.take("f", "annex", ""), "172.20.0.132/32");
+    harness.refuses(claim("g", "annex", "172.20.0.50/32"), "invalid_field cidr");
+    harness.refuses(claim("a", "annex", ""), "claim_mismatch a pool");
+    let filter = ClaimFilter {
+        pool: Some(name("annex")),
+        ..ClaimFilter::default()
+    };
+    assert_eq!(harness.claims(&filter), "d e f");
+}
+
+#[test]
+fn a_network_is_split_for_four_teams() {
+    for (routed, expected) in [
+        (false, "lan-3 172.20.0.0/24 172.20.0.1"),
+        (true, "lan-3 172.20.0.128/26 172.20.0.129"),
+    ] {
+        let (mut harness, mut hosts) = lan("172.20.0.0/24");
+        hosts.add(&mut harness, claim("d", "lan", "172.20.0.140/32"));
+        let changed = hosts.through(&mut harness, split("lan", 26, routed));
+        assert_eq!(changed.holders_total, if routed { 3 } else { 0 });
+        assert_eq!(harness.network_of("d"), expected);
+        let pools = harness.pools(&PoolFilter::default());
+        assert_eq!(pools, "lan-1 lan-2 lan-3 lan-4 site");
+        let alias = harness.view("lan");
+        assert_eq!(
+            (alias.alias_of.len(), alias.capacity.total),
+            (4, Count::new(256))
+        );
+        assert_eq!(
+            harness.take("e", "lan", "172.20.0.250/32"),
+            "172.20.0.250/32"
+        );
+        harness.refuses(claim("f", "lan", "172.20.0.140/32"), "address_taken");
+        hosts.through(&mut harness, merge("lan-1", "lan-2 lan-3 lan-4"));
+        assert_eq!(harness.network_of("d"), "lan-1 172.20.0.0/24 172.20.0.1");
+    }
+}
+
+#[test]
+fn a_level_is_inserted_between_pools_and_above_roots() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/24");
+    harness.pool(child("wifi", "site", "172.20.7.0/24"));
+    harness.pool(child("far", "site", "172.24.0.0/24"));
+    hosts.through(
+        &mut harness,
+        insert("region", below("site"), "172.20.0.0/16"),
+    );
+    assert_eq!(
+        (
+            harness.view("region").children,
+            harness.view("site").children
+        ),
+        (2, 2)
+    );
+    assert_eq!(harness.network_of("a"), "lan 172.20.0.0/24 172.20.0.1");
+
+    for third in 0..4 {
+        harness.pool(network(root(
+            &format!("r{third}"),
+            &format!("10.0.{third}.0/24"),
+        )));
+    }
+    hosts.add(&mut harness, claim("d", "r2", ""));
+    hosts.through(
+        &mut harness,
+        insert("above", PoolPlace::Top(None), "10.0.0.0/22"),
+    );
+    let tree = harness.state.tree(&name(TENANT), &name("above")).unwrap();
+    assert_eq!((tree.children_total, tree.held_below), (4, Count::new(1)));
+    assert_eq!(harness.network_of("d"), "r2 10.0.2.0/24 10.0.2.1");
+}
+
+#[test]
+fn a_network_moves_to_another_space_unless_its_range_is_taken_there() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/24");
+    harness.pool(root("twin", "10.0.0.0/24"));
+    harness.plan(moved("twin", space("red"), false));
+    harness.plan(resize("twin", "172.20.0.128/25"));
+    let obstacle = harness.obstacle(moved("site", space("red"), false));
+    assert!(obstacle.reason.contains("172.20.0.128/25 of the pool twin"));
+    harness.ok(pool_delete("twin"));
+    hosts.through(&mut harness, moved("site", space("red"), false));
+    let found = |space: &str| {
+        let found = harness
+            .state
+            .lookup(&name(TENANT), &name(space), block("172.20.0.3/32"));
+        found.unwrap().claim.map(|claim| claim.spec.name)
+    };
+    assert_eq!((found("default"), found("red")), (None, Some(name("b"))));
+}
+
+#[test]
+fn a_network_moves_in_its_space_only_if_its_ancestors_may_be_resized() {
+    let (mut harness, mut hosts) = lan("172.16.0.0/13");
+    let mut other = root("other", "10.0.0.0/8");
+    let route = Route {
+        dst: block("0.0.0.0/0"),
+        gw: None,
+        mtu: None,
+        advmss: None,
+        priority: None,
+        table: None,
+        scope: None,
+    };
+    other.network_config.routes = Some([route].into());
+    harness.pool(other);
+    harness.refuses(moved("lan", below("other"), false), "plan_blocked");
+    let changed = hosts.through(&mut harness, moved("lan", below("other"), true));
+    assert_eq!(
+        (changed.holders_total, changed.holders[0].routes),
+        (2, true)
+    );
+    assert_eq!(harness.cidrs_of("site"), blocks("172.24.0.0/13"));
+    assert_eq!(
+        harness.cidrs_of("other"),
+        blocks("10.0.0.0/8 172.16.0.0/13")
+    );
+    hosts.through(&mut harness, moved("lan", PoolPlace::Top(None), true));
+    assert_eq!(harness.cidrs_of("other"), blocks("10.0.0.0/8"));
+}
+
+#[test]
+fn an_old_name_serves_claims_and_reads_until_it_is_freed() {
+    let (mut harness, mut hosts) = lan("172.20.0.0/24");
+    let before = harness.state.events_end();
+    hosts.through(&mut harness, rename("lan", "office"));
+    hosts.through(&mut harness, rename("site", "campus"));
+    harness.repeats(network(child("office", "site", "172.20.0.0/24")));
+    harness.ok(claim_edit(
+        "a",
+        vec![ClaimChange::Pool(claim("a", "lan", "").pool().cloned())],
+    ));
+    assert_eq!(harness.view("lan").alias_of, [name("office")]);
+    let filter = EventFilter {
+        pool: Some(name("lan")),
+        ..EventFilter::default()
+    };
+    let watched = harness.state.watch(before, &filter, 100).unwrap().items;
+    let saw = |kind| watched.iter().any(|event| event.kind == kind);
+    assert!(saw(EventKind::PoolRenamed) && saw(EventKind::Renewed));
+    harness.refuses(pool_delete("lan"), "pool_is_alias lan");
+    harness.refuses(
+        pool_edit("lan", vec![PoolChange::Drain(true)]),
+        "pool_is_alias lan",
+    );
+    harness.refuses(root("lan", "10.0.0.0/8"), "pool_is_alias lan");
+    harness.ok(Command::AliasDelete {
+        tenant: name(TENANT),
+        alias: name("lan"),
+    });
+    harness.refuses(claim("z", "lan", ""), "pool_not_found");
+    harness.plan(rename("campus", "site"));
+    assert_eq!(harness.view("site").spec.aliases[0].name, name("campus"));
+}
+
+#[test]
+fn hosts_keep_their_node_blocks_when_the_parent_is_split() {
+    let mut harness = Harness::newest();
+    harness.pool(root("pods", "10.0.0.0/26"));
+    let pod = |text: &str, node: &str| ClaimSpec {
+        node_block: Some(Box::new(NodeBlock {
+            node: name(node),
+            prefix_length: 28,
+            blocks_max: 2,
+            keep_empty_seconds: 60,
+        })),
+        ..claim(text, "pods", "")
+    };
+    harness.claim(pod("a", "n1"));
+    harness.claim(pod("b", "n2"));
+    harness.plan(split("pods", 27, false));
+    harness.repeats(pod("b", "n2"));
+    assert_eq!(harness.claim(pod("c", "n2")).block, block("10.0.0.17/32"));
+    let view = harness.claim(pod("d", "n3"));
+    assert_eq!(
+        (view.block, view.subnet),
+        (block("10.0.0.32/32"), block("10.0.0.32/28"))
+    );
+}
+
+#[test]
+fn a_claim_by_selector_returns_after_its_pool_was_merged() {
+    let (mut harness, mut hosts) = (Harness::newest(), Hosts::default());
+    for (pool, cidr) in [("a", "10.0.0.0/25"), ("b", "10.0.0.128/25")] {
+        let mut spec = network(root(pool, cidr));
+        spec.labels = labels(&[("zone", pool)]);
+        harness.pool(spec);
+    }
+    let requirements = vec![LabelRequirement::In("zone".into(), ["b".into()].into())];
+    let selector = PoolSelector {
+        tenant: None,
+        family: None,
+        labels: LabelSelector { requirements },
+    };
+    let from = ClaimFrom::Selector(Box::new(selector));
+    hosts.add(
+        &mut harness,
+        ClaimSpec {
+            from,
+            ..claim("x", "b", "")
+        },
+    );
+    hosts.through(&mut harness, merge("a", "b"));
+}

@@ -1,0 +1,244 @@
+//! Request bodies that change the address plan, grow a claim, and hand a claim over.
+
+use allocator::command::{self, Command};
+use allocator::name::Name;
+use allocator::plan::{PLAN_PARTS_MAX, PlanAction, PlanChange, PoolPlace};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::problem::Problem;
+use crate::validation::{Check, Checked};
+use crate::{json, parse};
+
+/// The pool in the path of a request, and whether the request is a dry run.
+#[derive(Debug, Clone)]
+pub struct PlanTarget {
+    /// The tenant.
+    pub tenant: Name,
+    /// The pool.
+    pub pool: Name,
+    /// The change is only previewed.
+    pub dry_run: bool,
+}
+
+/// Declares the requests, which share `atRevision` and `parse`.
+macro_rules! plan_requests {
+    ($($(#[$doc:meta])* $request:ident { $($fields:tt)* })*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+        #[serde(rename_all = "camelCase", deny_unknown_fields)]
+        pub struct $request {
+            $($fields)*
+            /// The `atRevision` of a preview. The change is refused if a pool or claim that it affects is newer.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub at_revision: Option<u64>,
+        }
+
+        impl $request {
+            /// Parses the body into a command.
+            pub fn parse(body: &[u8], target: PlanTarget) -> Result<Command, Problem> {
+                plan_change(body, target, |document: &Self, check| {
+                    Ok((document.action(check)?, document.at_revision))
+                })
+            }
+        }
+    )*};
+}
+
+plan_requests! {
+    /// A request to resize a pool. Set either `cidrs` or `prefixLength`.
+    PoolResize {
+        /// All CIDRs that the pool is to have. A child pool takes the new addresses from its parent.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub cidrs: Vec<String>,
+        /// The new prefix length of the pool's only CIDR, which grows in place or shrinks around its holders.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub prefix_length: Option<u8>,
+    }
+    /// A request to replace a pool with its parts.
+    PoolSplit {
+        /// The prefix length of the parts, of which there may be 256.
+        pub prefix_length: u8,
+        /// Each part becomes a subnet with its own gateway. By default, hosts keep their mask and gateway.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub routed: bool,
+        /// The names of the parts, by address. Defaults to the pool's name with `-1`, `-2` and so on.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub names: Vec<String>,
+    }
+    /// A request to merge pools into the pool in the path, whose settings win.
+    PoolMerge {
+        /// The pools to absorb: at most 255, with the same parent or space.
+        pub pools: Vec<String>,
+    }
+    /// A request to move a pool with everything in it. Without `parent` it becomes a root pool.
+    PoolMove {
+        /// The new parent, a pool of the same tenant.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub parent: Option<String>,
+        /// The space in which it becomes a root pool. Defaults to its current space.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub space: Option<String>,
+        /// Allows the former ancestors to lose the pool's CIDRs, and the new ones to gain them.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub resize_parents: bool,
+    }
+    /// A request to create the pool in the path above the pools that lie in its CIDRs.
+    PoolInsert {
+        /// The CIDRs of the new pool.
+        pub cidrs: Vec<String>,
+        /// The current parent of those pools. Absent if they are root pools.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub parent: Option<String>,
+        /// The space of those root pools. Defaults to `default`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub space: Option<String>,
+    }
+    /// A request to rename a pool. The old name stays as an alias.
+    PoolRename {
+        /// The new name.
+        pub name: String,
+    }
+}
+
+/// A request to widen a claim's block in place.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClaimGrow {
+    /// The new prefix length.
+    pub prefix_length: u8,
+    /// The claim's current generation.
+    pub generation: u64,
+}
+
+/// A request to give a claim to another owner.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClaimHandover {
+    /// The new owner.
+    pub owner: String,
+    /// The claim's current generation.
+    pub generation: u64,
+}
+
+fn plan_change<T: DeserializeOwned>(
+    body: &[u8],
+    target: PlanTarget,
+    read: impl FnOnce(&T, &mut Check) -> Checked<(PlanAction, Option<u64>)>,
+) -> Result<Command, Problem> {
+    let mut check = Check::default();
+    let found = read(&json::decode(body)?, &mut check);
+    let (action, at_revision) = check.finish(found)?;
+    Ok(Command::PlanChange(Box::new(PlanChange {
+        tenant: target.tenant,
+        pool: target.pool,
+        action,
+        at_revision,
+        preview: target.dry_run,
+    })))
+}
+
+impl PoolResize {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        const EITHER: &str = "either cidrs or prefixLength";
+        check.at_most("cidrs", self.cidrs.len(), PLAN_PARTS_MAX)?;
+        match (&*self.cidrs, self.prefix_length) {
+            ([], None) => check.refuse("cidrs", "is missing", EITHER),
+            ([], Some(length)) => Ok(PlanAction::ResizeTo(length)),
+            (cidrs, None) => check
+                .texts("cidrs", cidrs, parse::cidr)
+                .map(PlanAction::Resize),
+            (_, Some(_)) => check.refuse("prefixLength", "is set together with cidrs", EITHER),
+        }
+    }
+}
+
+impl PoolSplit {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        check.at_most("names", self.names.len(), PLAN_PARTS_MAX)?;
+        Ok(PlanAction::Split {
+            length: self.prefix_length,
+            routed: self.routed,
+            names: check.texts("names", &self.names, parse::name)?,
+        })
+    }
+}
+
+impl PoolMerge {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        check.at_most("pools", self.pools.len(), PLAN_PARTS_MAX - 1)?;
+        check
+            .texts("pools", &self.pools, parse::name)
+            .map(PlanAction::Merge)
+    }
+}
+
+impl PoolMove {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        Ok(PlanAction::Move {
+            to: place(check, self.parent.as_deref(), self.space.as_deref())?,
+            resize_parents: self.resize_parents,
+        })
+    }
+}
+
+impl PoolInsert {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        check.at_most("cidrs", self.cidrs.len(), PLAN_PARTS_MAX)?;
+        let at = place(check, self.parent.as_deref(), self.space.as_deref());
+        let cidrs = check.texts("cidrs", &self.cidrs, parse::cidr)?;
+        Ok(PlanAction::Insert { at: at?, cidrs })
+    }
+}
+
+impl PoolRename {
+    fn action(&self, check: &mut Check) -> Checked<PlanAction> {
+        check
+            .text("name", &self.name, parse::name)
+            .map(PlanAction::Rename)
+    }
+}
+
+fn place(check: &mut Check, parent: Option<&str>, space: Option<&str>) -> Checked<PoolPlace> {
+    match (parent, space) {
+        (None, space) => check
+            .optional("space", space, parse::name)
+            .map(PoolPlace::Top),
+        (Some(parent), None) => check
+            .text("parent", parent, parse::name)
+            .map(PoolPlace::Below),
+        (Some(_), Some(_)) => {
+            let allowed = "only for a root pool; a child has its parent's";
+            check.refuse("space", "is set together with parent", allowed)
+        }
+    }
+}
+
+impl ClaimGrow {
+    /// Parses the body into a command for a claim of `tenant`.
+    pub fn parse(body: &[u8], tenant: &Name, claim: &Name) -> Result<Command, Problem> {
+        let document: Self = json::decode(body)?;
+        Ok(Command::ClaimGrow(command::ClaimGrow {
+            tenant: tenant.clone(),
+            name: claim.clone(),
+            generation: document.generation,
+            prefix_length: document.prefix_length,
+        }))
+    }
+}
+
+impl ClaimHandover {
+    /// Parses the body into a command for a claim of `tenant`.
+    pub fn parse(body: &[u8], tenant: &Name, claim: &Name) -> Result<Command, Problem> {
+        let document: Self = json::decode(body)?;
+        let mut check = Check::default();
+        let owner = check.text("owner", &document.owner, parse::owner);
+        Ok(Command::ClaimHandover(command::ClaimHandover {
+            tenant: tenant.clone(),
+            name: claim.clone(),
+            generation: document.generation,
+            owner: check.finish(owner)?,
+        }))
+    }
+}

@@ -1,0 +1,197 @@
+//! The response to a change of the address plan, or to its preview.
+
+use std::collections::BTreeSet;
+
+use allocator::name::Name;
+use allocator::plan::{self, PlanChanged};
+use allocator::prefix::{Address, Prefix};
+use allocator::view::PoolView;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::{Pool, ResolvedCidr};
+use crate::fields::{Alias, PoolRef};
+use crate::network_config::Route;
+use crate::scalar::Cidr;
+
+/// Fields of a pool that a merge does not drop: they describe its addresses, or are combined.
+const COMBINED: [&str; 6] = ["name", "cidr", "cidrs", "prefixLength", "exclude", "status"];
+
+/// What a change of the plan did or, in a dry run, would do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanChange {
+    /// The revision before the change. Send the one of a preview with the change, to get exactly what it showed.
+    pub at_revision: u64,
+    /// The affected pools and their parents before the change, parents first; at most 1,000. Empty if nothing changes.
+    pub before: Vec<PlanPool>,
+    /// The same after the change.
+    pub after: Vec<PlanPool>,
+    /// The number of claims whose mask, gateway or routes change.
+    pub holders_total: u64,
+    /// Those claims, by address: up to 65,536 in a dry run, and otherwise 100.
+    pub holders: Vec<HolderChange>,
+    /// The routes that change, by pool.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<RoutesChange>,
+    /// For a merge: the settings in which the absorbed pools differ from the result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<SettingDifference>,
+    /// What changes for the tenants that share the pools, for tokens that are bound to them, and for the quota.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub access: Vec<String>,
+}
+
+/// A pool before or after a change of the plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PlanPool {
+    /// Its name.
+    #[schema(value_type = String)]
+    pub name: Name,
+    /// Its parent. Absent for a root pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<PoolRef>,
+    /// Its address space (routing domain).
+    #[schema(value_type = String)]
+    pub space: Name,
+    /// Its CIDRs, each with its subnet and gateway.
+    pub cidrs: Vec<ResolvedCidr>,
+    /// Its former names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<Alias>,
+    /// The number of its claims, including those in a grace period.
+    pub claims: u64,
+}
+
+/// A claim whose network configuration changes. It keeps its block.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HolderChange {
+    /// Its name. Absent if it belongs to another tenant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub claim: Option<Name>,
+    /// Its block.
+    pub cidr: Cidr,
+    /// Its subnet and gateway before the change.
+    pub before: HolderNetwork,
+    /// Its subnet and gateway after the change.
+    pub after: HolderNetwork,
+    /// Whether its routes change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub routes_change: bool,
+}
+
+/// The subnet and gateway that a holder configures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HolderNetwork {
+    /// The on-link prefix.
+    pub subnet: Cidr,
+    /// The gateway, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub gateway: Option<Address>,
+}
+
+/// The routes of a pool's holders before and after a change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RoutesChange {
+    /// The pool, by its name before the change.
+    #[schema(value_type = String)]
+    pub pool: Name,
+    /// The routes before.
+    pub before: Vec<Route>,
+    /// The routes after.
+    pub after: Vec<Route>,
+}
+
+/// A setting of an absorbed pool that the merged pool does not have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SettingDifference {
+    /// The absorbed pool.
+    #[schema(value_type = String)]
+    pub pool: Name,
+    /// The field.
+    pub field: String,
+    /// Its value in the absorbed pool, as JSON text; `null` if it is not set.
+    pub before: String,
+    /// Its value in the merged pool.
+    pub after: String,
+}
+
+impl From<&PlanChanged> for PlanChange {
+    fn from(changed: &PlanChanged) -> Self {
+        let network = |(subnet, gateway): (Prefix, Option<Address>)| HolderNetwork {
+            subnet: Cidr(subnet),
+            gateway,
+        };
+        let holders = changed.holders.iter().map(|holder| HolderChange {
+            claim: holder.claim.clone(),
+            cidr: Cidr(holder.block),
+            before: network(holder.before),
+            after: network(holder.after),
+            routes_change: holder.routes,
+        });
+        let routes = changed.routes.iter().map(|change| {
+            let [before, after] = [&change.before, &change.after].map(|routes| {
+                let routes = routes.as_deref().unwrap_or_default();
+                routes.iter().map(Route::from).collect()
+            });
+            let pool = change.pool.clone();
+            RoutesChange {
+                pool,
+                before,
+                after,
+            }
+        });
+        Self {
+            at_revision: changed.at_revision,
+            before: changed.before.iter().map(PlanPool::from).collect(),
+            after: changed.after.iter().map(PlanPool::from).collect(),
+            holders_total: changed.holders_total,
+            holders: holders.collect(),
+            routes: routes.collect(),
+            differences: differences(&changed.merged),
+            access: changed.access.clone(),
+        }
+    }
+}
+
+impl From<&plan::PlanPool> for PlanPool {
+    fn from(pool: &plan::PlanPool) -> Self {
+        Self {
+            name: pool.name.clone(),
+            parent: pool.parent.as_ref().map(PoolRef::from),
+            space: pool.space.clone(),
+            cidrs: pool.cidrs.iter().map(ResolvedCidr::from).collect(),
+            aliases: pool.aliases.iter().map(Alias::from).collect(),
+            claims: pool.claims,
+        }
+    }
+}
+
+fn differences(merged: &[PoolView]) -> Vec<SettingDifference> {
+    let Some((kept, others)) = merged.split_first() else {
+        return Vec::new();
+    };
+    let document = |view| serde_json::to_value(Pool::from(view)).expect("a pool is plain JSON");
+    let after = document(kept);
+    let mut differences = Vec::new();
+    for other in others {
+        let before = document(other);
+        let both = [&before, &after].into_iter().filter_map(Value::as_object);
+        let fields: BTreeSet<&String> = both.flat_map(serde_json::Map::keys).collect();
+        let differing = fields
+            .into_iter()
+            .filter(|field| !COMBINED.contains(&field.as_str()) && before[*field] != after[*field]);
+        differences.extend(differing.map(|field| SettingDifference {
+            pool: other.spec.name.clone(),
+            field: field.clone(),
+            before: before[field].to_string(),
+            after: after[field].to_string(),
+        }));
+    }
+    differences
+}

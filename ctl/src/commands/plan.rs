@@ -1,0 +1,249 @@
+//! `ipamctl pool resize`, `split`, `merge`, `move`, `insert`, `rename` and `unalias`; `ipamctl claim grow` and `handover`.
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use api::fields::PoolCidr;
+use api::requests::{self, ClaimGrow, ClaimHandover};
+use api::views::{PlanChange, Pool};
+use client::Consistency;
+
+use crate::args::{PlanCommand, PoolResize, Preview, Succeeded};
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output::{self, joined};
+
+pub(super) async fn run(context: &Context, command: PlanCommand) -> Result<(), Failure> {
+    let tenant = context.tenant()?;
+    let client = |preview: Preview| context.writer(preview.dry_run);
+    let (name, done, preview, answer) = match command {
+        PlanCommand::Resize(asked) => return resize(context, asked).await,
+        PlanCommand::Merge {
+            kept,
+            others,
+            yes,
+            preview,
+        } => {
+            return merge(context, &kept, others, yes, preview).await;
+        }
+        PlanCommand::Unalias { alias, destroy } => {
+            let what = format!("requests that name the pool {alias} will be refused");
+            confirm(&what, alias.as_str(), destroy.is_confirmed()).await?;
+            let answer = context
+                .writer(destroy.dry_run)
+                .alias_delete(tenant, &alias)
+                .await?;
+            return context.changed("alias", &answer, "freed", destroy.dry_run);
+        }
+        PlanCommand::Split {
+            name,
+            length,
+            routed,
+            names,
+            preview,
+        } => {
+            let request = requests::PoolSplit {
+                prefix_length: length,
+                routed,
+                names,
+                at_revision: preview.at_revision,
+            };
+            let answer = client(preview).pool_split(tenant, &name, &request).await?;
+            (name, "split", preview, answer)
+        }
+        PlanCommand::Move {
+            name,
+            parent,
+            top: _,
+            space,
+            resize_parents,
+            preview,
+        } => {
+            let request = requests::PoolMove {
+                parent,
+                space,
+                resize_parents,
+                at_revision: preview.at_revision,
+            };
+            let answer = client(preview).pool_move(tenant, &name, &request).await?;
+            (name, "moved", preview, answer)
+        }
+        PlanCommand::Insert {
+            name,
+            cidr,
+            parent,
+            space,
+            preview,
+        } => {
+            let request = requests::PoolInsert {
+                cidrs: cidr,
+                parent,
+                space,
+                at_revision: preview.at_revision,
+            };
+            let answer = client(preview).pool_insert(tenant, &name, &request).await?;
+            (name, "inserted", preview, answer)
+        }
+        PlanCommand::Rename {
+            name,
+            new_name,
+            preview,
+        } => {
+            let request = requests::PoolRename {
+                name: new_name,
+                at_revision: preview.at_revision,
+            };
+            let answer = client(preview).pool_rename(tenant, &name, &request).await?;
+            (name, "renamed", preview, answer)
+        }
+    };
+    show(context, &name, done, preview, &answer.body)
+}
+
+async fn resize(context: &Context, asked: PoolResize) -> Result<(), Failure> {
+    let (tenant, name, preview) = (context.tenant()?, &asked.name, asked.preview);
+    let mut request = requests::PoolResize {
+        cidrs: asked.to,
+        prefix_length: asked.length,
+        at_revision: preview.at_revision,
+    };
+    if request.cidrs.is_empty() && request.prefix_length.is_none() {
+        let reader = context.client.with_consistency(Consistency::Linearizable);
+        let answer = reader.pool_show(tenant, name).await?;
+        let pool = answer.body;
+        let has: Vec<Prefix> = pool
+            .status
+            .allocated_cidrs
+            .iter()
+            .map(|cidr| cidr.0)
+            .collect();
+        if let Some(cidr) = asked.remove.iter().find(|cidr| !has.contains(cidr)) {
+            return Err(Failure::Usage(format!(
+                "{cidr} is not a CIDR of pool {name}"
+            )));
+        }
+        let stays = |cidr: &str| cidr.parse().is_ok_and(|cidr| !asked.remove.contains(&cidr));
+        if pool.parent.is_none() && preview.at_revision.is_none() {
+            // This is an edit, which a cluster that is not upgraded yet accepts too.
+            let mut cidrs = pool.cidrs;
+            cidrs.retain(|there| stays(&there.cidr));
+            cidrs.extend(asked.add.iter().map(|cidr| PoolCidr::from(cidr.as_str())));
+            let pool = (name, pool.status.revision);
+            return super::edit::cidrs(context, pool, cidrs, preview.dry_run).await;
+        }
+        let staying = has.iter().map(Prefix::to_string).filter(|cidr| stays(cidr));
+        request.cidrs = staying.chain(asked.add).collect();
+        request.at_revision = preview.at_revision.or(answer.revision);
+    }
+    let client = context.writer(preview.dry_run);
+    let answer = client.pool_resize(tenant, name, &request).await?;
+    show(context, name, "resized", preview, &answer.body)
+}
+
+/// Shows the settings that would be lost, and merges only what it has shown.
+async fn merge(
+    context: &Context,
+    kept: &Name,
+    pools: Vec<String>,
+    yes: bool,
+    preview: Preview,
+) -> Result<(), Failure> {
+    let tenant = context.tenant()?;
+    let at_revision = preview.at_revision;
+    let mut request = requests::PoolMerge { pools, at_revision };
+    if !yes && !preview.dry_run.dry_run && at_revision.is_none() {
+        let previewer = context.client.with_dry_run();
+        let seen = previewer.pool_merge(tenant, kept, &request).await?.body;
+        let gateway_moves = seen
+            .holders
+            .iter()
+            .any(|it| it.before.gateway != it.after.gateway);
+        if !seen.differences.is_empty() || gateway_moves {
+            output::plan::render(&seen, false)
+                .lines()
+                .for_each(output::note);
+            let what = format!("the settings and the gateway of pool {kept} will apply to all");
+            confirm(&what, kept.as_str(), false).await?;
+            request.at_revision = Some(seen.at_revision);
+        }
+    }
+    let client = context.writer(preview.dry_run);
+    let answer = client.pool_merge(tenant, kept, &request).await?;
+    show(context, kept, "merged", preview, &answer.body)
+}
+
+fn show(
+    context: &Context,
+    name: &Name,
+    done: &str,
+    preview: Preview,
+    change: &PlanChange,
+) -> Result<(), Failure> {
+    let (is_dry_run, at) = (preview.dry_run.dry_run, change.at_revision);
+    output::note(&match (change.after.is_empty(), is_dry_run) {
+        (true, _) => format!("pool {name} unchanged: it is as requested already"),
+        (false, true) => {
+            format!(
+                "pool {name} would be {done} (dry run); --at-revision {at} applies exactly this"
+            )
+        }
+        (false, false) => format!("pool {name} {done}"),
+    });
+    let names: Vec<&str> = change.after.iter().map(|pool| pool.name.as_str()).collect();
+    context.output.document(change, &names.join("\n"), |wide| {
+        output::plan::render(change, wide)
+    })
+}
+
+/// Notes on stderr whether a pool is an alias, or has any.
+pub(super) fn note_aliases(pool: &Pool) {
+    let (name, status) = (&pool.name, &pool.status);
+    if !status.alias_of.is_empty() {
+        output::note(&format!(
+            "{name} is an alias of {}",
+            joined(&status.alias_of)
+        ));
+    }
+    for alias in &status.aliases {
+        let (alias, cidrs) = (&alias.name, joined(&alias.cidrs));
+        output::note(&format!("{alias} is an alias for {cidrs} of {name}"));
+    }
+}
+
+pub(super) async fn grow(context: &Context, claim: &Succeeded, length: u8) -> Result<(), Failure> {
+    let request = ClaimGrow {
+        prefix_length: length,
+        generation: generation(context, claim).await?,
+    };
+    let client = context.writer(claim.dry_run);
+    let answer = client
+        .claim_grow(context.tenant()?, &claim.name, &request)
+        .await?;
+    context.changed("claim", &answer, "grown", claim.dry_run)
+}
+
+pub(super) async fn handover(
+    context: &Context,
+    claim: &Succeeded,
+    owner: String,
+) -> Result<(), Failure> {
+    let request = ClaimHandover {
+        owner,
+        generation: generation(context, claim).await?,
+    };
+    let client = context.writer(claim.dry_run);
+    let answer = client
+        .claim_handover(context.tenant()?, &claim.name, &request)
+        .await?;
+    context.changed("claim", &answer, "handed over", claim.dry_run)
+}
+
+/// The generation that the user named, or else the claim's current one.
+async fn generation(context: &Context, claim: &Succeeded) -> Result<u64, Failure> {
+    if let Some(generation) = claim.generation {
+        return Ok(generation);
+    }
+    let reader = context.client.with_consistency(Consistency::Linearizable);
+    let shown = reader.claim_show(context.tenant()?, &claim.name).await?;
+    Ok(shown.body.status.generation)
+}

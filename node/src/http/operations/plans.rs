@@ -1,0 +1,87 @@
+//! HTTP handlers that change the address plan, free aliases, and grow and hand over claims.
+
+use allocator::command::Command;
+use allocator::name::Name;
+use api::problem::{Problem, Viewer};
+use api::requests::query::Mutation;
+use api::requests::{
+    ClaimGrow, ClaimHandover, PlanTarget, PoolInsert, PoolMerge, PoolMove, PoolRename, PoolResize,
+    PoolSplit,
+};
+
+use crate::http::answer::Answered;
+use crate::http::call::Call;
+use crate::http::server::Server;
+use crate::http::write::write;
+
+pub(super) async fn pool_resize(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolResize::parse).await
+}
+
+pub(super) async fn pool_split(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolSplit::parse).await
+}
+
+pub(super) async fn pool_merge(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolMerge::parse).await
+}
+
+pub(super) async fn pool_move(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolMove::parse).await
+}
+
+pub(super) async fn pool_insert(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolInsert::parse).await
+}
+
+pub(super) async fn pool_rename(server: &Server, call: Call) -> Answered {
+    plan_change(server, call, PoolRename::parse).await
+}
+
+pub(super) async fn alias_delete(server: &Server, call: Call) -> Answered {
+    let (tenant, alias) = (call.path_name("tenant")?, call.path_name("name")?);
+    let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let command = Command::AliasDelete {
+        tenant: tenant.clone(),
+        alias,
+    };
+    let written = write(server, &call, command, dry_run).await?;
+    written.reply(Viewer::Tenant(&tenant))
+}
+
+pub(super) async fn claim_grow(server: &Server, call: Call) -> Answered {
+    claim_change(server, call, ClaimGrow::parse).await
+}
+
+pub(super) async fn claim_handover(server: &Server, call: Call) -> Answered {
+    claim_change(server, call, ClaimHandover::parse).await
+}
+
+async fn plan_change(
+    server: &Server,
+    mut call: Call,
+    parse: fn(&[u8], PlanTarget) -> Result<Command, Problem>,
+) -> Answered {
+    let (tenant, pool) = (call.path_name("tenant")?, call.path_name("pool")?);
+    let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let body = call.body(server.limits()).await?;
+    let target = PlanTarget {
+        tenant: tenant.clone(),
+        pool,
+        dry_run,
+    };
+    let written = write(server, &call, parse(&body, target)?, dry_run).await?;
+    written.reply(Viewer::Tenant(&tenant))
+}
+
+async fn claim_change(
+    server: &Server,
+    mut call: Call,
+    parse: fn(&[u8], &Name, &Name) -> Result<Command, Problem>,
+) -> Answered {
+    let (tenant, name) = (call.path_name("tenant")?, call.path_name("claim")?);
+    let Mutation { dry_run } = Mutation::parse(call.query())?;
+    let body = call.body(server.limits()).await?;
+    let written = write(server, &call, parse(&body, &tenant, &name)?, dry_run).await?;
+    written.reply(Viewer::Tenant(&tenant))
+}

@@ -13,6 +13,7 @@ pub mod docs;
 pub mod fields;
 pub mod headers;
 mod json;
+pub mod kube;
 pub mod network_config;
 pub mod openapi;
 mod parse;

@@ -186,10 +186,16 @@ impl Check {
                 let allowed = format!("keys of 1 to {LABEL_KEY_BYTES_MAX} bytes");
                 self.note(field, problem, allowed);
             }
-            if value.len() > LABEL_VALUE_BYTES_MAX {
+            let bytes_max = match key.as_str() {
+                fields::SPEC_ANNOTATION | fields::METADATA_ANNOTATION if field == "annotations" => {
+                    fields::LONG_ANNOTATION_BYTES_MAX
+                }
+                _ => LABEL_VALUE_BYTES_MAX,
+            };
+            if value.len() > bytes_max {
                 let key: String = key.chars().take(LABEL_KEY_BYTES_MAX).collect();
                 let problem = format!("has {} bytes", value.len());
-                let allowed = format!("at most {LABEL_VALUE_BYTES_MAX} bytes");
+                let allowed = format!("at most {bytes_max} bytes");
                 self.note(&format!("{field}.{key}"), problem, allowed);
             }
         }

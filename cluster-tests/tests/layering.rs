@@ -49,6 +49,7 @@ const LAYERS: &[(&str, &[Layer])] = &[
             ("pool", &[]),
             ("views", &["parse", "validation", "json", "patch"]),
             ("requests", &[]),
+            ("kube", &[]),
         ],
     ),
     (
@@ -60,6 +61,7 @@ const LAYERS: &[(&str, &[Layer])] = &[
             ("batcher", &[]),
             ("replica", &[]),
             ("http", &["peers", "consensus", "batcher"]),
+            ("kube", &["peers", "consensus", "batcher"]),
         ],
     ),
 ];

@@ -124,7 +124,11 @@ impl Environment {
 pub(crate) struct Settings {
     /// At least one.
     pub(crate) endpoints: Vec<String>,
-    token: Option<String>,
+    pub(crate) token: Option<String>,
+    /// The CA certificates, in PEM format.
+    pub(crate) authorities: Option<Vec<u8>>,
+    /// The client certificate and its key, in PEM format.
+    pub(crate) certificate: Option<Vec<u8>>,
     trust: Trust,
     deadline: Duration,
     tenant: Option<Name>,
@@ -173,15 +177,18 @@ impl Settings {
         let ca_file = global.ca_file.as_ref();
         let ca_file = ca_file.or(variables.ca_file.as_ref());
         let ca_file = ca_file.or(file.ca_file.as_ref());
-        let trust = match ca_file {
-            Some(path) => Trust::only(read_pem(path, "authorities")?),
-            None => Trust::of_the_machine(),
-        };
+        let authorities = ca_file
+            .map(|path| read_pem(path, "authorities"))
+            .transpose()?;
+        let trust = authorities
+            .clone()
+            .map_or_else(Trust::of_the_machine, Trust::only);
         let cert = global.cert.as_ref();
         let cert = cert.or(variables.cert.as_ref()).or(file.cert.as_ref());
-        let trust = match cert {
-            Some(path) => {
-                let trust = trust.showing(read_certificate(path)?);
+        let certificate = cert.map(|path| read_certificate(path)).transpose()?;
+        let trust = match cert.zip(certificate.clone()) {
+            Some((path, certificate)) => {
+                let trust = trust.showing(certificate);
                 if let Some(problem) = trust.certificate_problem() {
                     let path = path.display();
                     return Err(Failure::Usage(format!(
@@ -193,6 +200,8 @@ impl Settings {
             None => trust,
         };
         Ok(Self {
+            authorities,
+            certificate,
             trust,
             endpoints: endpoints
                 .cloned()

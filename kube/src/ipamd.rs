@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
     token: PathBuf,
     /// CA certificate with which to verify ipamd
     #[arg(long, value_name = "FILE")]
-    ca: PathBuf,
+    pub(crate) ca: PathBuf,
 }
 
 /// A client that is rebuilt when its token or CA file changes.

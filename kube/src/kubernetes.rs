@@ -144,6 +144,20 @@ impl Kubernetes {
         self.write(Method::PATCH, &path, &change).await.map(drop)
     }
 
+    /// The data of the config map in which the API server describes its front proxy.
+    pub(crate) async fn front_proxy(&self) -> Result<Value> {
+        let path = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
+        let map: Option<Value> = self.send(Method::GET, path, None).await?;
+        Ok(map.unwrap_or_default()["data"].take())
+    }
+
+    /// Sets the CA with which the API server verifies an aggregated API.
+    pub(crate) async fn api_service_trust(&self, name: &str, ca: &str) -> Result<()> {
+        let change = json!({"spec": {"caBundle": STANDARD.encode(ca)}});
+        let path = format!("/apis/apiregistration.k8s.io/v1/apiservices/{name}");
+        self.write(Method::PATCH, &path, &change).await.map(drop)
+    }
+
     /// Records a warning that `kubectl describe node` shows.
     pub(crate) async fn node_warn(&self, node: &str, reason: &str, message: &str) -> Result<()> {
         let event = json!({

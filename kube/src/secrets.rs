@@ -40,6 +40,9 @@ pub(crate) struct Arguments {
     /// The address of that Service [default: Kubernetes chooses one]
     #[arg(long, value_name = "IP", requires = "service")]
     service_address: Option<IpAddr>,
+    /// Copy the CA and the names of the API server's front proxy to the config map ipamd-front-proxy
+    #[arg(long)]
+    front_proxy: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
@@ -50,6 +53,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
             issuer == *expected,
             "this cluster's service account tokens are issued by {issuer}, not {expected}: set serviceAccountIssuer={issuer}"
         );
+    }
+    if arguments.front_proxy {
+        copy_front_proxy(&kubernetes).await?;
     }
     let token_name = "ipamd-first-token";
     let has_token = kubernetes.get("secrets", token_name).await?.is_some();
@@ -72,6 +78,28 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         log::line(&format!("created Secret {token_name}"));
     }
     Ok(())
+}
+
+/// A pod can mount only the config maps of its own namespace.
+async fn copy_front_proxy(kubernetes: &Kubernetes) -> Result<()> {
+    let data = kubernetes.front_proxy().await?;
+    let ca = data["requestheader-client-ca-file"].as_str().context(
+        "aggregatedApi needs the aggregation layer, but this API server has no --requestheader-client-ca-file",
+    )?;
+    let names = data["requestheader-allowed-names"]
+        .as_str()
+        .unwrap_or("null");
+    let names: Option<Vec<String>> =
+        serde_json::from_str(names).context("reading requestheader-allowed-names")?;
+    // Kubernetes accepts any name if it lists none.
+    let names = names
+        .filter(|names| !names.is_empty())
+        .map_or_else(|| "*".to_owned(), |names| names.join(","));
+    let name = "ipamd-front-proxy";
+    let map = kubernetes.get("configmaps", name).await?;
+    let mut map = map.unwrap_or_else(|| kubernetes::object(name));
+    map["data"] = json!({"ca.crt": ca, "names": names});
+    kubernetes.save("configmaps", &map).await.map(drop)
 }
 
 async fn check_hosts(kubernetes: &Kubernetes, hosts: &[IpAddr]) -> Result<()> {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use allocator::name::Name;
 use allocator::prefix::Prefix;
 use anyhow::{Context, Result, anyhow, ensure};
+use api::kube::{FRONT_PROXY_ISSUER, MILO, VERSION};
 use api::problem::Code;
 use api::requests::{BindingCreate, PoolCreate, TenantCreate, TokenCreate};
 use api::views::RoleRequest;
@@ -45,6 +46,12 @@ pub(crate) struct Arguments {
     /// Keep a valid token with the role viewer in the Secret ipamd-metrics
     #[arg(long)]
     metrics_token: bool,
+    /// Create this tenant, let the users of Kubernetes manage it, and give the CA to the API service
+    #[arg(long, value_name = "TENANT", value_parser = ipamd::name)]
+    aggregated_tenant: Option<Name>,
+    /// Let the users of Kubernetes manage all tenants, for Milo's projects
+    #[arg(long, requires = "aggregated_tenant")]
+    aggregated_projects: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
@@ -96,6 +103,9 @@ async fn set_up(arguments: &Arguments, kubernetes: &Kubernetes, client: &Client)
             ensure_binding(kubernetes, client, &name, roles).await?;
         }
     }
+    if let Some(tenant) = &arguments.aggregated_tenant {
+        set_up_aggregation(arguments, kubernetes, client, tenant).await?;
+    }
     if arguments.backup_token {
         ensure_token(arguments, kubernetes, client, "backup", "admin").await?;
     }
@@ -104,6 +114,37 @@ async fn set_up(arguments: &Arguments, kubernetes: &Kubernetes, client: &Client)
     }
     log::line("ipamd is set up");
     Ok(())
+}
+
+/// Kubernetes' RBAC decides who may do what, so ipamd lets all of its users manage the tenant.
+async fn set_up_aggregation(
+    arguments: &Arguments,
+    kubernetes: &Kubernetes,
+    client: &Client,
+    tenant: &Name,
+) -> Result<()> {
+    let request = TenantCreate {
+        name: tenant.to_string(),
+        ..TenantCreate::default()
+    };
+    except(client.tenant_create(&request).await, Code::AlreadyExists)?;
+    let role = RoleRequest {
+        role: "operator".to_owned(),
+        tenant: (!arguments.aggregated_projects).then(|| tenant.to_string()),
+        ..RoleRequest::default()
+    };
+    let binding = BindingCreate {
+        name: "ipamd-kubernetes-users".to_owned(),
+        issuer: Some(FRONT_PROXY_ISSUER.to_owned()),
+        group: Some("system:authenticated".to_owned()),
+        roles: vec![role],
+        ..BindingCreate::default()
+    };
+    save_binding(client, &binding).await?;
+    let ca = kubernetes::read(&arguments.ipamd.ca)?;
+    kubernetes
+        .api_service_trust(&format!("{VERSION}.{MILO}"), &ca)
+        .await
 }
 
 /// Creates the tenant only once: a second, empty one would hand out the addresses of running pods.
@@ -170,10 +211,14 @@ async fn ensure_binding(
         roles,
         ..BindingCreate::default()
     };
-    if except(client.binding_create(&binding).await, Code::AlreadyExists)?.is_none() {
+    save_binding(client, &binding).await
+}
+
+async fn save_binding(client: &Client, binding: &BindingCreate) -> Result<()> {
+    if except(client.binding_create(binding).await, Code::AlreadyExists)?.is_none() {
         // It has other roles, and bindings cannot be edited.
-        client.binding_delete(&ipamd::name(name)?).await?;
-        client.binding_create(&binding).await?;
+        client.binding_delete(&ipamd::name(&binding.name)?).await?;
+        client.binding_create(binding).await?;
     }
     Ok(())
 }

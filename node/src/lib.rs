@@ -16,6 +16,7 @@ mod fetch;
 mod formation;
 mod health_check;
 pub mod http;
+pub mod kube;
 pub mod logging;
 mod members;
 pub mod memory;

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use crate::config::{Profile, Settings};
 use crate::http;
 use crate::http::{AccessOptions, FirstTokenError, first_token_if_needed};
+use crate::kube;
 use crate::logging::Log;
 use crate::memory::{ByteSize, Limit, Shares, at_most};
 use crate::metrics::MetricsError;
@@ -39,6 +40,16 @@ pub enum ServeError {
         "cannot listen for HTTP on {address}; stop the process that uses that port, or choose another with --listen"
     )]
     Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The OS error.
+        source: io::Error,
+    },
+    /// The port for a kube-apiserver cannot be bound.
+    #[error(
+        "cannot listen on {address}; stop the process that uses that port, or choose another with --aggregated-listen"
+    )]
+    AggregatedListen {
         /// The address.
         address: SocketAddr,
         /// The OS error.
@@ -117,6 +128,15 @@ async fn serve_until(
         Ok(Some(Acceptor::new(keys, settings.allow_plain)))
     };
     let clients = acceptor(Port::Http, &settings.tls)?;
+    let mut aggregated = None;
+    if let Some(port) = &settings.aggregated {
+        let address = port.listen;
+        let listener = TcpListener::bind(address).await;
+        let listener =
+            listener.map_err(|source| ServeError::AggregatedListen { address, source })?;
+        let acceptor = acceptor(Port::Aggregated, &Some(port.files.clone()))?;
+        aggregated = Some((listener, acceptor, port.proxy.clone()));
+    }
     let net: Arc<dyn Net> = match acceptor(Port::Peers, &settings.peer_tls)? {
         None => Arc::new(TokioNet),
         Some(acceptor) => Arc::new(SecureNet::new(acceptor)),
@@ -169,8 +189,20 @@ async fn serve_until(
         // Another node leads before requests are drained, so that none of them fails.
         replica.retire().await;
     };
+    let serving = async {
+        let for_kubernetes = async {
+            if let Some((listener, acceptor, proxy)) = aggregated {
+                kube::run_aggregated(listener, acceptor, &server, proxy).await;
+            }
+        };
+        let routes = kube::routes(&server);
+        tokio::join!(
+            http::run(listener, clients, server.clone(), routes, stopping),
+            for_kubernetes
+        );
+    };
     tokio::select! {
-        () = http::run(listener, clients, server, stopping) => {}
+        () = serving => {}
         () = replica.watch_memory(settings.memory_limit_bytes) => {}
         fatal = replica.fatal() => return Err(ServeError::Fatal(fatal)),
     }

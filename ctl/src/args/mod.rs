@@ -202,6 +202,8 @@ pub(crate) enum Command {
     /// Manage the clusters in the configuration file
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Print a kubeconfig with which kubectl reaches the tenant's pools and claims; it contains your credentials
+    Kubeconfig,
     /// Manage the nodes of the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),

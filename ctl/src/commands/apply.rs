@@ -150,6 +150,8 @@ impl<'a> Run<'a> {
         let Some(before) = show(client, &document.key).await? else {
             return self.create(document).await;
         };
+        manifest::milo::require_same_claim(&document.fields, &before)
+            .map_err(|problem| client::Error::Refused(problem.into()))?;
         let would_be = edit(&client.with_dry_run(), document, &before).await?;
         let changes = differences(&before, &would_be);
         let mut step = Step::new(Action::Unchanged, &document.key);

@@ -12,6 +12,7 @@ mod config;
 mod edit;
 mod editor;
 mod history;
+mod kubeconfig;
 mod owner;
 mod plan;
 mod pool;
@@ -101,6 +102,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         Command::Cluster(command) => cluster::run(&context, command).await,
         Command::Token(command) => access::token(&context, command).await,
         Command::Binding(command) => access::binding(&context, command).await,
+        Command::Kubeconfig => kubeconfig::run(&context).await,
         Command::Whoami => access::whoami(&context).await,
         Command::Audit(command) => access::audit(&context, command).await,
         Command::Completion { .. } | Command::Runbook { .. } | Command::Config(_) => {

@@ -3,7 +3,7 @@
 use allocator::name::Name;
 use api::Problem;
 use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::unwrapped::Opened;
 use super::{Document, DocumentLocation, Key, Kind, Paths, ValidationError, without_nulls};
@@ -18,11 +18,17 @@ pub(super) fn check(
         kind,
         tenant: stated,
         mut fields,
+        defaults,
+        block,
         paths,
         became,
     } = opened;
     // The API would take and ignore it.
     let status = fields.remove("status").unwrap_or_default();
+    let status = block.map_or(
+        status,
+        |block| json!({ "allocatedCIDRs": [block], "allocatedCIDR": block }),
+    );
     let assigned = assigned(kind, &fields, &status);
     let name = required_name(&place, &paths, &fields)?;
     let tenant = match (kind, &stated) {
@@ -56,6 +62,7 @@ pub(super) fn check(
                 place,
                 key,
                 fields,
+                defaults,
                 assigned,
                 paths,
             };

@@ -19,7 +19,6 @@ const METADATA_IGNORED: &[&str] = &[
     "managedFields",
     "selfLink",
     "finalizers",
-    "ownerReferences",
 ];
 
 /// kubectl's own annotations, which exceed the size limit of annotations.
@@ -83,6 +82,8 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
         tenant,
         fields,
         paths: Paths::default(),
+        defaults: Map::new(),
+        block: None,
         became: None,
     })
 }
@@ -193,6 +194,8 @@ fn ours(
         tenant: metadata.namespace,
         fields,
         paths,
+        defaults: Map::new(),
+        block: None,
         became: None,
     })
 }
@@ -230,6 +233,7 @@ fn unpacked(
         name: metadata.remove("name"),
         namespace,
         labels: metadata.remove("labels"),
+        owner_references: metadata.remove("ownerReferences"),
         annotations: metadata.remove("annotations").map(|mut annotations| {
             if let Value::Object(keys) = &mut annotations {
                 keys.remove(LAST_APPLIED);

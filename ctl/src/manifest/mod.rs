@@ -15,6 +15,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 use allocator::name::Name;
+use allocator::prefix::Prefix;
+use api::kube::metadata::NAMESPACE_ANNOTATION;
 use api::problem::field_told;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -22,6 +24,7 @@ use serde_json::{Map, Value};
 use crate::failure::Failure;
 use crate::output;
 
+pub(crate) use api::kube::translate::Paths;
 pub(crate) use check::faults;
 pub(crate) use envelope::of_another;
 
@@ -108,6 +111,8 @@ pub(crate) struct Document {
     pub(crate) key: Key,
     /// The fields of the API, and `null` for those that are to be reset.
     pub(crate) fields: Map<String, Value>,
+    /// Further fields for its creation.
+    pub(crate) defaults: Map<String, Value>,
     /// The block in its status, as request fields.
     pub(crate) assigned: Map<String, Value>,
     /// The paths of the fields in the file.
@@ -122,8 +127,14 @@ impl Document {
     pub(crate) fn creation(&self) -> Value {
         let mut fields = without_nulls(&self.fields);
         if let (Value::Object(fields), false) = (&mut fields, self.assigned.is_empty()) {
-            fields.retain(|field, _| !ASKED.contains(&field.as_str()));
+            let needs_selector = !self.assigned.contains_key("pool");
+            fields.retain(|field, _| {
+                !ASKED.contains(&field.as_str()) || (needs_selector && field == "poolSelector")
+            });
             fields.extend(self.assigned.clone());
+        }
+        for (field, value) in &self.defaults {
+            fields[field] = value.clone();
         }
         fields
     }
@@ -140,6 +151,25 @@ impl Document {
             .is_some_and(|block| has.contains(&block))
         {
             patch.retain(|field, _| !ASKED.contains(&field.as_str()) && field != "pool");
+        }
+        // A child pool that was created with its block matches a document with that block's length.
+        let block = shown["cidr"]
+            .as_str()
+            .and_then(|block| block.parse::<Prefix>().ok());
+        let length = patch.get("prefixLength");
+        if self.key.kind == Kind::Pool
+            && block
+                .zip(length)
+                .is_some_and(|(block, length)| *length == block.length())
+        {
+            patch.remove("prefixLength");
+        }
+        // The Kubernetes API keeps `spec.ownerRef` without making it the owner.
+        if shown["annotations"][NAMESPACE_ANNOTATION].is_string()
+            && shown["owner"].is_null()
+            && self.paths.of("owner") == "spec.ownerRef"
+        {
+            patch.remove("owner");
         }
         patch
     }
@@ -168,30 +198,6 @@ impl Document {
             }
             _ => None,
         }
-    }
-}
-
-/// Maps API fields to their paths in the file: `prefixLength` may be `spec.prefixLength`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Paths(Vec<(&'static str, String)>);
-
-impl Paths {
-    /// Records the path of a field. The empty field sets the prefix for all fields that were not added before.
-    pub(crate) fn add(&mut self, field: &'static str, path: impl Into<String>) {
-        self.0.push((field, path.into()));
-    }
-
-    /// The path of a field, or of something in it: `cidrs[0].gateway`.
-    pub(crate) fn of(&self, field: &str) -> String {
-        let inside = |part: &str| {
-            let whole =
-                |rest: &&str| part.is_empty() || rest.is_empty() || rest.starts_with(['.', '[']);
-            field.strip_prefix(part).filter(whole)
-        };
-        self.0
-            .iter()
-            .find_map(|(part, path)| inside(part).map(|rest| format!("{path}{rest}")))
-            .unwrap_or_else(|| field.to_owned())
     }
 }
 

@@ -107,10 +107,10 @@ spec:
   poolRef: {name: prod}
 "#,
         &expect![[r#"
-            pool acme/prod {"cidrs":["10.128.0.0/20"],"family":"IPv4","labels":{"environment":"consumer"},"maxPrefixLength":28,"minPrefixLength":24,"name":"prod","strategy":"BestFit"}
-            pool acme/prod-a {"name":"prod-a","parent":"prod","prefixLength":24}
-            claim acme/frontend.web {"family":"IPv4","name":"frontend.web","owner":"frontend/Deployment/web","pool":{"name":"prod","tenant":"platform"},"prefixLength":28,"reclaimPolicy":"Delete"}
-            claim acme/db {"cidr":"10.128.0.7/32","family":"IPv4","name":"db","pool":"prod"}
+            pool acme/prod {"allowRetain":true,"annotations":{"ipamd/spec":"{\"visibility\":\"platform\"}"},"cidrs":["10.128.0.0/20"],"family":"IPv4","labels":{"environment":"consumer"},"maxPrefixLength":28,"minPrefixLength":24,"name":"prod","strategy":"BestFit"}
+            pool acme/prod-a {"allowRetain":true,"name":"prod-a","parent":"prod","prefixLength":24}
+            claim acme/frontend.web {"annotations":{"ipamd/namespace":"frontend","ipamd/spec":"{\"ownerRef\":{\"apiGroup\":\"apps\",\"kind\":\"Deployment\",\"name\":\"web\",\"namespace\":\"frontend\"},\"poolRef\":{\"name\":\"prod\",\"projectRef\":{\"name\":\"platform\"}}}"},"family":"IPv4","name":"frontend.web","owner":"frontend/Deployment/web","pool":{"name":"prod","tenant":"platform"},"prefixLength":28,"reclaimPolicy":"Delete"}
+            claim acme/db {"annotations":{"ipamd/namespace":"default","ipamd/spec":"{\"address\":\"10.128.0.7\"}"},"cidr":"10.128.0.7/32","family":"IPv4","name":"db","pool":"prod"}
             note f.yaml, document 1: IPPool prod (cidr 10.128.5.0/20 became 10.128.0.0/20) became pool acme/prod
             note f.yaml, document 2: IPPool prod-a became pool acme/prod-a
             note f.yaml, document 3: IPClaim frontend/web became claim acme/frontend.web
@@ -249,7 +249,10 @@ fn a_typing_error_in_a_reference_of_milo_s_is_told_and_drops_nothing() {
         read::documents("f", &text, &mut raw).unwrap();
         let (place, value) = raw.remove(0);
         match envelope::open(place, value) {
-            Ok(opened) => Value::from(opened.fields).to_string(),
+            Ok(mut opened) => {
+                opened.fields.remove("annotations");
+                Value::from(opened.fields).to_string()
+            }
             Err(faults) => {
                 let texts: Vec<String> = faults.into_iter().map(|fault| fault.text).collect();
                 texts.join(" | ")

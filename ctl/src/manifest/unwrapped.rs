@@ -15,6 +15,10 @@ pub(crate) struct Opened {
     pub(crate) tenant: Option<String>,
     /// The fields of the API.
     pub(crate) fields: Map<String, Value>,
+    /// Further fields for its creation.
+    pub(crate) defaults: Map<String, Value>,
+    /// The block that it has in another system.
+    pub(crate) block: Option<Value>,
     /// The paths of the fields in the file.
     pub(crate) paths: Paths,
     /// How it was converted, if it is from another system.
@@ -37,4 +41,5 @@ pub(super) struct Metadata {
     pub(super) namespace: Option<String>,
     pub(super) labels: Option<Value>,
     pub(super) annotations: Option<Value>,
+    pub(super) owner_references: Option<Value>,
 }

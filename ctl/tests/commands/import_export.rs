@@ -309,8 +309,8 @@ async fn a_claim_of_milo_s_by_selector_is_asked_for_by_it_unless_a_pool_is_named
         assert_eq!(acme(&node, &line).await.code, 0, "{line}");
     }
     expect![[r#"
-        POST /v1/tenants/acme/batch {"atomic":false,"operations":[{"createClaim":{"name":"db","poolSelector":{"matchLabels":{"a":"b"}},"cidr":"10.1.0.0/24","family":"IPv4","reclaimPolicy":"Retain"}}]}
-        POST /v1/tenants/acme/batch {"atomic":false,"operations":[{"createClaim":{"name":"db","pool":"p","cidr":"10.1.0.0/24","family":"IPv4","reclaimPolicy":"Retain"}}]}"#]].assert_eq(&node.asked().join("\n"));
+        POST /v1/tenants/acme/batch {"atomic":false,"operations":[{"createClaim":{"name":"db","poolSelector":{"matchLabels":{"a":"b"}},"cidr":"10.1.0.0/24","family":"IPv4","reclaimPolicy":"Retain","annotations":{"ipamd/namespace":"default","ipamd/spec":"{\"poolSelector\":{\"matchLabels\":{\"a\":\"b\"}}}"}}}]}
+        POST /v1/tenants/acme/batch {"atomic":false,"operations":[{"createClaim":{"name":"db","pool":"p","cidr":"10.1.0.0/24","family":"IPv4","reclaimPolicy":"Retain","annotations":{"ipamd/namespace":"default","ipamd/spec":"{\"poolSelector\":{\"matchLabels\":{\"a\":\"b\"}}}"}}}]}"#]].assert_eq(&node.asked().join("\n"));
 }
 
 #[tokio::test]

@@ -55,6 +55,14 @@ backup:
   size: 10Gi
   className: ""
 
+# Serve IPPool, IPClaim and the other kinds of ipam.miloapis.com through this cluster's API server. See docs/kubectl.md.
+aggregatedApi:
+  enabled: false
+  # The ipamd tenant that holds these objects. It is created if it does not exist.
+  tenant: kubernetes
+  # Behind Milo's API server: serve each project from the tenant of its name.
+  projects: false
+
 # Provide this cluster's pod network. No other CNI may be installed.
 podNetwork:
   enabled: false

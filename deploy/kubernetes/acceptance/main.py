@@ -1,6 +1,7 @@
 """The command line of the acceptance test: which cluster, which cases, what is reported."""
 
 import argparse
+import contextlib
 import os
 import random
 import secrets
@@ -20,6 +21,7 @@ from checks.control_plane import ControlPlane
 from checks.documents import Documents
 from checks.external import External
 from checks.installation import Context
+from checks.kubectl import KubernetesApi, install_python_client
 from checks.pod_network import PodNetwork
 from checks.requests import Failed, NotPossible
 from compose import Compose
@@ -40,6 +42,13 @@ SUITES = {
         [],
         ["refusing_values", "matching_kustomize", "creating_secrets", "releasing_nodes"],
     ),
+    "kubectl": (
+        ["--control-plane-only"],
+        KubernetesApi,
+        ["installing"],
+        ["using_verbs", "replacing_milo", "following_the_documents", "refusing_strangers", "collecting_garbage", "informing"],
+    ),
+    "kubectl-scale": (["--control-plane-only"], KubernetesApi, ["installing"], ["listing"]),
     "pod-network": (
         ["--no-pod-network"],
         PodNetwork,
@@ -56,7 +65,7 @@ SUITES = {
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
     "external": (["--no-pod-network"], External, [], ["installing"]),
 }
-QUICK = ["control-plane", "pod-network/installing"]
+QUICK = ["control-plane", "kubectl", "pod-network/installing"]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 
@@ -94,8 +103,11 @@ def run_locally(work, options):
             continue
         say(f"--- {suite}")
         (folder := work / suite).mkdir()
-        context = Context(folder, options.programs, Path(options.before or BEFORE), Reader(folder, options.programs))
-        with kube.local_cluster(folder / "cluster", tools, flags):
+        context = Context(folder, options.programs, Path(options.before or BEFORE), Reader(folder, options.programs),
+                          contextlib.ExitStack())
+        if "informing" in names:
+            install_python_client(folder)
+        with kube.local_cluster(folder / "cluster", tools, flags), context.cleanup:
             if kind is Cases:
                 passed = run_on(local_pods(context), names, options)
             else:

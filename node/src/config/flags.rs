@@ -79,6 +79,18 @@ pub struct ServeFlags {
         value_delimiter = ';'
     )]
     pub jwt_issuer: Option<Vec<Issuer>>,
+    /// Serve a kube-apiserver as an aggregated API on this address and port, with the certificate of --tls-cert
+    #[arg(long, env = "IPAMD_AGGREGATED_LISTEN", value_name = "ADDR")]
+    pub aggregated_listen: Option<SocketAddr>,
+    /// CA certificates of the kube-apiserver's front proxy: its --requestheader-client-ca-file
+    #[arg(long, env = "IPAMD_AGGREGATED_CA", value_name = "FILE")]
+    pub aggregated_ca: Option<PathBuf>,
+    /// Common names that the front proxy's certificate may have, separated by commas, or `*` for any
+    #[arg(long, env = "IPAMD_AGGREGATED_NAMES", value_name = "NAMES")]
+    pub aggregated_names: Option<String>,
+    /// Tenant of aggregated requests that name no Milo project [default: default]
+    #[arg(long, env = "IPAMD_AGGREGATED_TENANT", value_name = "NAME")]
+    pub aggregated_tenant: Option<String>,
     /// Accept plaintext on TLS ports, and use it with peers that have no certificate yet, while you migrate a cluster to TLS
     #[arg(long, env = "IPAMD_ALLOW_PLAIN", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -180,6 +192,10 @@ impl ServeFlags {
             peer_ca,
             bootstrap_token_file,
             jwt_issuer,
+            aggregated_listen,
+            aggregated_ca,
+            aggregated_names,
+            aggregated_tenant,
             allow_plain,
             insecure,
             test_clock,
@@ -216,6 +232,10 @@ impl ServeFlags {
             peer_ca: self.peer_ca.or(peer_ca),
             bootstrap_token_file: self.bootstrap_token_file.or(bootstrap_token_file),
             jwt_issuer: self.jwt_issuer.or(jwt_issuer),
+            aggregated_listen: self.aggregated_listen.or(aggregated_listen),
+            aggregated_ca: self.aggregated_ca.or(aggregated_ca),
+            aggregated_names: self.aggregated_names.or(aggregated_names),
+            aggregated_tenant: self.aggregated_tenant.or(aggregated_tenant),
             allow_plain: self.allow_plain.or(allow_plain),
             insecure: self.insecure.or(insecure),
             test_clock: self.test_clock.or(test_clock),

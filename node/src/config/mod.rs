@@ -17,6 +17,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use allocator::name::{NAME_ALLOWED, Name};
+
 pub use flags::ServeFlags;
 pub(crate) use listen::ListenFlags;
 pub use members::{InvalidMembers, Members};
@@ -24,6 +26,7 @@ pub use service::{HeadlessService, InvalidService};
 
 use self::node_identity::{NodeIdentity, host_name};
 use crate::http::{Issuer, Limits};
+use crate::kube::{Aggregated, FrontProxy};
 use crate::logging::LogFormat;
 use crate::memory::{self, ByteSize};
 use crate::tls::Files;
@@ -62,6 +65,8 @@ pub struct Settings {
     pub bootstrap_token_file: Option<PathBuf>,
     /// The issuers whose JWTs are accepted.
     pub jwt_issuers: Vec<Issuer>,
+    /// The port for a kube-apiserver, if there is one.
+    pub aggregated: Option<Aggregated>,
     /// How stale the state may be for a local read.
     pub read_staleness_ms_max: Option<u64>,
     /// Whether TLS ports also accept plaintext.
@@ -186,6 +191,7 @@ impl Settings {
         let peer_listen = required(told.peer_listen, "peer-listen")?;
         let test_clock = told.test_clock.unwrap_or(false);
         let (tls, peer_tls) = certificates(&told)?;
+        let aggregated = aggregated(&told, tls.as_ref())?;
         let allow_plain = told.allow_plain.unwrap_or(false);
         if allow_plain && tls.is_none() && peer_tls.is_none() {
             return Err(ConfigError::Contradiction(
@@ -247,6 +253,7 @@ impl Settings {
             peer_tls,
             bootstrap_token_file: told.bootstrap_token_file,
             jwt_issuers: told.jwt_issuer.unwrap_or_default(),
+            aggregated,
             read_staleness_ms_max: told.read_staleness_ms_max,
             allow_plain,
             profile: told.profile.unwrap_or_default(),
@@ -287,6 +294,41 @@ fn certificates(told: &ServeFlags) -> Result<(Option<Files>, Option<Files>), Con
         return Err(missing("peer-ca"));
     }
     Ok((tls.map_err(missing)?, peers))
+}
+
+fn aggregated(told: &ServeFlags, tls: Option<&Files>) -> Result<Option<Aggregated>, ConfigError> {
+    let texts = [&told.aggregated_names, &told.aggregated_tenant];
+    if told.aggregated_listen.is_none()
+        && told.aggregated_ca.is_none()
+        && texts.iter().all(|text| text.is_none())
+    {
+        return Ok(None);
+    }
+    let listen = required(told.aggregated_listen, "aggregated-listen")?;
+    let files = Files {
+        authority: Some(required(told.aggregated_ca.clone(), "aggregated-ca")?),
+        ..required(tls, "tls-cert")?.clone()
+    };
+    let stated = required(told.aggregated_names.as_deref(), "aggregated-names")?;
+    let names: Vec<String> = stated
+        .split(',')
+        .map(|name| name.trim().to_owned())
+        .collect();
+    if names.iter().any(String::is_empty) {
+        return Err(out_of_bounds(
+            "aggregated-names",
+            &format!("{stated:?}"),
+            "common names separated by commas, or *",
+        ));
+    }
+    let tenant = told.aggregated_tenant.as_deref().unwrap_or("default");
+    let tenant =
+        Name::new(tenant).map_err(|_| out_of_bounds("aggregated-tenant", &tenant, NAME_ALLOWED))?;
+    Ok(Some(Aggregated {
+        listen,
+        files,
+        proxy: FrontProxy { names, tenant },
+    }))
 }
 
 fn memory_limit(size: Option<ByteSize>) -> Result<Option<u64>, ConfigError> {

@@ -22,9 +22,9 @@ const ITEM_BYTES: usize = 640;
 
 /// The state that an answer shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(crate) struct Stamp {
     /// Its revision.
-    pub(super) revision: u64,
+    pub(crate) revision: u64,
     /// The leader, if one is known.
     pub(super) leader: Option<u64>,
     /// How old it may be at most, for a local read.
@@ -33,8 +33,8 @@ pub(super) struct Stamp {
 
 /// A problem, and the state that it was decided on where one was.
 #[derive(Debug)]
-pub(super) struct Failure {
-    pub(super) problem: Box<Problem>,
+pub(crate) struct Failure {
+    pub(crate) problem: Box<Problem>,
     pub(super) stamp: Option<Stamp>,
 }
 
@@ -58,7 +58,7 @@ impl From<Problem> for Failure {
 }
 
 /// What a handler gives back.
-pub(super) type Answered = Result<Response, Failure>;
+pub(crate) type Answered = Result<Response, Failure>;
 
 /// A JSON document.
 pub(super) fn json(status: StatusCode, document: &impl Serialize, stamp: Stamp) -> Response {
@@ -151,7 +151,7 @@ fn allow(problem: &Problem) -> Option<HeaderValue> {
 }
 
 /// A body of some type.
-pub(super) fn plain(
+pub(crate) fn plain(
     status: StatusCode,
     content_type: HeaderValue,
     body: impl Into<Body>,

@@ -23,16 +23,16 @@ use super::request_id::RequestId;
 
 /// One request.
 #[derive(Debug)]
-pub(super) struct Call {
-    pub(super) parts: hyper::http::request::Parts,
+pub(crate) struct Call {
+    pub(crate) parts: hyper::http::request::Parts,
     /// Never locked. A body is `Send` but not `Sync`; the mutex makes it `Sync`, so that a handler can borrow its call across an
     /// await.
     body: Mutex<Body>,
     path: RawPathParams,
     /// The request's authorization.
-    pub(super) admitted: Admitted,
+    pub(crate) admitted: Admitted,
     /// Its id, the client's or ours.
-    pub(super) request_id: RequestId,
+    pub(crate) request_id: RequestId,
     /// When it arrived, on the server's monotonic clock.
     pub(super) arrived: Duration,
 }
@@ -42,7 +42,7 @@ impl Call {
     ///
     /// # Errors
     /// `invalid_parameter`: the path is not UTF-8 once decoded.
-    pub(super) fn new(
+    pub(crate) fn new(
         request: Request,
         params: Result<RawPathParams, RawPathParamsRejection>,
         request_id: RequestId,
@@ -67,7 +67,7 @@ impl Call {
     }
 
     /// A variable part of the path, decoded.
-    pub(super) fn path(&self, parameter: &str) -> &str {
+    pub(crate) fn path(&self, parameter: &str) -> &str {
         let found = self.path.iter().find(|(name, _)| *name == parameter);
         found
             .map(|(_, value)| value)
@@ -103,7 +103,7 @@ impl Call {
     }
 
     /// The raw query string.
-    pub(super) fn query(&self) -> Option<&str> {
+    pub(crate) fn query(&self) -> Option<&str> {
         self.parts.uri.query()
     }
 
@@ -111,7 +111,7 @@ impl Call {
     ///
     /// # Errors
     /// `invalid_parameter`: it is there twice, or is no printable ASCII.
-    pub(super) fn header(&self, name: &'static str) -> Result<Option<&str>, Problem> {
+    pub(crate) fn header(&self, name: &'static str) -> Result<Option<&str>, Problem> {
         let mut values = self.parts.headers.get_all(name).iter();
         let Some(value) = values.next() else {
             return Ok(None);
@@ -144,13 +144,13 @@ impl Call {
     }
 
     /// The caller's name for the history and the audit log; empty if anonymous.
-    pub(super) fn actor(&self) -> &str {
+    pub(crate) fn actor(&self) -> &str {
         let identity = self.admitted.identity.as_ref();
         identity.map_or("", |identity| &identity.actor)
     }
 
     /// Where it came from: the peer's address, without the port.
-    pub(super) fn source(&self) -> &str {
+    pub(crate) fn source(&self) -> &str {
         let caller = self.parts.extensions.get::<Caller>();
         caller.map_or("", Caller::source)
     }
@@ -199,6 +199,11 @@ impl Call {
     /// broke off.
     pub(super) async fn body(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
         require_json(&self.parts.method, &self.parts.headers)?;
+        self.body_of_any_type(limits).await
+    }
+
+    /// As [`Self::body`], for a caller that checks the media type itself.
+    pub(crate) async fn body_of_any_type(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
         let body = self.take_body();
         tokio::time::timeout(limits.body_timeout, read_body(body, limits.body_bytes_max))
             .await
@@ -211,7 +216,7 @@ impl Call {
 ///
 /// # Errors
 /// `headers_too_large`.
-pub(super) fn require_head_within(request: &Request, limits: &Limits) -> Result<(), Problem> {
+pub(crate) fn require_head_within(request: &Request, limits: &Limits) -> Result<(), Problem> {
     let line = request.uri().path().len() + request.uri().query().map_or(0, str::len);
     let headers = request.headers().iter();
     let bytes: usize = headers
@@ -231,7 +236,7 @@ pub(super) fn require_head_within(request: &Request, limits: &Limits) -> Result<
 ///
 /// # Errors
 /// `invalid_parameter`.
-pub(super) fn require_host(request: &Request) -> Result<(), Problem> {
+pub(crate) fn require_host(request: &Request) -> Result<(), Problem> {
     let hosts = request.headers().get_all(HOST).iter().count();
     if request.version() != Version::HTTP_11 || hosts == 1 {
         return Ok(());
@@ -249,7 +254,7 @@ pub(super) fn require_host(request: &Request) -> Result<(), Problem> {
 }
 
 /// The body size that the request declares; unbounded if it declares none.
-pub(super) fn announced_bytes(request: &Request) -> usize {
+pub(crate) fn announced_bytes(request: &Request) -> usize {
     let size = request.body().size_hint();
     usize::try_from(size.upper().unwrap_or(u64::MAX)).unwrap_or(usize::MAX)
 }

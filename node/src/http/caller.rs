@@ -10,7 +10,7 @@ use crate::tls::Certificate;
 
 /// A client's connection, shared by its requests. Clones share the data.
 #[derive(Debug, Clone)]
-pub(super) struct Caller(Arc<Known>);
+pub(crate) struct Caller(Arc<Known>);
 
 #[derive(Debug)]
 struct Known {
@@ -43,12 +43,12 @@ impl Caller {
     }
 
     /// The common name of the verified client certificate.
-    pub(super) fn certificate_name(&self) -> Option<&str> {
+    pub(crate) fn certificate_name(&self) -> Option<&str> {
         self.0.certificate_name.as_deref()
     }
 
     /// When that certificate expires, in wall time.
-    pub(super) fn certificate_ends_at_ms(&self) -> Option<u64> {
+    pub(crate) fn certificate_ends_at_ms(&self) -> Option<u64> {
         self.0.certificate_ends_at_ms
     }
 

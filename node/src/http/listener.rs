@@ -70,7 +70,7 @@ fn speaks_https() -> String {
 }
 
 /// Serves until `shutdown` ends, then lets open requests finish, at most `limits.stop_timeout`.
-pub(super) async fn run(
+pub(crate) async fn run(
     listener: TcpListener,
     acceptor: Option<Acceptor>,
     router: Router,

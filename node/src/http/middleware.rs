@@ -16,7 +16,7 @@ use hyper::header::{CACHE_CONTROL, HeaderValue, IF_MATCH};
 use hyper::{Uri, Version};
 use tokio::sync::SemaphorePermit;
 
-use super::access::{Admitted, Shown};
+use super::access::{Admitted, ProxiedUser, Question, Shown};
 use super::answer::{self, Answered, Failure, Stamp};
 use super::call::{self, Call};
 use super::caller::Caller;
@@ -88,7 +88,11 @@ pub(super) async fn serve(server: Server, route: Arc<Route>, request: Request) -
             .inspect_err(|problem| is_turned_away = matches!(problem.status, 401 | 403 | 404))?;
         let _place = match route.kind {
             Kind::Probe => None,
-            _ => Some(place(&server, &call).await.ok_or_else(Problem::too_busy)?),
+            _ => Some(
+                place(&server, &call, call.tenant_named())
+                    .await
+                    .ok_or_else(Problem::too_busy)?,
+            ),
         };
         let _room = server.body_room(body_bytes).ok_or_else(Problem::too_busy)?;
         call.require_no_body_to_delete(server.limits()).await?;
@@ -140,9 +144,13 @@ fn is_dry_run(uri: &Uri) -> bool {
 }
 
 /// Acquires a slot in the tenant's and token's shares, and one among the requests in flight; `None` if the node is too busy.
-async fn place<'a>(server: &'a Server, call: &Call) -> Option<(Permit<'a>, SemaphorePermit<'a>)> {
+pub(crate) async fn place<'a>(
+    server: &'a Server,
+    call: &Call,
+    tenant: Option<&str>,
+) -> Option<(Permit<'a>, SemaphorePermit<'a>)> {
     let token = call.admitted.identity.as_ref().map(|known| known.party());
-    let share = server.fairness().place(call.tenant_named(), token).await;
+    let share = server.fairness().place(tenant, token).await;
     let share = share.ok()?;
     // Boxed, to keep the future of other requests small.
     let slot = match server.slot() {
@@ -201,25 +209,38 @@ fn begin(
 
 /// Authenticates and authorizes the request.
 async fn admit(server: &Server, route: &Route, call: &mut Call) -> Result<(), Problem> {
-    let mut admitted = Admitted::default();
     let question = call.question(route.operation);
+    let (admitted, outcome) = authorize(server, call, route.needs, &question, None).await;
+    call.admitted = admitted;
+    outcome
+}
+
+/// Who the caller is, as far as that is known, and whether it may ask this.
+pub(crate) async fn authorize(
+    server: &Server,
+    call: &Call,
+    needs: Needs,
+    question: &Question<'_>,
+    proxied: Option<&ProxiedUser>,
+) -> (Admitted, Result<(), Problem>) {
+    let mut admitted = Admitted::default();
     let caller = call.parts.extensions.get::<Caller>();
     let shown = Shown {
         certificate_name: caller.and_then(Caller::certificate_name),
         certificate_ends_at_ms: caller.and_then(Caller::certificate_ends_at_ms),
         last_token: caller.map(Caller::last_token),
+        proxied,
     };
     let headers = &call.parts.headers;
     let outcome = server
         .access()
-        .admit(headers, shown, route.needs, &question, &mut admitted)
+        .admit(headers, shown, needs, question, &mut admitted)
         .await;
-    call.admitted = admitted;
-    outcome
+    (admitted, outcome)
 }
 
 /// The handler's answer; a problem where it panicked, so that one request's bug ends one request.
-async fn guarded(
+pub(crate) async fn guarded(
     answering: impl Future<Output = Answered>,
     operation: &str,
     request_id: &str,
@@ -250,7 +271,8 @@ pub(super) fn serve_unrouted(
     response
 }
 
-fn finish(server: &Server, answered: Answered, request_id: RequestId) -> Response {
+/// The response, with the headers that every response has.
+pub(crate) fn finish(server: &Server, answered: Answered, request_id: RequestId) -> Response {
     let mut response = answered.unwrap_or_else(|mut failure: Failure| {
         let stamp = *failure.stamp.get_or_insert_with(|| server.stamp());
         if failure.problem.revision.is_none() && server.has_state() {

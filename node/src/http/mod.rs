@@ -1,33 +1,34 @@
 //! The HTTP server: serves the API that the `api` crate defines, from this node's replica.
 //!
 //! 1. A handler has three steps: decode (`api::requests`), call the replica, encode (`api::views`). It makes no policy decisions.
-//! 2. Every operation of `api::routes` is served, and nothing else.
+//! 2. Every operation of `api::routes` is served, and nothing else but the routes that the caller of [`run`] adds.
 //! 3. Every failure is a problem from the error catalogue, even if no handler ran: an unknown path, a wrong method, a panic.
 //! 4. Every wait has a timeout, and no lock is held across one. A request beyond the concurrency limit is rejected at once.
 //! 5. Cancelling a handler at any point is harmless: a proposed write is either applied or not, and a retry with its name shows
 //!    which.
 
-mod access;
-mod answer;
-mod call;
-mod caller;
+pub(crate) mod access;
+pub(crate) mod answer;
+pub(crate) mod call;
+pub(crate) mod caller;
 mod console;
 mod drain_body;
-mod fairness;
+pub(crate) mod fairness;
 mod limits;
-mod listener;
-mod middleware;
-mod observe;
+pub(crate) mod listener;
+pub(crate) mod middleware;
+pub(crate) mod observe;
 mod operations;
-mod read;
-mod request_id;
+pub(crate) mod read;
+pub(crate) mod request_id;
 mod router;
 mod server;
-mod watch;
-mod write;
+pub(crate) mod watch;
+pub(crate) mod write;
 
 use std::future::Future;
 
+use axum::Router;
 use tokio::net::TcpListener;
 
 pub use self::access::{
@@ -46,9 +47,10 @@ pub async fn run(
     listener: TcpListener,
     acceptor: Option<Acceptor>,
     server: Server,
+    more_routes: Router,
     shutdown: impl Future<Output = ()>,
 ) {
-    let router = router::router(&server);
+    let router = router::router(&server).merge(more_routes);
     let shutdown = async {
         shutdown.await;
         server.feed().end();

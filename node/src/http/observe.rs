@@ -12,7 +12,7 @@ use crate::logging::events::{self, Asked};
 use crate::metrics::lifecycle;
 
 /// The pool that a claim names, by tenant and name.
-pub(super) fn pool_of(spec: &ClaimSpec) -> Option<(Name, Name)> {
+pub(crate) fn pool_of(spec: &ClaimSpec) -> Option<(Name, Name)> {
     let pool = spec.pool()?;
     let tenant = pool.tenant.as_ref().unwrap_or(&spec.tenant);
     Some((tenant.clone(), pool.name.clone()))
@@ -30,7 +30,7 @@ pub(super) const TOLD: [&str; 7] = [
 ];
 
 /// Counts and logs the result of a claim operation. An idempotent repeat is not logged again.
-pub(super) fn observe(server: &Server, call: &Call, outcome: &Outcome, revision: u64) {
+pub(crate) fn observe(server: &Server, call: &Call, outcome: &Outcome, revision: u64) {
     let duration = server.now().saturating_sub(call.arrived);
     let asked = Asked {
         request_id: call.request_id.as_str(),
@@ -106,7 +106,7 @@ fn tell_tallies(server: &Server, pools: &[PoolTally], asked: Asked<'_>) {
 }
 
 /// Counts a claim that got nothing.
-pub(super) fn count_refused(
+pub(crate) fn count_refused(
     server: &Server,
     call: &Call,
     pool: Option<&(Name, Name)>,

@@ -14,9 +14,9 @@ use crate::replica::{Consistency, ReadError, ReadStamp};
 
 /// Claims or allocations that are read under one hold of the state's lock: a hundred microseconds or less
 /// where a million are held and the processor's caches have none of them.
-pub(super) const STEP_HOLDS: usize = 50;
+pub(crate) const STEP_HOLDS: usize = 50;
 /// The same of pools, each of which has more to be gathered.
-pub(super) const STEP_POOLS: usize = 32;
+pub(crate) const STEP_POOLS: usize = 32;
 
 /// Which page of a list is wanted.
 pub(super) struct Wanted<K> {
@@ -30,7 +30,7 @@ pub(super) struct Wanted<K> {
 
 /// Runs `look` on the state, and returns its result with the state's stamp. The lock is held only for `look`; serialization happens
 /// afterwards.
-pub(super) async fn read<T>(
+pub(crate) async fn read<T>(
     server: &Server,
     call: &Call,
     reading: Reading,

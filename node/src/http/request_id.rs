@@ -15,11 +15,11 @@ const NUMBER_BYTES: usize = 20;
 /// A request id that is safe to log. It is stored as a header value, so that the request, the log and the response share one
 /// buffer.
 #[derive(Debug, Clone)]
-pub(super) struct RequestId(HeaderValue);
+pub(crate) struct RequestId(HeaderValue);
 
 impl RequestId {
     /// The id that the client gave, where it is fit for a log line.
-    pub(super) fn given(headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn given(headers: &HeaderMap) -> Option<Self> {
         let value = headers.get(&REQUEST_ID)?;
         let fits = !value.is_empty()
             && value.len() <= GIVEN_BYTES_MAX
@@ -35,7 +35,7 @@ impl RequestId {
         Self(HeaderValue::try_from(text).expect("printable ASCII is a header's value"))
     }
 
-    pub(super) fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         self.0.to_str().expect("it is printable ASCII")
     }
 

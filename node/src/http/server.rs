@@ -85,15 +85,15 @@ impl Server {
         })))
     }
 
-    pub(super) fn replica(&self) -> &Replica {
+    pub(crate) fn replica(&self) -> &Replica {
         &self.0.replica
     }
 
-    pub(super) fn access(&self) -> &Access {
+    pub(crate) fn access(&self) -> &Access {
         &self.0.access
     }
 
-    pub(super) fn limits(&self) -> &Limits {
+    pub(crate) fn limits(&self) -> &Limits {
         &self.0.limits
     }
 
@@ -102,17 +102,17 @@ impl Server {
     }
 
     /// The shared event buffer for watches.
-    pub(super) fn feed(&self) -> &Arc<Feed> {
+    pub(crate) fn feed(&self) -> &Arc<Feed> {
         &self.0.feed
     }
 
     /// Monotonic time of this process.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.0.env.monotonic()
     }
 
     /// 128 bits for a name that the client left to the server.
-    pub(super) fn random(&self) -> u128 {
+    pub(crate) fn random(&self) -> u128 {
         self.0.env.random_u128()
     }
 
@@ -155,7 +155,7 @@ impl Server {
     }
 
     /// Room for a body of so many bytes; `None` when there is none left.
-    pub(super) fn body_room(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
+    pub(crate) fn body_room(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         let bytes = bytes.min(self.0.limits.body_bytes_max);
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         self.0.bodies.try_acquire_many(bytes).ok()
@@ -177,7 +177,7 @@ impl Server {
     }
 
     /// An id for a request that brought none.
-    pub(super) fn request_id(&self) -> RequestId {
+    pub(crate) fn request_id(&self) -> RequestId {
         let number = self.0.request_id_next.fetch_add(1, Ordering::Relaxed);
         RequestId::numbered(&self.0.request_id_prefix, number)
     }

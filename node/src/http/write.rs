@@ -1,6 +1,6 @@
 //! The write path of the HTTP handlers: proposes a command through the replica, and turns the result into a response.
 
-use allocator::answer::{Answer, Rejection};
+use allocator::answer::{Answer, Outcome, Rejection};
 use allocator::command::{ClaimFrom, ClaimRelease, Command, Envelope, Operation, PoolSelector};
 use allocator::name::Name;
 use allocator::view::ComingFree;
@@ -18,7 +18,7 @@ use crate::replica::{ProposeError, Proposed};
 
 /// The state machine's result, and the leader that proposed the command.
 #[derive(Debug)]
-pub(super) struct Written {
+pub(crate) struct Written {
     pub(super) answer: Answer,
     leader: u64,
     room: Option<NoRoom>,
@@ -41,14 +41,29 @@ impl Written {
 
     /// As [`Self::reply`], before it is encoded.
     pub(super) fn document<'a>(&'a self, viewer: Viewer<'a>) -> Result<Reply<'a>, Failure> {
-        Reply::of(&self.answer, viewer).map_err(|mut problem| {
-            if let Some(room) = &self.room {
-                problem = problem
-                    .with_pools_tried(&room.tried)
-                    .with_coming_free(room.coming);
+        Reply::of(&self.answer, viewer)
+            .map_err(|problem| Failure::at(self.explained(problem), self.stamp()))
+    }
+
+    /// The outcome with its revision, or the refusal as a problem.
+    pub(crate) fn into_outcome(self, viewer: Viewer<'_>) -> Result<(Outcome, u64), Problem> {
+        let revision = self.answer.revision;
+        match self.answer.result {
+            Ok(outcome) => Ok((outcome, revision)),
+            Err(ref refused) => {
+                Err(self.explained(Problem::from_rejection(refused, revision, viewer)))
             }
-            Failure::at(problem, self.stamp())
-        })
+        }
+    }
+
+    /// Adds what is known of full pools.
+    fn explained(&self, problem: Problem) -> Problem {
+        match &self.room {
+            Some(room) => problem
+                .with_pools_tried(&room.tried)
+                .with_coming_free(room.coming),
+            None => problem,
+        }
     }
 
     /// The last step of [`Self::reply`].
@@ -118,7 +133,7 @@ impl NoRoom {
 ///
 /// # Errors
 /// The command was not decided, or its outcome is not known.
-pub(super) async fn write(
+pub(crate) async fn write(
     server: &Server,
     call: &Call,
     command: Command,

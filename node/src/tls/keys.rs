@@ -35,6 +35,8 @@ pub enum Port {
     Http,
     /// Those between nodes. Both sides show one.
     Peers,
+    /// Those of the port for a kube-apiserver: the HTTP port's certificate, with the CA of the front proxy.
+    Aggregated,
 }
 
 impl Port {
@@ -43,6 +45,7 @@ impl Port {
         match self {
             Self::Http => "http",
             Self::Peers => "peers",
+            Self::Aggregated => "aggregated",
         }
     }
 }
@@ -283,7 +286,9 @@ impl Loaded {
             .with_single_cert(chain.clone(), key)
             .map_err(of_pair)?;
         match port {
-            Port::Http => server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()],
+            Port::Http | Port::Aggregated => {
+                server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()]
+            }
             // A resumed session would outlive the peer's certificate.
             Port::Peers => server.session_storage = Arc::new(NoServerSessionStorage {}),
         }
@@ -312,11 +317,14 @@ fn server_config(
         return match port {
             Port::Http => Ok(builder.with_no_client_auth()),
             Port::Peers => Err("peer TLS needs a CA certificate; set --peer-ca".to_owned()),
+            Port::Aggregated => {
+                Err("the aggregated API needs a CA certificate; set --aggregated-ca".to_owned())
+            }
         };
     };
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
     let verifier = match port {
-        Port::Http => verifier.allow_unauthenticated(),
+        Port::Http | Port::Aggregated => verifier.allow_unauthenticated(),
         Port::Peers => verifier,
     };
     let verifier = verifier.build().map_err(|error| error.to_string())?;

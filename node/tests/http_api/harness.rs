@@ -77,9 +77,16 @@ impl TestNode {
         let server =
             Server::new(env, replica.clone(), limits, None, AccessOptions::default()).unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
-        let serving = tokio::spawn(node::http::run(listener, None, server, async move {
-            stopped.await.ok();
-        }));
+        let routes = node::kube::routes(&server);
+        let serving = tokio::spawn(node::http::run(
+            listener,
+            None,
+            server,
+            routes,
+            async move {
+                stopped.await.ok();
+            },
+        ));
         Self {
             address,
             replica,

@@ -12,6 +12,7 @@ mod edits;
 mod harness;
 mod headers;
 mod history;
+mod kube;
 mod lifecycle;
 mod limits;
 mod members;

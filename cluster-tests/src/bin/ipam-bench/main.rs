@@ -20,8 +20,8 @@ use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
 use benchmarks::{
-    access, batches, claims, compare_builds, endurance, expiry, full, high_latency, leader_kill,
-    overload, pods, reads, search, users, watchers,
+    access, batches, claims, compare_builds, endurance, expiry, full, high_latency, kubernetes,
+    leader_kill, overload, pods, reads, search, users, watchers,
 };
 use machine::Processors;
 use peers::Peer;
@@ -89,6 +89,8 @@ enum Benchmark {
     Pods,
     /// Overhead of tokens and TLS, and latency while another tenant floods the cluster
     Access,
+    /// Claims through the Kubernetes API, compared with `/v1`
+    Kubernetes,
 }
 
 #[tokio::main]
@@ -143,6 +145,7 @@ async fn main() -> Result<()> {
             Benchmark::FarApart => vec![high_latency::measure(rounds).await?],
             Benchmark::Pods => vec![pods::measure(program(Peer::HostLocal)).await?],
             Benchmark::Access => access::measure(rounds).await?,
+            Benchmark::Kubernetes => kubernetes::measure(rounds).await?,
         };
         for table in tables {
             table.print();

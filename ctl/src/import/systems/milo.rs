@@ -1,12 +1,12 @@
 //! Imports Milo's claims (`kubectl get ipclaims -A -o json`). Each becomes the claim that `apply` would create, with its current
 //! block.
 
+use api::kube::translate::space_of;
 use serde_json::Value;
 
 use super::{other_kind, text};
 use crate::import::parsed_row::ParsedRow;
 use crate::manifest::fields_of;
-use crate::manifest::milo::space_of;
 
 pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
     let cidr = text(item, &["status", "allocatedCIDR"]);

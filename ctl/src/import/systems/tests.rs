@@ -53,9 +53,9 @@ fn milo() {
         &SourceSystem::Milo,
         printed,
         &expect![[r#"
-            {"cidr":"10.128.0.16/28","family":"IPv4","labels":{"app":"web"},"name":"frontend.web","owner":"frontend/Deployment/web","pool":{"name":"prod","tenant":"platform"}}
-            {"cidr":"10.128.1.0/24","family":"IPv4","name":"db","poolSelector":{"matchLabels":{"a":"b"}}}
-            {"annotations":{"note":"n"},"cidr":"2001:db8::/64","family":"IPv6","name":"kept-x7","pool":"six","reclaimPolicy":"Retain"}
+            {"annotations":{"ipamd/namespace":"frontend","ipamd/spec":"{\"ownerRef\":{\"apiGroup\":\"apps\",\"kind\":\"Deployment\",\"name\":\"web\",\"namespace\":\"frontend\"},\"poolRef\":{\"name\":\"prod\",\"projectRef\":{\"name\":\"platform\"}}}"},"cidr":"10.128.0.16/28","family":"IPv4","labels":{"app":"web"},"name":"frontend.web","owner":"frontend/Deployment/web","pool":{"name":"prod","tenant":"platform"}}
+            {"annotations":{"ipamd/namespace":"default","ipamd/spec":"{\"poolSelector\":{\"matchLabels\":{\"a\":\"b\"}}}"},"cidr":"10.128.1.0/24","family":"IPv4","name":"db","poolSelector":{"matchLabels":{"a":"b"}}}
+            {"annotations":{"ipamd/namespace":"default","note":"n"},"cidr":"2001:db8::/64","family":"IPv6","name":"kept-x7","pool":"six","reclaimPolicy":"Retain"}
             wrong: spec.poolRef.projectRef.nmae has no counterpart; allowed: name, apiGroup; spec.poolRef.projectRef.name is missing; allowed: a project; spec.ownerRef.nmae has no counterpart; allowed: apiGroup, kind, namespace, name
             skipped: it has no block
             skipped: it is being released

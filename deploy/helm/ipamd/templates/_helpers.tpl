@@ -161,7 +161,7 @@ kind: {{ $kind }}
 metadata: {{ toJson $named }}
 rules:
   {{- range $rules }}
-  - {apiGroups: [""], {{ . }}}
+  - { {{- if not (hasPrefix "apiGroups:" .) }}apiGroups: [""], {{ end }}{{ . }}}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

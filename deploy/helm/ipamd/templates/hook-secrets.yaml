@@ -10,6 +10,11 @@
   {{- $rules = append $rules "resources: [services, configmaps], resourceNames: [ipamd-hosts], verbs: [get, update]" }}
 {{- end }}
 {{- $clusterRules := ternary (list "resources: [nodes], verbs: [list]") list .Values.podNetwork.enabled }}
+{{- if .Values.aggregatedApi.enabled }}
+  {{- $rules = append $rules "resources: [configmaps], verbs: [create]" }}
+  {{- $rules = append $rules "resources: [configmaps], resourceNames: [ipamd-front-proxy], verbs: [get, update]" }}
+  {{- $clusterRules = append $clusterRules "resources: [configmaps], resourceNames: [extension-apiserver-authentication], verbs: [get]" }}
+{{- end }}
 {{- include "ipamd.account" (dict "name" "ipamd-secrets" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" $hook) }}
 ---
 apiVersion: batch/v1
@@ -47,6 +52,9 @@ spec:
             {{- end }}
             {{- if include "ipamd.hasCni" . }}
             - --issuer={{ .Values.serviceAccountIssuer }}
+            {{- end }}
+            {{- if .Values.aggregatedApi.enabled }}
+            - --front-proxy
             {{- end }}
             {{- if $hasService }}
             - --service

@@ -1,10 +1,12 @@
-{{- if or (include "ipamd.hasCni" .) .Values.backup.enabled .Values.monitoring.enabled }}
+{{- if or (include "ipamd.hasCni" .) .Values.backup.enabled .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
 {{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $rules := list
   "resources: [secrets, configmaps], verbs: [create]"
   "resources: [configmaps], resourceNames: [ipamd-tenant], verbs: [get]"
   "resources: [secrets], resourceNames: [ipamd-backup, ipamd-metrics], verbs: [get, update]" }}
-{{- include "ipamd.account" (dict "name" "ipamd-setup" "namespace" .Release.Namespace "rules" $rules "annotations" $hook) }}
+{{- $apiService := "apiGroups: [apiregistration.k8s.io], resources: [apiservices], resourceNames: [v1alpha1.ipam.miloapis.com], verbs: [patch]" }}
+{{- $clusterRules := ternary (list $apiService) list .Values.aggregatedApi.enabled }}
+{{- include "ipamd.account" (dict "name" "ipamd-setup" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" $hook) }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -46,6 +48,12 @@ spec:
             {{- end }}
             {{- if .Values.secondaryNetworks.enabled }}
             - --make-pools
+            {{- end }}
+            {{- if .Values.aggregatedApi.enabled }}
+            - --aggregated-tenant={{ .Values.aggregatedApi.tenant }}
+            {{- end }}
+            {{- if .Values.aggregatedApi.projects }}
+            - --aggregated-projects
             {{- end }}
             {{- if .Values.backup.enabled }}
             - --backup-token

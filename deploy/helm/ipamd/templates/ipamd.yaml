@@ -19,6 +19,11 @@
 {{- else }}
   {{- $_ := set $settings "IPAMD_REPLICAS" (toString .Values.replicas) }}
 {{- end }}
+{{- if .Values.aggregatedApi.enabled }}
+  {{- $_ := set $settings "IPAMD_AGGREGATED_LISTEN" "0.0.0.0:7402" }}
+  {{- $_ := set $settings "IPAMD_AGGREGATED_CA" "/front-proxy/ca.crt" }}
+  {{- $_ := set $settings "IPAMD_AGGREGATED_TENANT" .Values.aggregatedApi.tenant }}
+{{- end }}
 {{- range $name, $value := .Values.env }}
   {{- $_ := set $settings $name (kindIs "string" $value | ternary $value (toJson $value)) }}
 {{- end -}}
@@ -44,6 +49,11 @@ spec:
     - name: http
       port: 7400
       targetPort: http
+    {{- if .Values.aggregatedApi.enabled }}
+    - name: aggregated
+      port: 7402
+      targetPort: aggregated
+    {{- end }}
 ---
 {{- if $pods.enabled }}
 # The data is on the host, so the node id follows the host's address.
@@ -182,11 +192,20 @@ spec:
             - name: IPAMD_JWT_ISSUER
               value: {{ list $own .Values.env.IPAMD_JWT_ISSUER | compact | join ";" | quote }}
             {{- end }}
+            {{- if .Values.aggregatedApi.enabled }}
+            - name: IPAMD_AGGREGATED_NAMES
+              valueFrom:
+                configMapKeyRef: {name: ipamd-front-proxy, key: names}
+            {{- end }}
           ports:
             - name: http
               containerPort: 7400
             - name: peers
               containerPort: 7401
+            {{- if .Values.aggregatedApi.enabled }}
+            - name: aggregated
+              containerPort: 7402
+            {{- end }}
           # Replaying a long log takes time.
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: HTTPS}
@@ -222,6 +241,11 @@ spec:
               readOnly: true
             - name: data
               mountPath: /data
+            {{- if .Values.aggregatedApi.enabled }}
+            - name: front-proxy
+              mountPath: /front-proxy
+              readOnly: true
+            {{- end }}
             {{- if $pods.enabled }}
             - name: members
               mountPath: /members
@@ -237,6 +261,12 @@ spec:
             secretName: ipamd-first-token
             defaultMode: 0440
             optional: true
+  {{- if .Values.aggregatedApi.enabled }}
+        # The hook ipamd-secrets copies it from kube-system.
+        - name: front-proxy
+          configMap:
+            name: ipamd-front-proxy
+  {{- end }}
   {{- if $pods.enabled }}
         - name: data
           hostPath:

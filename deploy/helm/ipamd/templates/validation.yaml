@@ -20,6 +20,12 @@
 {{- if and (include "ipamd.hasCni" .) (include "ipamd.isOldImage" .) }}
   {{- fail "podNetwork and secondaryNetworks need the image of 0.3.0 or later" }}
 {{- end }}
+{{- if and .Values.aggregatedApi.enabled (include "ipamd.isOldImage" .) }}
+  {{- fail "aggregatedApi needs the image of 0.3.0 or later" }}
+{{- end }}
+{{- if and .Values.aggregatedApi.projects (not .Values.aggregatedApi.enabled) }}
+  {{- fail "aggregatedApi.projects is set, but aggregatedApi.enabled is false" }}
+{{- end }}
 {{- if and .Values.tls.certManager.issuerRef (not .Values.tls.certManager.enabled) }}
   {{- fail "tls.certManager.issuerRef is set, but tls.certManager.enabled is false" }}
 {{- end }}

@@ -19,6 +19,7 @@ BAD_VALUES = {
     "replica=3": "replica",
     "backup.schedule=nightly": "schedule",
     "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
+    "aggregatedApi.projects=true": "aggregatedApi.enabled is false",
     "podNetwork.cidr=10.244.0.0/16": "podNetwork.enabled is false",
     f"podNetwork.enabled=true,{HOSTS}": "must be an IPv4 CIDR",
     f"{POD_NETWORK},podNetwork.cidr=10.244.0.1/16": "has host bits set; the network is 10.244.0.0/16",
@@ -35,7 +36,7 @@ GRACE_SECONDS = 2
 
 class ControlPlane:
     def __init__(self, context: Context) -> None:
-        self._work, self._programs = context.work, context.programs
+        self._context, self._work, self._programs = context, context.work, context.programs
         run("kubectl", "create", "namespace", NAMESPACE)
 
     def refusing_values(self) -> None:
@@ -51,11 +52,11 @@ class ControlPlane:
         texts = [run("kubectl", "kustomize", manifests / overlay) for overlay in ("secured", "backup-secured")]
         texts += [(manifests / "monitored/secured.yaml").read_text(), run(manifests / "monitored/rules")]
         expected = _objects("\n---\n".join(texts))
-        chart = _objects(_render("tls.certManager.enabled=true,tls.days=90,backup.enabled=true,monitoring.enabled=true"))
+        chart = _objects(render("tls.certManager.enabled=true,tls.days=90,backup.enabled=true,monitoring.enabled=true"))
         for name, content in expected.items():
             expect(chart.get(name), content, f"{name} of the chart")
 
-        network = _objects(_render(POD_NETWORK))["ConfigMap/ipamd-network"]["10-podnet.conflist"]
+        network = _objects(render(POD_NETWORK))["ConfigMap/ipamd-network"]["10-podnet.conflist"]
         expect(json.loads(network), json.loads((manifests / "cni/10-podnet.conflist").read_text()), "the conflist")
 
     def creating_secrets(self) -> None:
@@ -90,7 +91,7 @@ class ControlPlane:
         controller += [*access, f"--grace-seconds={GRACE_SECONDS}"]
         self._ipamd, log = endpoint("127.0.0.1"), self._work / "controller.log"
 
-        with _running(serve, self._work / "ipamd.log"):
+        with running(serve, self._work / "ipamd.log"):
             run("timeout", "120", *setup, *access, "--cni", "--pool=pods", "--cidr=10.244.0.0/16")
             nodes = ["gone", "gone-2", "not-ready", "busy"]
             apply(*({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}} for node in nodes))
@@ -99,13 +100,13 @@ class ControlPlane:
             by_hand = {"name": "by-hand", "pool": "pods", "owner": "gone/by-hand"}
             expect(self._ipamd.ask("POST", "/v1/tenants/default/claims", by_hand)[0], 201, "a claim")
             everything = self._held()
-            with _running(controller, log):
+            with running(controller, log):
                 wait("the Nodes are recorded", lambda: "busy" in kubectl("get", "cm", "-o", "json"), pause=0.3)
 
             # Deleted while no controller runs, and then the list of Nodes cannot be read.
             run("kubectl", "delete", "node", "gone", "busy")
             run("kubectl", "delete", "clusterrolebinding", f"ipamd-controller:{NAMESPACE}")
-            with _running(controller, log):
+            with running(controller, log):
                 wait("the controller reports it", lambda: "403" in log.read_text())
                 time.sleep(2 * GRACE_SECONDS)
                 expect(self._held(), everything, "held while the API refuses")
@@ -134,16 +135,20 @@ class ControlPlane:
         return blocks | {f"claim {claim['name']}" for claim in items(self._ipamd, "claims")}
 
     def _ipam_kube(self, account: str, template: str, command: str) -> list[Word]:
-        """Applies a template of the chart, and returns the command line that runs as its service account."""
-        kubectl("apply", "--filename=-", stdin=_render(POD_NETWORK, f"--show-only=templates/{template}"))
-        folder = self._work / account
-        if not folder.exists():
-            folder.mkdir()
-            (folder / "token").write_text(kubectl("create", "token", account))
-            (folder / "ca.crt").write_text((self._work / "cluster/state/keys/ca.crt").read_text())
-            (folder / "namespace").write_text(NAMESPACE)
-        api = [f"--api-host={CONTROL_PLANE}", "--api-port=6443", f"--service-account={folder}"]
-        return [self._programs / "ipam-kube", command, *api]
+        return ipam_kube(self._context, POD_NETWORK, account, template, command)
+
+
+def ipam_kube(context: Context, values: str, account: str, template: str, command: str) -> list[Word]:
+    """Applies a template of the chart, and returns the command line that runs as its service account."""
+    kubectl("apply", "--filename=-", stdin=render(values, f"--show-only=templates/{template}"))
+    folder = context.work / account
+    if not folder.exists():
+        folder.mkdir()
+        (folder / "token").write_text(kubectl("create", "token", account))
+        (folder / "ca.crt").write_text((context.work / "cluster/state/keys/ca.crt").read_text())
+        (folder / "namespace").write_text(NAMESPACE)
+    api = [f"--api-host={CONTROL_PLANE}", "--api-port=6443", f"--service-account={folder}"]
+    return [context.programs / "ipam-kube", command, *api]
 
 
 def define_foreign_kinds() -> None:
@@ -154,10 +159,10 @@ def define_foreign_kinds() -> None:
 
 
 @contextlib.contextmanager
-def _running(command: list[Word], log: Path) -> Iterator[None]:
-    with log.open("w") as file, subprocess.Popen(command, stderr=file) as process:
+def running(command: list[Word], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    with log.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
         try:
-            yield
+            yield process
         except Exception:
             print(log.read_text()[-2000:])
             raise
@@ -165,7 +170,7 @@ def _running(command: list[Word], log: Path) -> Iterator[None]:
             process.kill()
 
 
-def _render(values: str, *flags: str) -> str:
+def render(values: str, *flags: str) -> str:
     return run("helm", "template", "ipamd", CHART, "--namespace", NAMESPACE, f"--set=image.tag=latest,{values}", *flags)
 
 

@@ -4,6 +4,7 @@ import base64
 import json
 import re
 import ssl
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -34,6 +35,8 @@ class Context:
     # The binaries of the previous release.
     before: Path
     reader: Reader
+    # Ends the processes of a suite.
+    cleanup: ExitStack
 
 
 def expect(actual: object, expected: object, what: str) -> None:

@@ -29,6 +29,9 @@ impl Access {
         headers: &HeaderMap,
         shown: Shown<'_>,
     ) -> Result<Arc<Identity>, Problem> {
+        if let Some(user) = shown.proxied {
+            return Ok(Arc::new(self.of_proxied(user, shown).await?));
+        }
         let now_ms = self.env.wall_ms();
         let epoch = self.replica.applied().access_epoch();
         let mut tokens = headers.get_all(AUTHORIZATION).iter();
@@ -124,7 +127,7 @@ impl Access {
 
     /// The caller's credentials. If none is known locally, this node catches up first, since one may have just been created. If it
     /// cannot, the caller should try another node.
-    async fn held(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
+    pub(super) async fn held(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
         let here = self.held_here(bearers);
         if !here.is_empty() || self.is_open() {
             return Ok(here);

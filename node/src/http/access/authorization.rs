@@ -17,10 +17,10 @@ const NEVER: u64 = u64::MAX;
 
 /// The authorization of a request.
 #[derive(Debug, Clone, Default)]
-pub(in crate::http) struct Admitted {
-    pub(in crate::http) identity: Option<Arc<Identity>>,
+pub(crate) struct Admitted {
+    pub(crate) identity: Option<Arc<Identity>>,
     /// For the state machine; `None` while access control is off.
-    pub(in crate::http) credential: Option<PresentedCredential>,
+    pub(crate) credential: Option<PresentedCredential>,
     /// The tenant for which the credential was presented.
     pub(super) tenant: Option<Name>,
     /// How stale the state may be that this request reads, whatever the caller accepts.
@@ -54,7 +54,7 @@ impl Admitted {
     }
 
     /// The first revision that the request may see. An earlier one may be of another tenant of the same name.
-    pub(in crate::http) fn sees_from(&self, state: &State) -> u64 {
+    pub(crate) fn sees_from(&self, state: &State) -> u64 {
         let from = |credential: &PresentedCredential| {
             state.credential_sees_from(credential.id, self.tenant.as_ref())
         };

@@ -9,6 +9,7 @@
 mod authenticate;
 mod authorization;
 mod first_token;
+mod front_proxy;
 mod issuer;
 mod jwt;
 mod key_cache;
@@ -29,6 +30,7 @@ use allocator::State;
 use allocator::access::{Bearer, Grant, Permission, PresentedCredential, TokenHash};
 use allocator::name::Name;
 use allocator::state::Held;
+use api::kube::FRONT_PROXY_ISSUER;
 use api::problem::{Code, Problem};
 use api::routes::Needs;
 use hyper::HeaderMap;
@@ -37,17 +39,18 @@ use ring::digest;
 use tokio::sync::{Notify, Semaphore};
 
 use self::authenticate::bearer_token;
-pub(super) use self::authorization::Admitted;
+pub(crate) use self::authorization::Admitted;
 use self::authorization::hidden;
 use self::first_token::{AWAITS_UPGRADE, FirstToken};
 pub use self::first_token::{FirstTokenError, first_token_if_needed};
+pub(crate) use self::front_proxy::ProxiedUser;
 pub use self::issuer::{InvalidIssuer, Issuer};
 use self::jwt::Issuers;
 pub(super) use self::last_admin::last_admin_warning;
 use self::last_used::LastUsed;
-pub(super) use self::node_reads::Question;
+pub(crate) use self::node_reads::Question;
 pub(super) use self::token_cache::TokenCache;
-pub(super) use self::watch_auth::WatchAuth;
+pub(crate) use self::watch_auth::WatchAuth;
 use crate::metrics::http::anonymous;
 use crate::replica::Replica;
 use crate::replica::active_tenants::Party;
@@ -80,7 +83,7 @@ pub struct AccessOptions {
 
 /// Authenticates and authorizes requests.
 #[derive(Debug)]
-pub(super) struct Access {
+pub(crate) struct Access {
     env: Arc<dyn Env>,
     replica: Replica,
     issuers: Issuers,
@@ -95,7 +98,7 @@ pub(super) struct Access {
 
 /// An authenticated caller.
 #[derive(Debug, Clone)]
-pub(super) struct Identity {
+pub(crate) struct Identity {
     /// The caller's name in the history and the audit log.
     pub(super) actor: Box<str>,
     credentials: Vec<Held>,
@@ -113,11 +116,13 @@ pub(super) struct Shown<'a> {
     /// When that certificate expires, in wall time.
     pub(super) certificate_ends_at_ms: Option<u64>,
     pub(super) last_token: Option<&'a TokenCache>,
+    /// The user for whom a verified front proxy asks. Its own certificate and token then do not count.
+    pub(super) proxied: Option<&'a ProxiedUser>,
 }
 
 impl Identity {
     /// All of the caller's roles.
-    pub(super) fn grants(&self) -> impl Iterator<Item = &Grant> {
+    pub(crate) fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.credentials
             .iter()
             .flat_map(|credential| &credential.spec.grants)
@@ -218,7 +223,7 @@ impl Access {
             }
             Bearer::Certificate(_) | Bearer::Token(_) => return None,
         };
-        (!self.issuers.has(issuer)).then(|| {
+        (!self.issuers.has(issuer) && &**issuer != FRONT_PROXY_ISSUER).then(|| {
             format!(
                 "node {node} does not know the issuer {issuer} and refuses its tokens; check the spelling, or start every node with --jwt-issuer {issuer},audience=AUDIENCE"
             )
@@ -367,7 +372,7 @@ impl Access {
     }
 
     /// Wall time.
-    pub(super) fn wall_ms(&self) -> u64 {
+    pub(crate) fn wall_ms(&self) -> u64 {
         self.env.wall_ms()
     }
 }

@@ -6,15 +6,15 @@ use raft_store::AppliedState;
 
 /// The parts of a request that determine its authorization.
 #[derive(Debug)]
-pub(in crate::http) struct Question<'a> {
+pub(crate) struct Question<'a> {
     /// The operation's id.
-    pub(in crate::http) operation: &'a str,
+    pub(crate) operation: &'a str,
     /// The tenant in its path.
-    pub(in crate::http) tenant: Option<Name>,
+    pub(crate) tenant: Option<Name>,
     /// The pool or claim in its path.
-    pub(in crate::http) object: Option<Name>,
+    pub(crate) object: Option<Name>,
     /// Its query string.
-    pub(in crate::http) query: Option<&'a str>,
+    pub(crate) query: Option<&'a str>,
 }
 
 impl Question<'_> {

@@ -10,7 +10,7 @@ use super::Admitted;
 
 /// The authorization of an open watch.
 #[derive(Debug)]
-pub(in crate::http) struct WatchAuth {
+pub(crate) struct WatchAuth {
     admitted: Admitted,
     ends: Option<Instant>,
     /// `None` at first: the credential may have been revoked while the request waited.
@@ -18,7 +18,7 @@ pub(in crate::http) struct WatchAuth {
 }
 
 impl WatchAuth {
-    pub(in crate::http) fn of(admitted: &Admitted, wall_ms: u64) -> Self {
+    pub(crate) fn of(admitted: &Admitted, wall_ms: u64) -> Self {
         let identity = admitted.identity.as_ref();
         // While access control is off, credentials do not matter.
         let ends_at_ms = identity
@@ -33,7 +33,7 @@ impl WatchAuth {
     }
 
     /// Whether the watch is still authorized.
-    pub(in crate::http) fn holds(&mut self, applied: &AppliedState) -> bool {
+    pub(crate) fn holds(&mut self, applied: &AppliedState) -> bool {
         if self.admitted.credential.is_none() {
             return !applied.is_closed();
         }
@@ -48,7 +48,7 @@ impl WatchAuth {
     }
 
     /// Resolves when the credential expires, which may be never.
-    pub(in crate::http) async fn end(&self) {
+    pub(crate) async fn end(&self) {
         match self.ends {
             Some(end) => sleep_until(end).await,
             None => pending().await,

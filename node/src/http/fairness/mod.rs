@@ -41,7 +41,7 @@ pub(super) struct Fairness {
 
 /// A slot for one request, released on drop.
 #[derive(Debug)]
-pub(super) struct Permit<'a> {
+pub(crate) struct Permit<'a> {
     tenant: shares::Permit<'a>,
     token: Option<shares::Permit<'a>>,
 }

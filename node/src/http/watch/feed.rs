@@ -28,7 +28,7 @@ const STEP: Duration = Duration::from_millis(4);
 const ROUND: Duration = Duration::from_millis(45);
 const MANY: usize = 64;
 /// Maximum events read under one hold of the state's lock.
-pub(super) const READ_EVENTS: usize = 128;
+pub(crate) const READ_EVENTS: usize = 128;
 /// Events from which on a page of the window is full.
 const PAGE_EVENTS: usize = 256;
 /// Pages in the window: what a watcher may lie behind without reading by itself.
@@ -36,7 +36,7 @@ const PAGES_MAX: usize = 32;
 
 /// The window of recent events, and the positions of the watchers.
 #[derive(Debug)]
-pub(in crate::http) struct Feed {
+pub(crate) struct Feed {
     window: Mutex<Window>,
     /// There is something new up to here.
     reached: watch::Sender<EventId>,
@@ -79,7 +79,7 @@ pub(super) enum Next {
 
 /// A slot for one watcher.
 #[derive(Debug)]
-pub(super) struct WatchPermit {
+pub(crate) struct WatchPermit {
     feed: Arc<Feed>,
     number: u64,
     revision: Arc<AtomicU64>,
@@ -109,7 +109,7 @@ impl Feed {
         self.end.cancel();
     }
 
-    pub(in crate::http) fn ended(&self) -> &CancellationToken {
+    pub(crate) fn ended(&self) -> &CancellationToken {
         &self.end
     }
 
@@ -123,7 +123,7 @@ impl Feed {
     }
 
     /// A slot for another watcher; `None` if all are taken.
-    pub(super) fn seat(self: &Arc<Self>, after: EventId) -> Option<WatchPermit> {
+    pub(crate) fn seat(self: &Arc<Self>, after: EventId) -> Option<WatchPermit> {
         let permit = Arc::clone(&self.seats).try_acquire_owned().ok()?;
         let revision = Arc::new(AtomicU64::new(after.revision));
         let number = {
@@ -235,17 +235,17 @@ impl Window {
 }
 
 impl WatchPermit {
-    pub(super) fn feed(&self) -> &Feed {
+    pub(crate) fn feed(&self) -> &Feed {
         &self.feed
     }
 
     /// Tells when there is something new.
-    pub(super) fn reached(&self) -> watch::Receiver<EventId> {
+    pub(crate) fn reached(&self) -> watch::Receiver<EventId> {
         self.feed.reached.subscribe()
     }
 
     /// Waits until it is this watcher's turn.
-    pub(super) async fn turn(&self) {
+    pub(crate) async fn turn(&self) {
         if *self.feed.count.borrow() < MANY {
             return;
         }
@@ -257,7 +257,7 @@ impl WatchPermit {
     }
 
     /// Records that the watcher has been sent everything up to that revision.
-    pub(super) fn told(&self, revision: u64) {
+    pub(crate) fn told(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
     }
 }

@@ -4,7 +4,7 @@
 //!    replicated state.
 //! 2. A watch does not count as a request in flight: it has its own limits, and does not delay a shutdown.
 
-pub(super) mod feed;
+pub(crate) mod feed;
 mod page;
 mod stream;
 

@@ -8,6 +8,7 @@ pub(crate) mod endurance;
 pub(crate) mod expiry;
 pub(crate) mod full;
 pub(crate) mod high_latency;
+pub(crate) mod kubernetes;
 pub(crate) mod leader_kill;
 pub(crate) mod overload;
 pub(crate) mod pods;

@@ -20,6 +20,14 @@ pub(crate) struct Claims {
     /// The pools, over which the connections are spread.
     pools: Vec<String>,
     shown: Shown,
+    api: Api,
+}
+
+/// The API through which claims are created.
+#[derive(Debug, Clone, Copy)]
+enum Api {
+    Own,
+    Kubernetes,
 }
 
 /// Loads so far: the names of each begin with another number, so that none repeats a claim of an earlier one.
@@ -40,6 +48,18 @@ impl Claims {
             path: tenant.path("claims"),
             pools: pools.iter().map(|pool| (*pool).to_owned()).collect(),
             shown: Shown::default(),
+            api: Api::Own,
+        }
+    }
+
+    /// The same as `IPClaim` objects of that tenant.
+    pub(crate) fn through_kubernetes(self, tenant: &str) -> Self {
+        Self {
+            path: format!(
+                "/kube/{tenant}/apis/ipam.miloapis.com/v1alpha1/namespaces/bench/ipclaims"
+            ),
+            api: Api::Kubernetes,
+            ..self
         }
     }
 
@@ -71,6 +91,7 @@ impl Target for Claims {
             path: self.path.clone(),
             pool: self.pools[number % self.pools.len()].clone(),
             prefix: format!("l{load:03}-{number:04}"),
+            api: self.api,
             claims: 0,
             body: Vec::with_capacity(128),
         })
@@ -84,6 +105,7 @@ pub(crate) struct Claimant {
     path: String,
     pool: String,
     prefix: String,
+    api: Api,
     claims: u64,
     body: Vec<u8>,
 }
@@ -94,11 +116,17 @@ impl Claimant {
         self.claims += 1;
         self.body.clear();
         // A name of 24 bytes.
-        write!(
-            self.body,
-            r#"{{"name":"{}-{:014}","pool":"{}"}}"#,
-            self.prefix, self.claims, self.pool
-        )?;
+        let (prefix, number, pool) = (&self.prefix, self.claims, &self.pool);
+        match self.api {
+            Api::Own => write!(
+                self.body,
+                r#"{{"name":"{prefix}-{number:014}","pool":"{pool}"}}"#
+            )?,
+            Api::Kubernetes => write!(
+                self.body,
+                r#"{{"apiVersion":"ipam.miloapis.com/v1alpha1","kind":"IPClaim","metadata":{{"name":"{prefix}-{number:014}"}},"spec":{{"ipFamily":"IPv4","prefixLength":32,"poolRef":{{"name":"{pool}"}}}}}}"#
+            )?,
+        }
         self.http.send("POST", &self.path, Some(&self.body)).await
     }
 
@@ -126,7 +154,7 @@ impl Claimed {
         let view = std::str::from_utf8(view).ok()?;
         let after = |mark: &str| view.split_once(mark).map(|(_, rest)| rest);
         let (address, _) = after(r#""allocatedCIDR":""#)?.split_once('/')?;
-        let revision = after(r#""revision":"#)?;
+        let revision = after(r#""revision":"#).or_else(|| after(r#""resourceVersion":""#))?;
         let digits = revision.bytes().take_while(u8::is_ascii_digit).count();
         Some(Self {
             address: address.parse().ok()?,

@@ -1,0 +1,198 @@
+//! The forms in which a client can ask for objects: whole, as rows of a table, or only their metadata.
+
+use serde_json::{Value, json};
+
+use super::kind::{Cell, Column, Kind};
+use super::status::Status;
+use crate::scalar::Time;
+
+const META: &str = "meta.k8s.io/v1";
+
+/// How objects are shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// Whole.
+    Object,
+    /// As `PartialObjectMetadata`, which Kubernetes' garbage collector asks for.
+    Metadata,
+    /// As rows, each with its object's metadata.
+    Table,
+    /// As rows, each with its whole object, for `--sort-by`.
+    TableOfObjects,
+}
+
+impl Format {
+    /// The first form in an `Accept` header that is supported.
+    ///
+    /// # Errors
+    /// 406 if there is none.
+    pub fn negotiate(accept: &str, include_object: Option<&str>) -> Result<Self, Status> {
+        let supported = |range: &str| {
+            let mut parts = range.split(';').map(str::trim);
+            if !matches!(
+                parts.next()?,
+                "" | "*/*" | "application/*" | "application/json"
+            ) {
+                return None;
+            }
+            match parts.find_map(|part| part.strip_prefix("as=")) {
+                None => Some(Self::Object),
+                Some("PartialObjectMetadata" | "PartialObjectMetadataList") => Some(Self::Metadata),
+                Some("Table") if include_object == Some("Object") => Some(Self::TableOfObjects),
+                Some("Table") => Some(Self::Table),
+                Some(_) => None,
+            }
+        };
+        let unsupported = || {
+            Status::new(
+                406,
+                "none of the media types in Accept is supported; accept application/json",
+            )
+        };
+        accept
+            .split(',')
+            .find_map(supported)
+            .ok_or_else(unsupported)
+    }
+
+    /// One object, as a response or in a watch event.
+    pub fn single(self, kind: &Kind, object: Value, now_ms: u64) -> Value {
+        if !self.is_table() {
+            return self.item(kind, object, now_ms);
+        }
+        let version = object["metadata"]["resourceVersion"].clone();
+        json!({
+            "apiVersion": META, "kind": "Table", "metadata": { "resourceVersion": version },
+            "columnDefinitions": columns(kind), "rows": [self.item(kind, object, now_ms)],
+        })
+    }
+
+    /// One object in a list.
+    pub fn item(self, kind: &Kind, mut object: Value, now_ms: u64) -> Value {
+        match self {
+            Self::Object => object,
+            Self::Metadata => {
+                let mut partial = json!({ "apiVersion": META, "kind": "PartialObjectMetadata" });
+                partial["metadata"] = object["metadata"].take();
+                partial
+            }
+            Self::Table | Self::TableOfObjects => {
+                let mut cells = vec![object["metadata"]["name"].clone()];
+                cells.extend(
+                    kind.columns
+                        .iter()
+                        .map(|column| cell(column, &object, now_ms).into()),
+                );
+                let inner = if self == Self::Table {
+                    Self::Metadata
+                } else {
+                    Self::Object
+                };
+                let mut row = json!({ "cells": cells });
+                row["object"] = inner.item(kind, object, now_ms);
+                row
+            }
+        }
+    }
+
+    /// The text of a list up to its first item. [`Self::list_end`] follows the items, since only then is it known whether there
+    /// are more.
+    pub fn list_begin(self, kind: &Kind) -> String {
+        match self {
+            Self::Object => format!(
+                r#"{{"apiVersion":"{}","kind":"{}List","items":["#,
+                kind.api_version(),
+                kind.name
+            ),
+            Self::Metadata => {
+                format!(r#"{{"apiVersion":"{META}","kind":"PartialObjectMetadataList","items":["#)
+            }
+            Self::Table | Self::TableOfObjects => {
+                format!(
+                    r#"{{"apiVersion":"{META}","kind":"Table","columnDefinitions":{},"rows":["#,
+                    columns(kind)
+                )
+            }
+        }
+    }
+
+    /// The text of a list after its last item.
+    pub fn list_end(revision: u64, next: Option<&str>) -> String {
+        let mut metadata = json!({ "resourceVersion": revision.to_string() });
+        if let Some(next) = next {
+            metadata["continue"] = next.into();
+        }
+        format!(r#"],"metadata":{metadata}}}"#)
+    }
+
+    /// The object of a bookmark, with this metadata.
+    pub fn bookmark(self, kind: &Kind, metadata: &Value) -> Value {
+        match self {
+            Self::Object => {
+                json!({ "apiVersion": kind.api_version(), "kind": kind.name, "metadata": metadata })
+            }
+            Self::Metadata => {
+                json!({ "apiVersion": META, "kind": "PartialObjectMetadata", "metadata": metadata })
+            }
+            Self::Table | Self::TableOfObjects => {
+                json!({ "apiVersion": META, "kind": "Table", "metadata": metadata, "rows": [] })
+            }
+        }
+    }
+
+    fn is_table(self) -> bool {
+        matches!(self, Self::Table | Self::TableOfObjects)
+    }
+}
+
+fn columns(kind: &Kind) -> Value {
+    let definition = |name: &str, format: &str, is_wide: bool| json!({ "name": name, "type": "string", "format": format, "description": "", "priority": u8::from(is_wide) });
+    let others = kind
+        .columns
+        .iter()
+        .map(|column| definition(column.name, "", column.is_wide));
+    std::iter::once(definition("Name", "name", false))
+        .chain(others)
+        .collect()
+}
+
+fn cell(column: &Column, object: &Value, now_ms: u64) -> String {
+    let Some(value) = object.pointer(column.pointer) else {
+        return "<none>".to_owned();
+    };
+    let text = plain(value);
+    match column.cell {
+        Cell::Plain => text,
+        Cell::Percent => format!("{text}%"),
+        Cell::Age => text.parse().map_or_else(
+            |_| "<unknown>".to_owned(),
+            |Time(ms)| age(now_ms.saturating_sub(ms) / 1_000),
+        ),
+    }
+}
+
+/// A list is joined by commas, and a map of references is shown as `key=name`.
+fn plain(value: &Value) -> String {
+    let parts: Vec<String> = match value {
+        Value::String(text) => return text.clone(),
+        Value::Array(items) => items.iter().map(plain).collect(),
+        Value::Object(fields) => {
+            let pairs = fields.iter();
+            pairs
+                .map(|(key, value)| format!("{key}={}", plain(value.get("name").unwrap_or(value))))
+                .collect()
+        }
+        other => return other.to_string(),
+    };
+    parts.join(",")
+}
+
+/// A duration in its largest unit, if there are at least two of it.
+fn age(seconds: u64) -> String {
+    let units = [(365 * 86_400, 'y'), (86_400, 'd'), (3_600, 'h'), (60, 'm')];
+    let (length, unit) = units
+        .into_iter()
+        .find(|(length, _)| seconds >= 2 * length)
+        .unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / length)
+}

@@ -1,0 +1,245 @@
+//! The `metadata` of an object: its namespace, name and UID, and the annotations in which ipamd keeps what it has no field for.
+
+use allocator::command::ClaimSpec;
+use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, NAME_BYTES_MAX};
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::kind::{Kind, Shape};
+use super::managed_fields;
+use super::schema::{OWNER_REFERENCES, conforming};
+use crate::fields::{METADATA_ANNOTATION, SPEC_ANNOTATION};
+use crate::scalar::Time;
+
+/// The annotation with a claim's namespace. Only claims that have it can be changed through the Kubernetes API.
+pub const NAMESPACE_ANNOTATION: &str = "ipamd/namespace";
+/// The namespace of all other claims. Kubernetes never deletes it.
+pub const DEFAULT_NAMESPACE: &str = "default";
+/// The annotations that Kubernetes clients neither see nor set.
+pub(super) const RESERVED: [&str; 3] = [NAMESPACE_ANNOTATION, SPEC_ANNOTATION, METADATA_ANNOTATION];
+
+/// Where a claim appears.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClaimIdentity<'a> {
+    /// Its namespace.
+    pub namespace: &'a str,
+    /// Its name there.
+    pub name: &'a str,
+    /// Whether it came from a Kubernetes object. Otherwise it is read-only.
+    pub is_managed: bool,
+}
+
+/// The parts of a record from which its `metadata` is made.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) namespace: Option<&'a str>,
+    pub(super) name: &'a str,
+    pub(super) tenant: &'a str,
+    /// Distinguishes it from earlier records of its name.
+    pub(super) incarnation: u64,
+    pub(super) revision: u64,
+    pub(super) created_at_ms: u64,
+}
+
+impl<'a> ClaimIdentity<'a> {
+    /// The namespace is the stored one. A name that merely looks like `NAMESPACE.NAME` puts no claim into that namespace.
+    pub fn of(spec: &'a ClaimSpec) -> Self {
+        let whole = spec.name.as_str();
+        let stored = spec
+            .annotations
+            .get(NAMESPACE_ANNOTATION)
+            .filter(|stored| is_namespace(stored));
+        let managed = stored.and_then(|namespace| {
+            Some(Self {
+                namespace,
+                name: name_in(namespace, whole)?,
+                is_managed: true,
+            })
+        });
+        managed.unwrap_or(Self {
+            namespace: DEFAULT_NAMESPACE,
+            name: whole,
+            is_managed: false,
+        })
+    }
+}
+
+/// A claim's name in ipamd. It includes the namespace, so that it is unique in the tenant.
+pub fn claim_name(namespace: &str, name: &str) -> String {
+    match namespace {
+        DEFAULT_NAMESPACE => name.to_owned(),
+        namespace => format!("{namespace}.{name}"),
+    }
+}
+
+/// The name that a claim would have in a namespace; `None` if it cannot be in that namespace.
+pub fn name_in<'a>(namespace: &str, claim: &'a str) -> Option<&'a str> {
+    match namespace {
+        DEFAULT_NAMESPACE => Some(claim),
+        namespace => claim
+            .strip_prefix(namespace)?
+            .strip_prefix('.')
+            .filter(|name| !name.is_empty()),
+    }
+}
+
+/// Whether a text is a valid namespace: a DNS label (RFC 1123).
+pub fn is_namespace(text: &str) -> bool {
+    text.len() <= 63 && is_label(text)
+}
+
+/// Whether a text is a valid name of a new object: a DNS subdomain (RFC 1123).
+pub fn is_object_name(text: &str) -> bool {
+    text.len() <= NAME_BYTES_MAX && text.split('.').all(is_label)
+}
+
+fn is_label(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    !text.is_empty()
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+}
+
+/// The annotations of the record for an object: its own, and the reserved ones.
+pub(super) fn stored(
+    metadata: &mut Map<String, Value>,
+    mut annotations: Map<String, Value>,
+    echoed: Map<String, Value>,
+) -> Map<String, Value> {
+    let mut long = Map::new();
+    annotations.retain(|key, value| {
+        let bytes = value.as_str().map_or(0, str::len);
+        let fits = key.len() <= LABEL_KEY_BYTES_MAX && bytes <= LABEL_VALUE_BYTES_MAX;
+        if !fits {
+            long.insert(key.clone(), value.take());
+        }
+        fits
+    });
+    let mut rest = Map::new();
+    if !long.is_empty() {
+        rest.insert("annotations".to_owned(), long.into());
+    }
+    for field in ["ownerReferences", "managedFields"] {
+        let list = metadata.remove(field).filter(|list| list.get(0).is_some());
+        rest.extend(list.map(|list| (field.to_owned(), list)));
+    }
+    for (key, content) in [(SPEC_ANNOTATION, echoed), (METADATA_ANNOTATION, rest)] {
+        if !content.is_empty() {
+            annotations.insert(key.to_owned(), Value::from(content).to_string().into());
+        }
+    }
+    annotations
+}
+
+/// The fields of `spec` that were stored as the client wrote them.
+pub(super) fn echoed(kind: &Kind, annotations: &Labels) -> Value {
+    let spec = parsed(annotations, SPEC_ANNOTATION);
+    spec.and_then(|spec| conforming(Shape::Object(kind.spec), spec))
+        .unwrap_or_else(|| json!({}))
+}
+
+fn parsed(annotations: &Labels, key: &str) -> Option<Value> {
+    serde_json::from_str(annotations.get(key)?)
+        .ok()
+        .filter(Value::is_object)
+}
+
+/// Adds a record's annotations to its object, and the metadata that is stored in them.
+pub(super) fn annotate(kind: &Kind, object: &mut Value, annotations: &Labels) {
+    let metadata = &mut object["metadata"];
+    if let Some(mut rest) = parsed(annotations, METADATA_ANNOTATION) {
+        for (field, shape) in [
+            ("annotations", Shape::Map(&Shape::Text)),
+            ("ownerReferences", OWNER_REFERENCES),
+        ] {
+            if let Some(value) = conforming(shape, rest[field].take()) {
+                metadata[field] = value;
+            }
+        }
+        if let Some(entries) = managed_fields::normalized(kind, &rest["managedFields"]) {
+            metadata["managedFields"] = entries;
+        }
+    }
+    for (key, value) in annotations {
+        if !RESERVED.contains(&&**key) {
+            metadata["annotations"][&**key] = (**value).into();
+        }
+    }
+}
+
+/// An object without annotations.
+pub(super) fn object(
+    kind: &Kind,
+    source: Source<'_>,
+    labels: &Labels,
+    spec: Value,
+    status: Value,
+) -> Value {
+    let Source {
+        name,
+        tenant,
+        incarnation,
+        ..
+    } = source;
+    let mut object = json!({ "kind": kind.name });
+    object["apiVersion"] = kind.api_version().into();
+    let metadata = &mut object["metadata"];
+    metadata["name"] = name.into();
+    metadata["uid"] = uid(&format!("{}/{tenant}/{name}/{incarnation}", kind.name)).into();
+    metadata["resourceVersion"] = source.revision.to_string().into();
+    metadata["creationTimestamp"] = timestamp(source.created_at_ms).into();
+    if let Some(namespace) = source.namespace {
+        metadata["namespace"] = namespace.into();
+    }
+    for (key, value) in labels {
+        metadata["labels"][&**key] = (**value).into();
+    }
+    object["spec"] = spec;
+    object["status"] = status;
+    object
+}
+
+/// A UUID of version 8 (RFC 9562), which is the same on every node.
+fn uid(identity: &str) -> String {
+    let hex = format!("{:032x}", hash(identity));
+    format!(
+        "{}-{}-8{}-8{}-{}",
+        &hex[..8],
+        &hex[8..12],
+        &hex[13..16],
+        &hex[17..20],
+        &hex[20..]
+    )
+}
+
+/// The first 16 bytes of a text's SHA-256 hash.
+pub(super) fn hash(text: &str) -> u128 {
+    let digest = Sha256::digest(text.as_bytes());
+    digest
+        .iter()
+        .take(16)
+        .fold(0, |number, byte| (number << 8) | u128::from(*byte))
+}
+
+/// A time in whole seconds, as Kubernetes writes it.
+pub(super) fn timestamp(ms: u64) -> String {
+    format!("{}Z", &Time(ms).text().as_str()[..19])
+}
+
+/// The conditions of an object that has its block.
+pub(super) fn allocated(message: &str, since_ms: u64) -> Value {
+    json!([{
+        "type": "Allocated", "status": "True", "reason": "AllocationSucceeded",
+        "message": message, "lastTransitionTime": timestamp(since_ms),
+    }])
+}
+
+/// A reference to a pool, as seen from the tenant `own`.
+pub(super) fn pool_ref(own: &str, tenant: &str, pool: &str) -> Value {
+    if own == tenant {
+        json!({ "name": pool })
+    } else {
+        json!({ "name": pool, "projectRef": { "name": tenant } })
+    }
+}

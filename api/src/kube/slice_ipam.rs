@@ -1,0 +1,135 @@
+//! `KubeSlice`'s `SliceIpam`: a read-only view of a pool that is divided into subnets of one size, with its claims.
+
+use allocator::count::Count;
+use allocator::name::{Name, Owner};
+use allocator::prefix::Family;
+use allocator::view::{AllocationView, PoolView};
+use serde_json::{Value, json};
+
+use super::ip_pool;
+use super::kind::{AGE, Column, Field, KUBESLICE, Kind, Shape};
+use super::metadata::{self, Source, timestamp};
+
+/// Maximum number of subnets in an object, which is `KubeSlice`'s limit of clusters.
+pub const SUBNETS_MAX: usize = 4_096;
+/// The prefix of the namespace of a project.
+const PROJECT_PREFIX: &str = "kubeslice-";
+
+/// The kind.
+pub static KIND: Kind = Kind {
+    group: KUBESLICE,
+    name: "SliceIpam",
+    plural: "sliceipams",
+    is_namespaced: true,
+    verbs: &["get", "list", "watch"],
+    short_names: &[],
+    description: "SliceIpam shows the subnets that the clusters of a slice have. It is read-only.",
+    spec: &[
+        Field(
+            "sliceName",
+            Shape::Text,
+            "The slice, which is a pool of ipamd.",
+        ),
+        Field("sliceSubnet", Shape::Text, "The range of the slice."),
+        Field(
+            "subnetSize",
+            Shape::Integer,
+            "The prefix length of each cluster's subnet.",
+        ),
+    ],
+    status: &[
+        Field(
+            "allocatedSubnets",
+            Shape::List(&Shape::Object(&[
+                Field(
+                    "clusterName",
+                    Shape::Text,
+                    "The claim's owner, or else its name.",
+                ),
+                Field("subnet", Shape::Text, "The cluster's subnet."),
+                Field("status", Shape::Text, "Allocated, InUse or Released."),
+                Field("allocatedAt", Shape::Text, "When it was allocated."),
+                Field("releasedAt", Shape::Text, "When it was released."),
+            ])),
+            "The first 4,096 subnets that are allocated or in their grace period.",
+        ),
+        Field(
+            "availableSubnets",
+            Shape::Integer,
+            "The number of free subnets.",
+        ),
+        Field("totalSubnets", Shape::Integer, "The number of all subnets."),
+    ],
+    columns: &[
+        Column::new("Slice", "/spec/sliceName"),
+        Column::new("Subnet", "/spec/sliceSubnet"),
+        Column::new("Size", "/spec/subnetSize"),
+        Column::new("Available", "/status/availableSubnets"),
+        Column::new("Total", "/status/totalSubnets"),
+        AGE,
+    ],
+    selectable: &["spec.sliceName"],
+};
+
+/// The namespace of a tenant's slices: `kubeslice-PROJECT`.
+pub fn namespace(tenant: &Name) -> String {
+    let tenant = tenant.as_str();
+    format!(
+        "{PROJECT_PREFIX}{}",
+        tenant.strip_prefix(PROJECT_PREFIX).unwrap_or(tenant)
+    )
+}
+
+/// Whether a pool is a slice: one IPv4 range, with subnets of only one size that `KubeSlice` allows.
+pub fn is_slice(view: &PoolView) -> bool {
+    view.family == Family::IPv4
+        && view.cidrs.len() == 1
+        && view.min_prefix_length == view.max_prefix_length
+        && view.default_prefix_length == Some(view.max_prefix_length)
+        && (16..=30).contains(&view.max_prefix_length)
+}
+
+/// A slice with its allocations, as a `SliceIpam`.
+pub fn object(view: &PoolView, allocations: &[AllocationView]) -> Value {
+    let spec = json!({
+        "sliceName": view.spec.name,
+        "sliceSubnet": view.cidrs.first().map(|first| first.cidr.to_string()),
+        "subnetSize": view.max_prefix_length,
+    });
+    let number = |count: Count| count.as_u128().and_then(|count| u64::try_from(count).ok());
+    let status = json!({
+        "allocatedSubnets": allocations.iter().map(|one| subnet(view, one)).collect::<Vec<Value>>(),
+        "availableSubnets": view.blocks.and_then(|blocks| number(blocks.available)),
+        "totalSubnets": view.blocks.and_then(|blocks| number(blocks.total)),
+    });
+    let namespace = namespace(&view.spec.tenant);
+    let source = Source {
+        namespace: Some(&namespace),
+        ..ip_pool::source(view)
+    };
+    metadata::object(&KIND, source, &view.spec.labels, spec, status)
+}
+
+fn subnet(slice: &PoolView, allocation: &AllocationView) -> Value {
+    // The names of other tenants' holders are not shown.
+    let claim = allocation
+        .claim
+        .as_ref()
+        .filter(|(tenant, _)| *tenant == slice.spec.tenant);
+    let cluster = claim.map_or("", |(_, name)| {
+        allocation
+            .owner
+            .as_ref()
+            .map_or(name.as_str(), Owner::as_str)
+    });
+    let mut subnet = json!({
+        "clusterName": cluster,
+        "subnet": allocation.cidr.to_string(),
+        "status": allocation.phase,
+        "allocatedAt": timestamp(allocation.allocated_at_ms),
+    });
+    if let Some(at_ms) = allocation.released_at_ms {
+        subnet["releasedAt"] = timestamp(at_ms).into();
+    }
+    subnet
+}

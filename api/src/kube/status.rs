@@ -1,0 +1,292 @@
+//! Kubernetes' error document, `Status`, and its derivation from a [`Problem`]. kubectl shows only its reason and message, so the
+//! message says what happened and what to do.
+
+use allocator::answer::FieldProblem;
+use serde_json::{Map, Value, json};
+
+use super::kind::Kind;
+use super::translate::Paths;
+use crate::problem::{Code, Problem, field_told};
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Status {
+    /// The HTTP status.
+    pub code: u16,
+    /// The machine-readable reason, such as `NotFound`.
+    pub reason: &'static str,
+    /// What happened, and what to do.
+    pub message: String,
+    details: Map<String, Value>,
+}
+
+/// The object that a request is about.
+#[derive(Debug, Clone, Copy)]
+pub struct Subject<'a> {
+    /// Its kind.
+    pub kind: &'static Kind,
+    /// Its name.
+    pub name: &'a str,
+}
+
+impl Status {
+    /// A status with the usual reason of its code.
+    pub fn new(code: u16, message: impl Into<String>) -> Self {
+        let reason = match code {
+            400 | 431 => "BadRequest",
+            401 => "Unauthorized",
+            403 => "Forbidden",
+            404 => "NotFound",
+            405 => "MethodNotAllowed",
+            406 => "NotAcceptable",
+            408 | 504 => "Timeout",
+            409 => "Conflict",
+            410 => "Expired",
+            413 => "RequestEntityTooLarge",
+            415 => "UnsupportedMediaType",
+            422 => "Invalid",
+            429 => "TooManyRequests",
+            503 => "ServiceUnavailable",
+            507 => "InsufficientStorage",
+            _ => "InternalError",
+        };
+        Self {
+            code,
+            reason,
+            message: message.into(),
+            details: Map::new(),
+        }
+    }
+
+    /// 400.
+    pub fn bad_request(message: impl Into<String>) -> Self {
+        Self::new(400, message)
+    }
+
+    /// Adds a cause. Milo's clients tell errors apart by its `reason`.
+    #[must_use]
+    pub fn with_cause(mut self, reason: &str, message: &str, field: Option<&str>) -> Self {
+        let mut cause = json!({ "reason": reason, "message": message });
+        if let Some(field) = field {
+            cause["field"] = field.into();
+        }
+        if let Value::Array(causes) = self.details.entry("causes").or_insert_with(|| json!([])) {
+            causes.push(cause);
+        }
+        self
+    }
+
+    /// The value for `Retry-After`. Kubernetes clients then repeat any request, so it is only set if nothing was changed.
+    pub fn retry_after_seconds(&self) -> Option<u32> {
+        matches!(self.code, 429 | 503).then_some(1)
+    }
+
+    /// The document.
+    pub fn document(&self) -> Value {
+        let mut details = self.details.clone();
+        details.extend(
+            self.retry_after_seconds()
+                .map(|seconds| ("retryAfterSeconds".to_owned(), seconds.into())),
+        );
+        json!({
+            "apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Failure",
+            "code": self.code, "reason": self.reason, "message": self.message, "details": details,
+        })
+    }
+
+    fn caused_by(self, reason: &str) -> Self {
+        let message = self.message.clone();
+        self.with_cause(reason, &message, None)
+    }
+
+    fn detail(mut self, key: &str, value: &str) -> Self {
+        self.details.insert(key.to_owned(), value.into());
+        self
+    }
+}
+
+impl From<Problem> for Status {
+    fn from(problem: Problem) -> Self {
+        let advice = match problem.known_code() {
+            Some(Code::TenantNotFound) => {
+                " Check the tenant in the server's URL, or create it with `ipamctl tenant create`."
+            }
+            Some(Code::Unauthenticated) => {
+                " kubectl sends credentials only to an https:// server; `ipamctl kubeconfig` prints a configuration."
+            }
+            Some(Code::Compacted) => " List again, and watch from the list's resourceVersion.",
+            Some(Code::QuotaExceeded) => " Delete something, or have the quota raised.",
+            Some(Code::CidrOverlap) => " Choose another spec.cidr.",
+            Some(Code::PoolDraining) => " Use another pool.",
+            _ => "",
+        };
+        let code = if problem.status == 412 {
+            409
+        } else {
+            problem.status
+        };
+        Self::new(code, format!("{}{advice}", problem.detail))
+    }
+}
+
+impl Subject<'_> {
+    /// A status about this object.
+    pub fn status(self, code: u16, message: impl Into<String>) -> Status {
+        let status = Status::new(code, message).detail("name", self.name);
+        status
+            .detail("group", self.kind.group)
+            .detail("kind", self.kind.plural)
+    }
+
+    /// 404.
+    pub fn not_found(self) -> Status {
+        self.status(
+            404,
+            format!("{} {:?} not found", self.kind.resource(), self.name),
+        )
+    }
+
+    /// 409 `AlreadyExists`.
+    pub fn already_exists(self) -> Status {
+        let message = format!("{} {:?} already exists", self.kind.resource(), self.name);
+        let status = Status {
+            reason: "AlreadyExists",
+            ..self.status(409, message)
+        };
+        match self.kind.name {
+            "IPClaim" => status.caused_by("ClaimExists"),
+            _ => status,
+        }
+    }
+
+    /// 409 `Conflict`.
+    pub fn conflict(self, why: &str) -> Status {
+        let (resource, name) = (self.kind.resource(), self.name);
+        self.status(
+            409,
+            format!("Operation cannot be fulfilled on {resource} {name:?}: {why}"),
+        )
+    }
+
+    /// 409 `Conflict`, for an outdated `resourceVersion`.
+    pub fn modified(self) -> Status {
+        self.conflict("the object has been modified; please apply your changes to the latest version and try again")
+    }
+
+    /// 422, for fields by their paths in the object.
+    pub fn invalid(self, fields: &[FieldProblem]) -> Status {
+        let sentences = fields.iter().map(|one| {
+            format!(
+                "{}; allowed: {}",
+                field_told(&one.field, &one.problem),
+                one.allowed
+            )
+        });
+        let sentences: Vec<String> = sentences.collect();
+        let message = format!(
+            "{} {:?} is invalid: {}",
+            self.kind.name,
+            self.name,
+            sentences.join(". ")
+        );
+        // kubectl prints the kind, the name and the causes instead of the message.
+        let status = self.status(422, message).detail("kind", self.kind.name);
+        fields.iter().fold(status, |status, one| {
+            let message = format!("{}; allowed: {}", one.problem, one.allowed);
+            status.with_cause("FieldValueInvalid", &message, Some(&one.field))
+        })
+    }
+
+    /// 422, for one field.
+    pub fn invalid_field(self, field: &str, problem: &str, allowed: &str) -> Status {
+        self.invalid(&[FieldProblem {
+            field: field.to_owned(),
+            problem: problem.to_owned(),
+            allowed: allowed.to_owned(),
+        }])
+    }
+
+    /// The refusal of this object's creation in `tenant`, with the codes that Milo uses.
+    pub fn creation_refused(self, problem: Problem, paths: &Paths, tenant: &str) -> Status {
+        let detail = &problem.detail;
+        match problem.known_code() {
+            Some(Code::AlreadyExists | Code::ClaimMismatch) => self.already_exists(),
+            // The answer does not reveal whether another project's pool exists.
+            Some(Code::PoolNotFound) if fact(&problem, "tenant") != tenant => {
+                let (pool, project) = (fact(&problem, "pool"), fact(&problem, "tenant"));
+                let message = format!(
+                    "cross-project pool not accessible: project {project} does not share an IPPool {pool:?} with you. Check the name, or ask its owner to set spec.visibility: shared."
+                );
+                self.status(403, message)
+            }
+            Some(Code::PoolNotFound) => {
+                let pool = fact(&problem, "pool");
+                self.status(400, format!("IPPool {pool:?} not found. Create it first; `kubectl get ippools` lists the pools."))
+            }
+            Some(Code::NoPoolMatches) => {
+                self.status(400, format!("no IPPool matches spec.poolSelector. {detail} Check the labels and the family of the pools."))
+            }
+            _ => self.refused(problem, paths),
+        }
+    }
+
+    /// The refusal of a write of this object.
+    pub fn refused(self, problem: Problem, paths: &Paths) -> Status {
+        let detail = &problem.detail;
+        match problem.known_code() {
+            Some(Code::InvalidField) => {
+                let mut fields = problem.fields();
+                for one in &mut fields {
+                    one.field = paths.of(&one.field);
+                }
+                self.invalid(&fields)
+            }
+            Some(Code::ClaimNotFound | Code::PoolNotFound | Code::AllocationNotFound) => self.not_found(),
+            Some(Code::RevisionMismatch | Code::GenerationStale) => self.modified(),
+            Some(Code::FamilyMismatch) => {
+                let (asked, family) = (fact(&problem, "asked"), fact(&problem, "family"));
+                let field = paths.of(fact(&problem, "field"));
+                let message = format!("the address family {asked} of {field} does not match the pool's, {family}. Ask for {family}, or use another pool.");
+                self.status(400, message).caused_by("FamilyMismatch")
+            }
+            Some(Code::PrefixLengthOutOfBounds) => {
+                let message = format!("{detail} Set spec.prefixLength within these bounds.");
+                self.status(400, message).caused_by("PrefixLengthRejected")
+            }
+            Some(Code::AddressTaken) => {
+                let message = format!("{detail} Choose another spec.address, or leave it out.");
+                self.status(409, message).caused_by("AddressInUse")
+            }
+            Some(Code::PoolInUse) => self.status(
+                409,
+                format!("cannot delete an IPPool with active allocations. {detail} Delete its claims, retained allocations and child pools first."),
+            ),
+            Some(Code::PoolExhausted) => {
+                let message = format!("IPPool exhausted. {detail} Delete a claim, ask for a smaller block, or use another pool.");
+                let status = Status::new(507, message).detail("name", fact(&problem, "pool"));
+                status.detail("group", self.kind.group).detail("kind", "ippools").caused_by("Exhausted")
+            }
+            Some(Code::OutcomeUnknown) => self.status(
+                504,
+                format!("The outcome was not known before the deadline: the write may still be applied. Get {} {:?} before you try again.", self.kind.name, self.name),
+            ),
+            _ => problem.into(),
+        }
+    }
+
+    /// The document that confirms this object's deletion.
+    pub fn deleted(self, uid: &Value) -> Value {
+        json!({
+            "apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Success",
+            "details": { "name": self.name, "group": self.kind.group, "kind": self.kind.plural, "uid": uid },
+        })
+    }
+}
+
+fn fact<'a>(problem: &'a Problem, name: &str) -> &'a str {
+    problem
+        .facts
+        .get(name)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+}

@@ -1,0 +1,43 @@
+//! Identifies the users for whom a kube-apiserver asks. Their role bindings have the issuer `front-proxy`.
+
+use allocator::access::{self, Bearer};
+use api::kube::FRONT_PROXY_ISSUER;
+use api::problem::{Code, Problem};
+
+use super::{Access, Identity, Shown};
+
+/// A user that a kube-apiserver has authenticated, and authorized by its own rules.
+#[derive(Debug)]
+pub(crate) struct ProxiedUser {
+    pub(crate) name: String,
+    pub(crate) groups: Vec<String>,
+}
+
+impl Access {
+    pub(super) async fn of_proxied(
+        &self,
+        user: &ProxiedUser,
+        shown: Shown<'_>,
+    ) -> Result<Identity, Problem> {
+        let named = |name: &str| access::Identity {
+            issuer: FRONT_PROXY_ISSUER.into(),
+            name: name.into(),
+        };
+        let mut bearers = vec![Bearer::Subject(named(&user.name))];
+        bearers.extend(user.groups.iter().map(|group| Bearer::Group(named(group))));
+        let credentials = self.held(&bearers).await?;
+        if credentials.is_empty() {
+            let detail = format!(
+                "No role binding of ipamd matches this Kubernetes user. To leave the decision to RBAC, bind the group system:authenticated of the issuer {FRONT_PROXY_ISSUER}."
+            );
+            return Err(Problem::new(Code::Forbidden, detail));
+        }
+        self.uses.add(&credentials, self.env.wall_ms());
+        Ok(Identity {
+            actor: format!("kubernetes:{}", user.name).into(),
+            credentials,
+            node: None,
+            ends_at_ms: shown.certificate_ends_at_ms,
+        })
+    }
+}

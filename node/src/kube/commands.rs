@@ -1,0 +1,183 @@
+//! The commands that create, edit and delete an object of each kind. They come from the parsers of `/v1`.
+
+use allocator::State;
+use allocator::command::{AllocationReclaim, ClaimRelease, Command};
+use allocator::name::Name;
+use allocator::view::{ClaimView, Phase};
+use api::kube::metadata::ClaimIdentity;
+use api::kube::translate::{self, Paths, Translation};
+use api::kube::{Status, Subject, patch};
+use api::requests::{ClaimCreate, ClaimPatch, Naming, PoolCreate, PoolPatch};
+use serde_json::{Map, Value};
+
+use super::resource::{Record, Resource};
+
+/// The command that creates an object, and where its fields are in the object.
+pub(super) fn create(
+    resource: Resource,
+    subject: Subject<'_>,
+    tenant: &Name,
+    object: &Value,
+) -> Result<(Command, Paths), Status> {
+    let Translation {
+        mut fields,
+        defaults,
+        paths,
+        ..
+    } = translated(resource, subject, object)?;
+    fields.extend(defaults);
+    let command = match resource {
+        Resource::Pools => PoolCreate::parse(&body(&fields), tenant),
+        Resource::Claims => {
+            if fields.contains_key("pool") == fields.contains_key("poolSelector") {
+                return Err(subject.status(400, "set exactly one of spec.poolRef and spec.poolSelector: they are mutually exclusive"));
+            }
+            ClaimCreate::parse(
+                &body(&fields),
+                tenant,
+                Naming {
+                    idempotency_key: None,
+                    random: &|| 0,
+                },
+            )
+        }
+        Resource::Allocations | Resource::Slices => return Err(read_only(subject)),
+    };
+    Ok((
+        command.map_err(|problem| subject.refused(problem, &paths))?,
+        paths,
+    ))
+}
+
+/// The command that makes `updated` of `current`, unless the record changes first. It has only the fields that differ, so the
+/// settings that the kind does not show stay as they are.
+pub(super) fn update(
+    resource: Resource,
+    subject: Subject<'_>,
+    record: &Record,
+    current: &Value,
+    updated: &Value,
+) -> Result<(Command, Paths), Status> {
+    let Translation { fields, paths, .. } = translated(resource, subject, updated)?;
+    let mut changes = patch::difference(&translated(resource, subject, current)?.fields, &fields);
+    let command = match record {
+        // An `IPPool` shows only one of a pool's CIDRs, so an edit would drop the others.
+        Record::Pool(_) if changes.contains_key("cidrs") => {
+            return Err(subject.invalid_field(
+                "spec.cidr",
+                "is immutable",
+                "its current value; `ipamctl pool resize` changes a pool's ranges",
+            ));
+        }
+        Record::Pool(view) => PoolPatch::parse(
+            &body(&changes),
+            &view.spec.tenant,
+            &view.spec.name,
+            Some(view.revision),
+        ),
+        Record::Claim(view) => {
+            require_managed(subject, view)?;
+            // The object shows these even if its manifest leaves them to the pool.
+            changes.retain(|field, value| {
+                !value.is_null() || !matches!(field.as_str(), "family" | "prefixLength")
+            });
+            let edit = ClaimPatch::parse(&body(&changes), &view.spec.tenant, &view.spec.name);
+            edit.map(|edit| edit.if_revision(Some(view.revision)))
+        }
+        Record::Allocation(_) | Record::Slice(..) => return Err(read_only(subject)),
+    };
+    Ok((
+        command.map_err(|problem| subject.refused(problem, &paths))?,
+        paths,
+    ))
+}
+
+/// The command that deletes an object, unless the record changes first.
+pub(super) fn delete(
+    subject: Subject<'_>,
+    record: &Record,
+    state: &State,
+) -> Result<Command, Status> {
+    match record {
+        Record::Pool(view) => Ok(Command::PoolDelete {
+            tenant: view.spec.tenant.clone(),
+            pool: view.spec.name.clone(),
+            if_revision: Some(view.revision),
+        }),
+        Record::Claim(view) => {
+            require_managed(subject, view)?;
+            let release = ClaimRelease {
+                tenant: view.spec.tenant.clone(),
+                name: view.spec.name.clone(),
+                generation: Some(view.generation),
+            };
+            Ok(Command::ClaimRelease(release).if_revision(Some(view.revision)))
+        }
+        Record::Allocation(view) => {
+            require_managed(subject, view)?;
+            if view.phase != Phase::Released {
+                let problem = format!(
+                    "is {:?}, which still exists",
+                    ClaimIdentity::of(&view.spec).name
+                );
+                return Err(subject.invalid_field(
+                    "spec.claimRef",
+                    &problem,
+                    "deleting that IPClaim instead",
+                ));
+            }
+            let pool = state
+                .pool(&view.pool_tenant, &view.pool)
+                .map_err(|_| subject.not_found())?;
+            Ok(Command::AllocationReclaim(AllocationReclaim {
+                tenant: view.pool_tenant.clone(),
+                space: pool.space,
+                cidr: view.block,
+                generation: view.generation,
+            }))
+        }
+        Record::Slice(..) => Err(read_only(subject)),
+    }
+}
+
+fn translated(
+    resource: Resource,
+    subject: Subject<'_>,
+    object: &Value,
+) -> Result<Translation, Status> {
+    if object["metadata"]["finalizers"].get(0).is_some() {
+        return Err(subject.invalid_field(
+            "metadata.finalizers",
+            "is not supported, because a deletion takes effect at once",
+            "none",
+        ));
+    }
+    let translation = match resource {
+        Resource::Pools => translate::pool(object),
+        Resource::Claims => translate::claim(object),
+        Resource::Allocations | Resource::Slices => return Err(read_only(subject)),
+    };
+    let mut translation = translation.map_err(|fields| subject.invalid(&fields))?;
+    // A released block goes back to any claim of the same owner, and anybody can write any `spec.ownerRef`.
+    translation.fields.remove("owner");
+    Ok(translation)
+}
+
+fn require_managed(subject: Subject<'_>, claim: &ClaimView) -> Result<(), Status> {
+    if ClaimIdentity::of(&claim.spec).is_managed {
+        return Ok(());
+    }
+    let name = &claim.spec.name;
+    Err(subject.status(403, format!("the claim {name} was not created as an IPClaim, so it is read-only here; change or release it with ipamctl")))
+}
+
+fn read_only(subject: Subject<'_>) -> Status {
+    subject.status(
+        405,
+        format!("{} cannot be written", subject.kind.resource()),
+    )
+}
+
+fn body(fields: &Map<String, Value>) -> Vec<u8> {
+    serde_json::to_vec(fields).expect("fields are JSON")
+}

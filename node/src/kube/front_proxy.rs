@@ -1,0 +1,113 @@
+//! Authenticates a kube-apiserver by its front proxy certificate, and reads the user and the project from its headers.
+
+use allocator::name::Name;
+use api::kube::Status;
+use hyper::HeaderMap;
+
+use crate::http::access::ProxiedUser;
+use crate::http::caller::Caller;
+
+const USER: &str = "x-remote-user";
+const GROUP: &str = "x-remote-group";
+/// The extras with which Milo names a request's project. Their keys are percent-encoded.
+const PARENT_TYPE: &str = "x-remote-extra-iam.miloapis.com%2fparent-type";
+const PARENT_NAME: &str = "x-remote-extra-iam.miloapis.com%2fparent-name";
+/// A user's name is stored with each of their changes.
+const USER_BYTES_MAX: usize = 1_024;
+
+/// A kube-apiserver that forwards requests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FrontProxy {
+    /// The common names that its certificate may have; `*` stands for any.
+    pub names: Vec<String>,
+    /// The tenant of requests that name no project.
+    pub tenant: Name,
+}
+
+impl FrontProxy {
+    /// Checks that the connection is the front proxy's. The handshake has verified the CA of its certificate.
+    pub(super) fn verify(&self, caller: Option<&Caller>, now_ms: u64) -> Result<(), Status> {
+        let is_allowed = |name: &str| {
+            self.names
+                .iter()
+                .any(|allowed| allowed == "*" || allowed == name)
+        };
+        let is_current = caller
+            .and_then(Caller::certificate_ends_at_ms)
+            .is_some_and(|end| end > now_ms);
+        if is_current
+            && caller
+                .and_then(Caller::certificate_name)
+                .is_some_and(is_allowed)
+        {
+            return Ok(());
+        }
+        Err(Status::new(
+            401,
+            "This port serves only a kube-apiserver with a valid front proxy certificate: check --aggregated-ca and --aggregated-names. Other clients use /kube/TENANT on the HTTP port.",
+        ))
+    }
+
+    /// The user of a verified request, and its tenant.
+    pub(super) fn user(&self, headers: &HeaderMap) -> Result<(ProxiedUser, Name), Status> {
+        let name = only(headers, USER)?.filter(|name| (1..=USER_BYTES_MAX).contains(&name.len()));
+        let name = name
+            .ok_or_else(|| Status::new(401, "The front proxy named no user in X-Remote-User."))?;
+        let groups = headers
+            .get_all(GROUP)
+            .iter()
+            .filter_map(|group| str::from_utf8(group.as_bytes()).ok());
+        let tenant = match (only(headers, PARENT_TYPE)?, only(headers, PARENT_NAME)?) {
+            (None, None) => Some(self.tenant.clone()),
+            (Some("Project"), Some(project)) => Name::new(project).ok(),
+            // RBAC for an organization says nothing about the platform's pools.
+            _ => None,
+        };
+        let tenant = tenant.ok_or_else(|| {
+            Status::new(
+                403,
+                "The request is for a parent that is not a project; use a project's control plane.",
+            )
+        })?;
+        Ok((
+            ProxiedUser {
+                name: name.to_owned(),
+                groups: groups.map(str::to_owned).collect(),
+            },
+            tenant,
+        ))
+    }
+}
+
+/// Refuses a direct request that asks to be taken for somebody else's.
+pub(super) fn refuse_its_headers(headers: &HeaderMap) -> Result<(), Status> {
+    let has = |prefix: &str| headers.keys().any(|name| name.as_str().starts_with(prefix));
+    if has("x-remote-") {
+        return Err(Status::new(
+            401,
+            "X-Remote-* headers are accepted only from a kube-apiserver, on its own port. Send a token instead.",
+        ));
+    }
+    if has("impersonate-") {
+        return Err(Status::new(
+            403,
+            "Impersonation is not supported. Use a token with the roles that you want to try.",
+        ));
+    }
+    Ok(())
+}
+
+fn only<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Status> {
+    let mut values = headers
+        .get_all(name)
+        .iter()
+        .map(|value| str::from_utf8(value.as_bytes()));
+    match (values.next(), values.next()) {
+        (None, _) => Ok(None),
+        (Some(Ok(text)), None) => Ok(Some(text)),
+        (Some(_), _) => Err(Status::new(
+            401,
+            format!("The header {name} is repeated, or is not UTF-8."),
+        )),
+    }
+}

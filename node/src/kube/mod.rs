@@ -1,0 +1,77 @@
+//! The Kubernetes API: serves the kinds of `api::kube` to kubectl and to controllers.
+//!
+//! Clients connect directly to the HTTP port, with ipamd's own credentials, or through a kube-apiserver to a port of its own.
+//!
+//! 1. A request becomes the same commands and reads as one to `/v1`. The state machine makes every allocation decision.
+//! 2. Every failure is a Kubernetes `Status`.
+//! 3. The headers of a front proxy count only on its own port, and only with its certificate. That port serves nothing else, and
+//!    trusts no other CA, so a front proxy and a client can never pass for each other.
+//! 4. A request stays inside the namespace in its path, which is what Kubernetes' RBAC has authorized.
+
+mod commands;
+mod front_proxy;
+mod list;
+mod request;
+mod resource;
+mod serve;
+mod watch;
+mod write;
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::routing::any_service;
+use futures::FutureExt;
+use tokio::net::TcpListener;
+
+pub use self::front_proxy::FrontProxy;
+use self::serve::Front;
+use crate::http::{Server, listener};
+use crate::tls::{Acceptor, Files};
+
+/// The paths below which clients connect directly: our own, and the one that Milo's clients use for a project.
+const PREFIXES: [&str; 2] = [
+    "/kube/{tenant}",
+    "/apis/resourcemanager.miloapis.com/v1alpha1/projects/{tenant}/control-plane",
+];
+
+/// The port for a kube-apiserver.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Aggregated {
+    /// Its address.
+    pub listen: SocketAddr,
+    /// Its certificate, and the CA of the front proxy.
+    pub files: Files,
+    /// Whom it serves.
+    pub proxy: FrontProxy,
+}
+
+/// The routes for direct access, for the HTTP port.
+pub fn routes(server: &Server) -> Router {
+    router(&PREFIXES, Front::new(server.clone(), None))
+}
+
+/// Serves a kube-apiserver until the HTTP server of `server` shuts down.
+pub async fn run_aggregated(
+    listener: TcpListener,
+    acceptor: Option<Acceptor>,
+    server: &Server,
+    proxy: FrontProxy,
+) {
+    let router = router(&[""], Front::new(server.clone(), Some(proxy)));
+    let shutdown = server.feed().ended().cancelled();
+    listener::run(listener, acceptor, router, server.limits(), shutdown).await;
+}
+
+fn router(prefixes: &[&str], front: Front) -> Router {
+    let front = Arc::new(front);
+    let service = tower::service_fn(move |request: Request| {
+        Arc::clone(&front).serve(request).map(Ok::<_, Infallible>)
+    });
+    prefixes.iter().fold(Router::new(), |router, prefix| {
+        router.route(&format!("{prefix}/{{*path}}"), any_service(service.clone()))
+    })
+}

@@ -1,0 +1,177 @@
+//! A request for objects: what its path and method ask for, and what all verbs need to answer it.
+
+use allocator::access::Permission;
+use allocator::name::Name;
+use api::kube::format::Format;
+use api::kube::options::Query;
+use api::kube::{Status, Subject, VERSION, metadata};
+use axum::body::Body;
+use axum::response::Response;
+use hyper::header::HeaderValue;
+use hyper::{Method, StatusCode};
+use serde_json::Value;
+
+use super::resource::Resource;
+use crate::http::Server;
+use crate::http::answer::{self, Failure};
+use crate::http::call::Call;
+
+/// What a path names.
+#[derive(Debug)]
+pub(super) struct Target {
+    pub(super) resource: Resource,
+    pub(super) namespace: Option<String>,
+    /// Empty for a collection.
+    pub(super) name: String,
+}
+
+/// What a request does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verb {
+    Get,
+    List,
+    Watch,
+    Create,
+    Update,
+    Patch,
+    Delete,
+    DeleteCollection,
+}
+
+/// An authorized request.
+#[derive(Debug)]
+pub(super) struct Request<'a> {
+    pub(super) server: &'a Server,
+    pub(super) call: &'a Call,
+    pub(super) tenant: Name,
+    pub(super) target: Target,
+    pub(super) query: Query,
+    pub(super) format: Format,
+    /// It came through a kube-apiserver.
+    pub(super) is_aggregated: bool,
+}
+
+impl Target {
+    /// Parses `apis/GROUP/VERSION/[namespaces/NAMESPACE/]PLURAL[/NAME]`.
+    pub(super) fn parse(path: &str) -> Option<Self> {
+        let segments: Vec<&str> = path.split('/').take(8).collect();
+        let ["apis", group, VERSION, rest @ ..] = &segments[..] else {
+            return None;
+        };
+        let (namespace, rest) = match rest {
+            ["namespaces", namespace, rest @ ..] if metadata::is_namespace(namespace) => {
+                (Some(*namespace), rest)
+            }
+            rest => (None, rest),
+        };
+        let (plural, name) = match rest {
+            [plural] => (*plural, ""),
+            [plural, name] if !name.is_empty() => (*plural, *name),
+            _ => return None,
+        };
+        let mut all = Resource::ALL.iter().copied();
+        let resource = all
+            .find(|resource| resource.kind().group == *group && resource.kind().plural == plural)?;
+        // A role in a namespace must not reach pools, nor a name in any namespace.
+        let is_in_scope = if resource.kind().is_namespaced {
+            namespace.is_some() || name.is_empty()
+        } else {
+            namespace.is_none()
+        };
+        is_in_scope.then(|| Self {
+            resource,
+            namespace: namespace.map(str::to_owned),
+            name: name.to_owned(),
+        })
+    }
+
+    /// The verb of a request for this path.
+    pub(super) fn verb(&self, method: &Method, query: &Query) -> Result<Verb, Status> {
+        let kind = self.resource.kind();
+        let is_writable = self.namespace.is_some() || !kind.is_namespaced;
+        let verb = match (method.as_str(), self.name.is_empty()) {
+            ("GET", true) if query.flag("watch")? == Some(true) => Some(Verb::Watch),
+            ("GET", true) => Some(Verb::List),
+            ("GET", false) => Some(Verb::Get),
+            ("POST", true) if is_writable => Some(Verb::Create),
+            ("PUT", false) => Some(Verb::Update),
+            ("PATCH", false) => Some(Verb::Patch),
+            ("DELETE", false) => Some(Verb::Delete),
+            ("DELETE", true) if is_writable => Some(Verb::DeleteCollection),
+            _ => None,
+        };
+        verb.filter(|verb| kind.verbs.contains(&verb.name()))
+            .ok_or_else(|| {
+                let (resource, verbs) = (kind.resource(), kind.verbs.join(", "));
+                Status::new(
+                    405,
+                    format!("{method} is not allowed at this path; {resource} support: {verbs}"),
+                )
+            })
+    }
+}
+
+impl Verb {
+    /// Its name in discovery.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Get => "get",
+            Self::List => "list",
+            Self::Watch => "watch",
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Patch => "patch",
+            Self::Delete => "delete",
+            Self::DeleteCollection => "deletecollection",
+        }
+    }
+
+    pub(super) fn permission(self, resource: Resource) -> Permission {
+        match self {
+            Self::Get | Self::List | Self::Watch => Permission::Read,
+            Self::Create | Self::Update | Self::Patch | Self::Delete | Self::DeleteCollection => {
+                resource.write_permission()
+            }
+        }
+    }
+}
+
+impl Request<'_> {
+    /// An object of the requested kind.
+    pub(super) fn subject<'n>(&self, name: &'n str) -> Subject<'n> {
+        Subject {
+            kind: self.target.resource.kind(),
+            name,
+        }
+    }
+
+    /// An object, in the form that the client accepts.
+    pub(super) fn respond(&self, status: StatusCode, object: Value) -> Response {
+        let now_ms = self.server.access().wall_ms();
+        document(
+            status,
+            &self
+                .format
+                .single(self.target.resource.kind(), object, now_ms),
+        )
+    }
+}
+
+/// A response with a document.
+pub(super) fn document(status: StatusCode, document: &Value) -> Response {
+    json(
+        status,
+        serde_json::to_vec(document).expect("a value is JSON"),
+    )
+}
+
+/// A response with a body in JSON.
+pub(super) fn json(status: StatusCode, body: impl Into<Body>) -> Response {
+    answer::plain(status, HeaderValue::from_static("application/json"), body)
+}
+
+impl From<Failure> for Status {
+    fn from(failure: Failure) -> Self {
+        (*failure.problem).into()
+    }
+}

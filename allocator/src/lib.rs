@@ -30,8 +30,8 @@ pub mod versioned;
 
 pub use state::{State, search};
 pub use types::{
-    access, answer, cascade, cells, command, count, edit, filter, history, lifecycle, memory, name,
-    network_config, owners, plan, prefix, reconcile, recovery, settings, view, watch,
+    access, answer, cascade, cells, class, command, count, edit, filter, history, lifecycle,
+    memory, name, network_config, owners, plan, prefix, reconcile, recovery, settings, view, watch,
 };
 
 // Names of 0.2.0, which programs that use `ipam-client` may still have.

@@ -5,7 +5,7 @@
 //! | 1 | The first release. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim can say explicitly that it is not a reservation. Any command can be conditional on a revision. The state records when a version was activated. |
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -14,7 +14,9 @@
 //! [`crate::versioned`]. To add a command, return its version from [`Command::since`]. A version can be extended until
 //! a binary that knows it is released.
 
-use crate::types::{Command, Operation, PoolChange};
+use crate::types::{
+    ClaimChange, ClaimEdit, ClaimSpec, Command, Conditional, Operation, PoolChange,
+};
 
 /// The version of a state before the first entry.
 pub const FIRST: u32 = 1;
@@ -65,7 +67,20 @@ impl Command {
         match self {
             // An older binary must fail to decode the entry that activates a newer version.
             Self::ActivateVersion { version } => *version,
+            Self::IfRevision {
+                change: Conditional::ClaimEdit(edit),
+                ..
+            } => edit.since().max(2),
             Self::IfRevision { .. } => 2,
+            Self::ClaimEdit(edit) => edit.since(),
+            Self::ClaimCreate(spec) => spec.since(),
+            Self::Batch { operations, .. } => {
+                let versions = operations.iter().map(|operation| match operation {
+                    Operation::CreateClaim(spec) => spec.since(),
+                    Operation::ReleaseClaim(_) => FIRST,
+                });
+                versions.max().unwrap_or(FIRST)
+            }
             Self::CredentialCreate(_)
             | Self::CredentialDelete { .. }
             | Self::AccessBegin { .. }
@@ -80,6 +95,9 @@ impl Command {
             | Self::AliasDelete { .. }
             | Self::ClaimGrow(_)
             | Self::ClaimHandover(_)
+            | Self::ClassCreate(_)
+            | Self::ClassEdit(_)
+            | Self::ClassDelete { .. }
             | Self::RecoveryEnd => 4,
             Self::PoolEdit(edit) => edit
                 .changes
@@ -95,8 +113,6 @@ impl Command {
             | Self::PoolCreate(_)
             | Self::PoolDelete { .. }
             | Self::PoolCascade(_)
-            | Self::ClaimEdit(_)
-            | Self::ClaimCreate(_)
             | Self::ClaimRelease(_)
             | Self::ClaimConfirm(_)
             | Self::ClaimRenew(_)
@@ -105,8 +121,7 @@ impl Command {
             | Self::OwnersReconcile(_)
             | Self::Expire { .. }
             | Self::ClockAdvance { .. }
-            | Self::SettingsEdit(_)
-            | Self::Batch { .. } => FIRST,
+            | Self::SettingsEdit(_) => FIRST,
         }
     }
 
@@ -123,6 +138,30 @@ impl Command {
                     spec.ordinary = false;
                 }
             }
+        }
+    }
+}
+
+impl ClaimSpec {
+    /// The first state version that has its way of choosing a pool.
+    fn since(&self) -> u32 {
+        self.class().map_or(FIRST, |_| 4)
+    }
+}
+
+impl ClaimEdit {
+    /// The first state version that has all of its changes.
+    fn since(&self) -> u32 {
+        let is_of_class = |change: &ClaimChange| {
+            matches!(
+                change,
+                ClaimChange::Class(_) | ClaimChange::Scope(_) | ClaimChange::Range(_)
+            )
+        };
+        if self.changes.iter().any(is_of_class) {
+            4
+        } else {
+            FIRST
         }
     }
 }

@@ -19,7 +19,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::cow_pages::{CowPages, Leaf};
 use crate::digest::{Digester, Sum};
 use crate::record::{
-    Allocation, Content, Credential, Ended, Event, Meta, Pool, ScopeRecord, Suspect, Tenant, table,
+    Allocation, Class, Content, Credential, Ended, Event, Meta, Pool, ScopeRecord, Suspect, Tenant,
+    table,
 };
 
 pub use crate::cow_pages::LOADED;
@@ -45,6 +46,7 @@ impl Page {
     pub fn since(&self) -> u32 {
         match self.0 {
             Body::Credentials(_) => 3,
+            Body::Classes(_) => 4,
             Body::Meta(_)
             | Body::Tenants(_)
             | Body::Pools(_)
@@ -74,6 +76,8 @@ pub(crate) enum Body {
     Suspects(Arc<SuspectLeaf>),
     /// Since version 3.
     Credentials(Arc<CredentialLeaf>),
+    /// Since version 4.
+    Classes(Arc<ClassLeaf>),
 }
 
 /// The number of records per page in each table, chosen so that a page of typical records is below 16 KiB.
@@ -88,6 +92,7 @@ pub(crate) mod size {
     pub(crate) const SCOPES: usize = 32;
     pub(crate) const SUSPECTS: usize = 32;
     pub(crate) const PASSES: usize = 16;
+    pub(crate) const CLASSES: usize = 8;
 }
 
 pub(crate) type TenantLeaf = Leaf<Tenant, { size::TENANTS }>;
@@ -100,6 +105,7 @@ pub(crate) type EndedLeaf = Leaf<Ended, { size::ENDED }>;
 pub(crate) type ScopeLeaf = Leaf<ScopeRecord, { size::SCOPES }>;
 pub(crate) type SuspectLeaf = Leaf<Suspect, { size::SUSPECTS }>;
 pub(crate) type CredentialLeaf = Leaf<Credential, { size::PASSES }>;
+pub(crate) type ClassLeaf = Leaf<Class, { size::CLASSES }>;
 
 impl<T: Serialize, const N: usize> Serialize for Leaf<T, N> {
     /// Writes the records with their slots, and omits vacant slots.
@@ -154,6 +160,7 @@ pub struct Snapshot {
     pub(crate) scopes: CowPages<ScopeRecord, { size::SCOPES }>,
     pub(crate) suspects: CowPages<Suspect, { size::SUSPECTS }>,
     pub(crate) credentials: CowPages<Credential, { size::PASSES }>,
+    pub(crate) classes: CowPages<Class, { size::CLASSES }>,
 }
 
 impl Snapshot {
@@ -187,6 +194,7 @@ impl Snapshot {
         sum.table(table::SCOPES, self.scopes.iter());
         sum.table(table::SUSPECTS, self.suspects.iter());
         sum.table(table::PASSES, self.credentials.iter());
+        sum.table(table::CLASSES, self.classes.iter());
         sum.sum
     }
 
@@ -242,6 +250,7 @@ impl Snapshot {
                 epoch,
                 Body::Credentials,
             ))
+            .chain(changes(table::CLASSES, &self.classes, epoch, Body::Classes))
     }
 }
 

@@ -358,3 +358,48 @@ impl ClaimPurpose {
         reservation.then_some(Self::Reservation)
     }
 }
+
+/// What a claim of a class holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
+pub enum ClaimTarget {
+    /// A block.
+    #[default]
+    Block,
+    /// The class's whole pool for the claim's scope. Releasing the claim deletes the pool, and is refused while it is in use.
+    ScopeRange,
+}
+
+/// Blocks at the two ends of a pool that are never allocated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Reservations {
+    /// The number of blocks at the start: at most 1,024.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leading: Option<u16>,
+    /// The number of blocks at the end: at most 1,024.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trailing: Option<u16>,
+    /// The prefix length of each block. Defaults to a single address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_prefix_length: Option<u8>,
+}
+
+impl From<Reservations> for command::EndReservations {
+    fn from(stated: Reservations) -> Self {
+        Self {
+            leading: stated.leading.unwrap_or(0),
+            trailing: stated.trailing.unwrap_or(0),
+            unit_prefix_length: stated.unit_prefix_length,
+        }
+    }
+}
+
+impl From<command::EndReservations> for Reservations {
+    fn from(ends: command::EndReservations) -> Self {
+        Self {
+            leading: (ends.leading > 0).then_some(ends.leading),
+            trailing: (ends.trailing > 0).then_some(ends.trailing),
+            unit_prefix_length: ends.unit_prefix_length,
+        }
+    }
+}

@@ -213,7 +213,12 @@ fn reference(schema: &str) -> Value {
 }
 
 /// Merge patch schemas. Each has the fields of the create request, all optional.
-const PATCHES: [(&str, &str, &str); 3] = [
+const PATCHES: [(&str, &str, &str); 4] = [
+    (
+        "ClassPatch",
+        "ClassCreate",
+        "An edit of a class, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels, annotations and `reservations` are merged key by key.",
+    ),
     (
         "TenantPatch",
         "TenantCreate",
@@ -222,7 +227,7 @@ const PATCHES: [(&str, &str, &str); 3] = [
     (
         "PoolPatch",
         "PoolCreate",
-        "An edit of a pool, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels, annotations, `dns` and `parameters` are merged key by key; arrays are replaced. Existing allocations stay even if the new policy would refuse them, and `status.outOfPolicy` counts them.",
+        "An edit of a pool, as a merge patch (RFC 7396). An absent field is unchanged; `null` resets a field to its default. Labels, annotations, `dns`, `parameters`, `scope` and `reservations` are merged key by key; arrays are replaced. Existing allocations stay even if the new policy would refuse them, and `status.outOfPolicy` counts them.",
     ),
     (
         "ClaimPatch",
@@ -237,6 +242,8 @@ fn schemas() -> BTreeMap<String, Value> {
     add::<requests::TenantCreate>(&mut schemas, "TenantCreate");
     add::<requests::PoolCreate>(&mut schemas, "PoolCreate");
     add::<requests::ClaimCreate>(&mut schemas, "ClaimCreate");
+    add::<requests::ClassCreate>(&mut schemas, "ClassCreate");
+    add::<views::Class>(&mut schemas, "Class");
     add::<requests::Batch>(&mut schemas, "Batch");
     add::<requests::MemberAdd>(&mut schemas, "MemberAdd");
     add::<requests::ClaimConfirm>(&mut schemas, "ClaimConfirm");

@@ -2,14 +2,16 @@
 //!
 //! 1. An absent field is unchanged.
 //! 2. A field that is `null` is reset to the default that it has in a create request.
-//! 3. Labels, annotations and parameters are merged key by key, `dns` and `quota` field by field. Arrays are replaced.
+//! 3. Labels, annotations, parameters and scopes are merged key by key; `dns`, `quota` and `reservations` field by field. Arrays
+//!    are replaced.
 //! 4. An immutable field may be included with its current value.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use allocator::answer::FieldProblem;
-use allocator::edit::LabelsChange;
+use allocator::command::EndReservations;
+use allocator::edit::{LabelsChange, ReservationsChange};
 use allocator::name::Labels;
 use serde::de::DeserializeOwned;
 
@@ -18,7 +20,7 @@ use crate::parse::shown;
 use crate::problem::Problem;
 
 /// Fields that hold strings by any keys.
-const MAPS: [&str; 3] = ["labels", "annotations", "parameters"];
+const MAPS: [&str; 4] = ["labels", "annotations", "parameters", "scope"];
 
 /// What a patch states: its fields, and the keys of those that are objects.
 #[derive(Debug, Default)]
@@ -79,6 +81,21 @@ impl Stated {
             clear: self.is_null(field),
             entries: set.chain(gone).collect(),
         }
+    }
+
+    /// The changes of the stated parts of `reservations`; `None` removes them.
+    pub(crate) fn reservations(
+        &self,
+        set: Option<EndReservations>,
+    ) -> Option<Vec<ReservationsChange>> {
+        let set = set?;
+        let unit = ReservationsChange::UnitPrefixLength(set.unit_prefix_length);
+        let parts = [
+            ("leading", ReservationsChange::Leading(set.leading)),
+            ("trailing", ReservationsChange::Trailing(set.trailing)),
+            ("unitPrefixLength", unit),
+        ];
+        Some(self.parts_of("reservations", parts))
     }
 
     fn keys<'a>(&'a self, field: &'a str) -> impl Iterator<Item = &'a Key> {

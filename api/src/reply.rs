@@ -6,8 +6,8 @@ use serde::{Serialize, Serializer};
 
 use crate::problem::{Problem, Viewer};
 use crate::views::{
-    Allocation, BatchResult, Binding, Claim, ClockAdvanced, HostReport, OwnerReleased, PlanChange,
-    Pool, PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
+    Allocation, BatchResult, Binding, Claim, Class, ClockAdvanced, HostReport, OwnerReleased,
+    PlanChange, Pool, PoolCascaded, Reconciled, Recovery, Settings, Tenant, Token,
 };
 
 /// The response to a successful write.
@@ -33,6 +33,8 @@ pub enum Body<'a> {
     Cascade(PoolCascaded),
     /// A claim.
     Claim(Box<Claim>),
+    /// A class.
+    Class(Box<Class>),
     /// An allocation.
     Allocation(Box<Allocation>),
     /// The replicated clock.
@@ -90,6 +92,10 @@ pub fn location(outcome: &Outcome) -> Option<String> {
         Outcome::ClaimCreated(view) => {
             let spec = &view.spec;
             Some(format!("/v1/tenants/{}/claims/{}", spec.tenant, spec.name))
+        }
+        Outcome::ClassCreated(view) => {
+            let spec = &view.spec;
+            Some(format!("/v1/tenants/{}/classes/{}", spec.tenant, spec.name))
         }
         _ => None,
     }
@@ -166,6 +172,10 @@ fn shown<'a>(outcome: &'a Outcome, revision: u64, viewer: Viewer<'a>) -> (u16, B
         | Outcome::ClaimConfirmed(view)
         | Outcome::ClaimRenewed(view)
         | Outcome::ClaimAlreadyReleased(view) => (200, Body::Claim(Box::new(Claim::from(&**view)))),
+        Outcome::ClassCreated(view) => (201, Body::Class(Box::new(Class::from(&**view)))),
+        Outcome::ClassRepeated(view) | Outcome::ClassEdited(view) | Outcome::ClassDeleted(view) => {
+            (200, Body::Class(Box::new(Class::from(&**view))))
+        }
         Outcome::CredentialCreated(view) => (201, credential(view)),
         Outcome::CredentialRepeated(view) | Outcome::CredentialDeleted(view) => {
             (200, credential(view))

@@ -32,7 +32,7 @@ fn selected(selector: &str) -> String {
             ClaimFrom::Selector(selector) => {
                 serde_json::to_string(&PoolSelector::from(&*selector)).unwrap()
             }
-            other @ ClaimFrom::Pool(_) => panic!("{other:?}"),
+            other @ (ClaimFrom::Pool(_) | ClaimFrom::Class(_)) => panic!("{other:?}"),
         },
         other => panic!("{other:?}"),
     }

@@ -29,6 +29,7 @@ const LAYERS: &[(&str, &[Layer])] = &[
             ("state::tenant", &[]),
             ("state::pools", &[]),
             ("state::claims", &[]),
+            ("state::classes", &[]),
             ("state::bulk", &[]),
             ("state::plans", &["state::bulk"]),
             ("state::reads", &["state::claims", "state::bulk"]),

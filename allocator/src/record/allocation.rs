@@ -5,7 +5,9 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{ClaimLifecycle, Name, Owner, Phase, PoolSelector, Prefix, Purpose, Range};
+use crate::types::{
+    ClaimLifecycle, ClassChoice, Name, Owner, Phase, PoolSelector, Prefix, Purpose, Range,
+};
 
 use super::{Kept, Lease, Lifecycle, PackedLabels, PoolId, TenantId};
 
@@ -68,6 +70,9 @@ pub(crate) struct Extras {
     pub(crate) labels: PackedLabels,
     pub(crate) annotations: PackedLabels,
     pub(crate) description: Box<str>,
+    /// The class and the scope that chose its pool.
+    #[serde(with = "crate::versioned::v4")]
+    pub(crate) class: Option<Box<ClassChoice>>,
 }
 
 /// The size counted for a range: two IPv6 addresses.
@@ -77,6 +82,11 @@ impl Allocation {
     /// Whether the pool itself reserved the block, not a claim.
     pub(crate) fn is_own_reservation(&self) -> bool {
         matches!(self.holder, Holder::Reservation { .. })
+    }
+
+    /// Whether this is the record of a range claim. It names the whole block of its pool, and takes no space in it.
+    pub(crate) fn is_range(&self) -> bool {
+        self.claim().is_some_and(Claim::is_range)
     }
 
     /// Whether the pool's policy applies to this allocation. Reservations are exempt.
@@ -172,6 +182,16 @@ impl Claim {
         self.extras.as_ref()?.selector.as_deref()
     }
 
+    /// The class that chose its pool.
+    pub(crate) fn class(&self) -> Option<&ClassChoice> {
+        self.extras.as_ref()?.class.as_deref()
+    }
+
+    /// Whether it holds a carved pool instead of a block.
+    pub(crate) fn is_range(&self) -> bool {
+        self.extras.as_deref().is_some_and(Extras::is_range)
+    }
+
     pub(crate) fn within(&self) -> &[Range] {
         self.extras.as_ref().map_or(&[], |extras| &extras.within)
     }
@@ -193,6 +213,11 @@ impl Claim {
 }
 
 impl Extras {
+    /// Whether its claim holds a carved pool instead of a block.
+    pub(crate) fn is_range(&self) -> bool {
+        self.class.as_ref().is_some_and(|class| class.range)
+    }
+
     /// The total size of its strings, ranges and selector, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         let owner = self.owner.as_ref().map_or(0, |owner| owner.as_str().len());

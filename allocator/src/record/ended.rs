@@ -75,6 +75,11 @@ impl Ended {
         }
     }
 
+    /// Whether it is the record of a range claim. The block's history is that of its carved pool.
+    pub(crate) fn is_range(&self) -> bool {
+        self.extras().is_some_and(Extras::is_range)
+    }
+
     /// The claim's optional lifecycle fields.
     pub(crate) fn lifecycle(&self) -> Option<&Lifecycle> {
         match &self.holder {

@@ -8,12 +8,13 @@
 use alloc::sync::Arc;
 
 use crate::types::{
-    Bearer, Grant, LabelRequirement, Labels, NetworkConfig, PoolSelector, Sharing, count,
+    Bearer, ClassChoice, Grant, LabelRequirement, Labels, Name, NetworkConfig, PoolSelector,
+    Sharing, count,
 };
 
 use super::{
-    Allocation, Content, Credential, Ended, Event, Extras, Holder, Lifecycle, PackedLabels, Pool,
-    ScopeRecord, Suspect, Tenant,
+    Allocation, Class, Content, Credential, Ended, Event, Extras, Holder, Lifecycle, PackedLabels,
+    Pool, ScopeRecord, Suspect, Tenant,
 };
 
 /// The minimum size counted for an allocation. A plain claim needs less, but a confirmation, a renewal or a release
@@ -109,6 +110,27 @@ impl Footprint for Pool {
             each(spec.labels.len(), 384),
             map(&spec.annotations),
             owned(&spec.description),
+            // The index of classes has an entry for each offer, and a copy of a carved pool's scope.
+            names(&spec.classes),
+            each(spec.classes.len(), 512),
+            map(&spec.scope).saturating_mul(2),
+            names(spec.carved_for.as_slice()),
+        ])
+    }
+}
+
+impl Footprint for Class {
+    fn footprint(&self) -> u64 {
+        let spec = &self.spec;
+        sum([
+            1_024,
+            shared(spec.name.as_str()),
+            names(spec.parent.as_slice()),
+            names(&spec.pool_per),
+            names(&spec.unique_within),
+            map(&spec.labels),
+            map(&spec.annotations),
+            owned(&spec.description),
         ])
     }
 }
@@ -183,7 +205,16 @@ fn extras(extras: &Extras) -> u64 {
         packed(&extras.labels),
         packed(&extras.annotations),
         owned(&extras.description),
+        extras.class.as_deref().map_or(0, class_choice),
     ])
+}
+
+fn class_choice(choice: &ClassChoice) -> u64 {
+    sum([48, names(choice.name.as_slice()), map(&choice.scope)])
+}
+
+fn names(names: &[Name]) -> u64 {
+    sum(names.iter().map(|name| listed(name.as_str())))
 }
 
 fn selector(selector: &PoolSelector) -> u64 {

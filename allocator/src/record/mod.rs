@@ -5,6 +5,7 @@
 //! numbers, which are never reused.
 
 mod allocation;
+mod class;
 mod credential;
 mod ended;
 mod event;
@@ -17,6 +18,7 @@ mod suspect;
 mod tenant;
 
 pub(crate) use allocation::{Allocation, Claim, Extras, Holder, Requested};
+pub(crate) use class::Class;
 pub(crate) use credential::Credential;
 pub(crate) use ended::{Ended, EndedHolder};
 pub(crate) use event::{EVENT_WEIGHT, Event, TextId, low_half};
@@ -39,6 +41,8 @@ pub(crate) type ScopeId = u32;
 /// The id of a suspect's record.
 pub(crate) type SuspectId = u32;
 
+/// The id of a class's record.
+pub(crate) type ClassId = u32;
 /// The id of a token's or binding's record.
 pub(crate) type CredentialId = u32;
 
@@ -55,4 +59,5 @@ pub(crate) mod table {
     pub(crate) const SCOPES: u8 = 8;
     pub(crate) const SUSPECTS: u8 = 9;
     pub(crate) const PASSES: u8 = 10;
+    pub(crate) const CLASSES: u8 = 11;
 }

@@ -443,6 +443,8 @@ impl State {
         let is_from_there = match &spec.from {
             ClaimFrom::Pool(pool) => self.node_may_use(grant, node, pool),
             ClaimFrom::Selector(_) => grant.pools.is_empty(),
+            // A scope could carve any number of pools that belong to no host.
+            ClaimFrom::Class(_) => false,
         };
         let of_another = |block: &NodeBlock| block.node != *node;
         if spec.node_block.as_deref().is_some_and(of_another) {

@@ -1,12 +1,16 @@
 //! Pure address arithmetic that derives a pool's subnets, gateways and reserved addresses from its configuration.
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolBlock};
 use crate::types::{
-    Address, Exclusion, Family, Gateway, Prefix, address_number, address_of_number, blocks_of,
+    Address, Exclusion, Family, Gateway, PoolSpec, Prefix, Range, address_number,
+    address_of_number, blocks_of,
 };
 
 /// Reason of the reservation of a gateway.
@@ -14,6 +18,8 @@ pub(super) const GATEWAY_REASON: &str = "gateway";
 const NETWORK_REASON: &str = "network address";
 const BROADCAST_REASON: &str = "broadcast address";
 const ANYCAST_REASON: &str = "subnet-router anycast address";
+const LEADING_REASON: &str = "leading reservation";
+const TRAILING_REASON: &str = "trailing reservation";
 /// The reasons for reserving a single address that is not an exclusion.
 pub(super) const SINGLE_REASONS: [&str; 4] = [
     GATEWAY_REASON,
@@ -234,7 +240,48 @@ pub(crate) fn withheld_of(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
         pool.default_prefix_length,
         pool.family,
     );
-    withheld(&pool.blocks, pool.family, singles, &pool.spec.exclude)
+    let exclusions = exclusions(&pool.spec, &pool.blocks);
+    withheld(&pool.blocks, pool.family, singles, &exclusions)
+}
+
+/// A pool's exclusions, followed by its reservations at the ends of each CIDR.
+pub(crate) fn exclusions<'a>(spec: &'a PoolSpec, blocks: &[PoolBlock]) -> Cow<'a, [Exclusion]> {
+    if spec.reservations.is_none() {
+        return Cow::Borrowed(&spec.exclude);
+    }
+    let own = spec.exclude.iter().cloned();
+    own.chain(end_exclusions(spec, blocks)).collect()
+}
+
+/// A pool's reservations at the ends of each CIDR.
+pub(crate) fn end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<Exclusion> {
+    let mut exclusions = Vec::new();
+    let Some(ends) = spec.reservations else {
+        return exclusions;
+    };
+    for block in blocks {
+        let (cidr, family) = (block.cidr, block.cidr.family());
+        let (first, last) = (address_number(cidr.first()), address_number(cidr.last()));
+        let unit_length = ends.unit_prefix_length.unwrap_or(family.bits());
+        let host_bits = family.bits().saturating_sub(unit_length);
+        let unit = 1_u128.checked_shl(host_bits.into()).unwrap_or(u128::MAX);
+        let extent = |units: u16| unit.saturating_mul(units.into()).checked_sub(1);
+        let leading = extent(ends.leading).map(|it| (first, first.saturating_add(it).min(last)));
+        let trailing = extent(ends.trailing).map(|it| (last.saturating_sub(it).max(first), last));
+        for (run, reason) in [(leading, LEADING_REASON), (trailing, TRAILING_REASON)] {
+            exclusions.extend(run.and_then(|(first, last)| {
+                let first = address_of_number(family, first)?;
+                let last = address_of_number(family, last)?;
+                Some(Exclusion {
+                    first,
+                    last,
+                    reason: Box::from(reason),
+                    text: Range { first, last }.to_string().into(),
+                })
+            }));
+        }
+    }
+    exclusions
 }
 
 /// The length of the widest of a pool's blocks.
@@ -255,8 +302,6 @@ pub(crate) const RESERVATIONS_MAX: usize = 10_000;
 
 #[cfg(test)]
 mod tests {
-    use alloc::boxed::Box;
-
     use super::*;
 
     fn prefix(text: &str) -> Prefix {

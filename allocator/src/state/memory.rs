@@ -167,7 +167,9 @@ impl State {
         match command {
             Command::ClaimCreate(spec) => Growth::of_claim(spec),
             // A recovery creates the tenants and pools that the backup lacks.
-            Command::TenantCreate(_) | Command::PoolCreate(_) if self.is_recovering() => {
+            Command::TenantCreate(_) | Command::PoolCreate(_) | Command::ClassCreate(_)
+                if self.is_recovering() =>
+            {
                 Growth::Reserve
             }
             Command::OwnersReconcile(_) | Command::PoolRecover(_) | Command::RecoveryReport(_) => {
@@ -182,6 +184,8 @@ impl State {
             | Command::ClaimHandover(_)
             | Command::ClaimEdit(_)
             | Command::CredentialCreate(_)
+            | Command::ClassCreate(_)
+            | Command::ClassEdit(_)
             | Command::IfRevision {
                 change: Conditional::TenantEdit(_) | Conditional::ClaimEdit(_),
                 ..
@@ -211,6 +215,7 @@ impl State {
             | Command::AccessRecover { .. }
             | Command::CredentialsUsed { .. }
             | Command::PoolOpen { .. }
+            | Command::ClassDelete { .. }
             | Command::RecoveryEnd
             | Command::TimeCorrect
             | Command::MemoryBudget { .. } => Growth::Free,

@@ -30,10 +30,13 @@
 //! 18. The memory counters are the sums over all records.
 //! 19. A pool's specification names its current parent or space, and its current blocks.
 //! 20. No alias is the name of a pool of its tenant. An alias has addresses, and only those of its pool.
+//! 21. The parent of a class exists, and so does the class of a carved pool or of a claim. A range claim names exactly the
+//!     block of its class's carved pool; it is exempt from invariants 1, 4, 5 and 6, since it takes no space.
 
 mod access;
 mod bulk;
 mod claims;
+mod classes;
 mod find;
 mod history;
 mod layout;
@@ -228,6 +231,13 @@ impl State {
             Command::AliasDelete { tenant, alias } => self.alias_delete(who, tenant, alias),
             Command::ClaimGrow(grow) => self.claim_grow(who, grow),
             Command::ClaimHandover(handover) => self.claim_handover(who, handover),
+            Command::ClassCreate(spec) => self.class_create(who, spec),
+            Command::ClassEdit(edit) => self.class_edit(who, edit),
+            Command::ClassDelete {
+                tenant,
+                class,
+                if_revision,
+            } => self.class_delete(who, tenant, class, *if_revision),
         }
     }
 

@@ -278,9 +278,10 @@ fn claim_spec(
     ClaimSpec {
         tenant: named.tenant.clone(),
         name: named.name.clone(),
-        from: match extras.and_then(|extras| extras.selector.clone()) {
-            Some(selector) => ClaimFrom::Selector(selector),
-            None => ClaimFrom::Pool(PoolRef {
+        from: match extras.map(|extras| (&extras.selector, &extras.class)) {
+            Some((Some(selector), _)) => ClaimFrom::Selector(selector.clone()),
+            Some((None, Some(choice))) => ClaimFrom::Class(choice.clone()),
+            Some((None, None)) | None => ClaimFrom::Pool(PoolRef {
                 tenant: foreign.then(|| named.pool_tenant.clone()),
                 name: named.pool.clone(),
             }),

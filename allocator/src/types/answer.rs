@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::{CredentialKind, CredentialView, Role};
 use super::cascade::PoolCascaded;
+use super::class::{ClassRefusal, ClassView};
 use super::count::Count;
 use super::name::Name;
 use super::owners::OwnerReleased;
@@ -95,6 +96,14 @@ pub enum Outcome {
     RecoveryEnded(RecoveryView),
     /// The plan was changed, would be changed, or already was as requested.
     PlanChanged(Box<PlanChanged>),
+    /// A class was created.
+    ClassCreated(Box<ClassView>),
+    /// An identical class already existed.
+    ClassRepeated(Box<ClassView>),
+    /// A class was edited, or already had these values.
+    ClassEdited(Box<ClassView>),
+    /// A class was deleted; its last state.
+    ClassDeleted(Box<ClassView>),
 }
 
 /// Counts of the allocations that expiry has processed.
@@ -394,6 +403,14 @@ pub enum Rejection {
         /// The request was to give that name to a pool.
         is_new_name: bool,
     },
+    /// A rule of classes forbids the command.
+    Class(ClassRefusal),
+}
+
+impl From<ClassRefusal> for Rejection {
+    fn from(refusal: ClassRefusal) -> Self {
+        Self::Class(refusal)
+    }
 }
 
 /// A conflict between the operations of one atomic batch. The figures describe the state before the batch.

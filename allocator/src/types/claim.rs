@@ -19,6 +19,22 @@ pub enum ClaimFrom {
     Pool(PoolRef),
     /// The first matching pool that can satisfy the claim.
     Selector(Box<PoolSelector>),
+    /// The pool that a class has for a scope. Added in version 4.
+    Class(Box<ClassChoice>),
+}
+
+/// The class and the scope that a claim requests.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClassChoice {
+    /// The class; `None` for the default class of the claim's family. A stored claim always has the name.
+    pub name: Option<Name>,
+    /// Where the block is used: a value for each role, such as `location`.
+    pub scope: Labels,
+    /// The claim holds the class's whole carved pool for the scope, instead of a block.
+    pub range: bool,
+    /// With `cidr`: the pool to use, even if it no longer offers the class. This restores an exported claim, and is not
+    /// stored.
+    pub pool: Option<Name>,
 }
 
 /// The specification of a claim.
@@ -176,7 +192,15 @@ impl ClaimSpec {
     pub fn pool(&self) -> Option<&PoolRef> {
         match &self.from {
             ClaimFrom::Pool(pool) => Some(pool),
-            ClaimFrom::Selector(_) => None,
+            ClaimFrom::Selector(_) | ClaimFrom::Class(_) => None,
+        }
+    }
+
+    /// The class that it requests, if it requests one.
+    pub fn class(&self) -> Option<&ClassChoice> {
+        match &self.from {
+            ClaimFrom::Class(choice) => Some(choice),
+            ClaimFrom::Pool(_) | ClaimFrom::Selector(_) => None,
         }
     }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::access::{CredentialKind, CredentialSpec, PresentedCredential, TokenHash};
 use super::cascade::PoolCascade;
+use super::class::{ClassEdit, ClassSpec};
 use super::edit::{ClaimEdit, PoolEdit, TenantEdit};
 use super::name::Name;
 use super::owners::OwnerRelease;
@@ -20,11 +21,11 @@ use super::settings::SettingsEdit;
 
 pub use super::claim::{
     AllocationReclaim, ClaimConfirm, ClaimFrom, ClaimGrow, ClaimHandover, ClaimRelease, ClaimRenew,
-    ClaimSpec, NodeBlock, Range,
+    ClaimSpec, ClassChoice, NodeBlock, Range,
 };
 pub use super::pool::{
-    Alias, ChildBlock, Exclusion, Gateway, PRIORITY_DEFAULT, PRIORITY_MAX, PoolCidr, PoolRef,
-    PoolSource, PoolSpec, SPACE_DEFAULT, Sharing, Strategy,
+    Alias, ChildBlock, EndReservations, Exclusion, Gateway, PRIORITY_DEFAULT, PRIORITY_MAX,
+    PoolCidr, PoolRef, PoolSource, PoolSpec, SPACE_DEFAULT, Sharing, Strategy,
 };
 pub use super::selector::PoolSelector;
 pub use super::tenant::{Quota, TenantSpec};
@@ -241,6 +242,19 @@ pub enum Command {
     ClaimGrow(ClaimGrow),
     /// Gives a claim to another owner.
     ClaimHandover(ClaimHandover),
+    /// Creates a class.
+    ClassCreate(Box<ClassSpec>),
+    /// Edits a class. Existing pools and claims stay as they are.
+    ClassEdit(Box<ClassEdit>),
+    /// Deletes a class that nothing uses.
+    ClassDelete {
+        /// Its tenant.
+        tenant: Name,
+        /// Its name.
+        class: Name,
+        /// If set, the command is rejected unless the class has this revision.
+        if_revision: Option<u64>,
+    },
 }
 
 impl Command {

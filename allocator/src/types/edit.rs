@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::claim::Range;
 use super::lifecycle::ReclaimPolicy;
 use super::name::{Labels, Name, Owner};
-use super::pool::PoolRef;
+use super::pool::{EndReservations, PoolRef};
 use super::prefix::{Address, Family, Prefix};
 use super::selector::PoolSelector;
 
@@ -73,6 +73,34 @@ pub enum DnsChange {
     Options(Vec<Box<str>>),
 }
 
+/// One part of the reservations of a pool or class.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReservationsChange {
+    /// The number of blocks at the start.
+    Leading(u16),
+    /// The number of blocks at the end.
+    Trailing(u16),
+    /// The prefix length of each block.
+    UnitPrefixLength(Option<u8>),
+}
+
+impl ReservationsChange {
+    /// Applies the changes; `None` removes the reservations.
+    pub(crate) fn apply(changes: Option<&[Self]>, reservations: &mut Option<EndReservations>) {
+        *reservations = changes.map(|changes| {
+            let mut ends = reservations.unwrap_or_default();
+            for change in changes {
+                match *change {
+                    Self::Leading(units) => ends.leading = units,
+                    Self::Trailing(units) => ends.trailing = units,
+                    Self::UnitPrefixLength(length) => ends.unit_prefix_length = length,
+                }
+            }
+            ends
+        });
+    }
+}
+
 /// An edit of a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimEdit {
@@ -117,6 +145,12 @@ pub enum ClaimChange {
     Annotations(LabelsChange),
     /// Its description.
     Description(Box<str>),
+    /// Immutable. This variant and the following ones were added in version 4.
+    Class(Option<Name>),
+    /// Immutable.
+    Scope(Labels),
+    /// Immutable: whether it holds a carved pool.
+    Range(bool),
 }
 
 /// A change of labels, annotations or parameters.

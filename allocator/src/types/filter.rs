@@ -22,6 +22,8 @@ pub struct TenantFilter {
 pub struct PoolFilter {
     /// Children of this pool of the same tenant. In a list across tenants, children of any pool with this name.
     pub parent: Option<Name>,
+    /// That offer this class, or were carved for it.
+    pub class: Option<Name>,
     /// Of this routing domain.
     pub space: Option<Name>,
     /// Of this family.
@@ -45,6 +47,8 @@ pub struct PoolFilter {
 pub struct ClaimFilter {
     /// Allocated from this pool of the same tenant. In a list across tenants, from any pool with this name.
     pub pool: Option<Name>,
+    /// Of this class.
+    pub class: Option<Name>,
     /// For this purpose: `Claim` or `Reservation`.
     pub purpose: Option<Purpose>,
     /// Of this routing domain.

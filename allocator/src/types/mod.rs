@@ -7,6 +7,7 @@ pub mod answer;
 pub mod cascade;
 pub mod cells;
 pub(crate) mod claim;
+pub mod class;
 pub mod command;
 pub mod count;
 pub mod edit;
@@ -32,7 +33,7 @@ pub mod view;
 pub mod watch;
 
 pub(crate) use self::{
-    access::*, answer::*, cascade::*, claim::*, command::*, count::*, edit::*, filter::*,
+    access::*, answer::*, cascade::*, claim::*, class::*, command::*, count::*, edit::*, filter::*,
     history::*, lifecycle::*, memory::*, name::*, network_config::*, owners::*, plan::*, pool::*,
     prefix::*, reconcile::*, recovery::*, selector::*, settings::*, tenant::*, view::*, watch::*,
 };

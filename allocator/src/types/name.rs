@@ -4,7 +4,7 @@
 //! reference-counted, so a record, its index entries, its events and its views share one copy of the string.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::fmt;
 
@@ -46,6 +46,11 @@ impl Name {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+/// Whether two lists have the same names, in any order.
+pub(crate) fn same_names(one: &[Name], other: &[Name]) -> bool {
+    one.iter().collect::<BTreeSet<_>>() == other.iter().collect()
 }
 
 /// The text is not a valid [`Name`]; see [`NAME_ALLOWED`].

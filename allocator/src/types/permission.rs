@@ -35,6 +35,9 @@ impl Command {
             | Self::PoolOpen { .. }
             | Self::PlanChange(_)
             | Self::AliasDelete { .. }
+            | Self::ClassCreate(_)
+            | Self::ClassEdit(_)
+            | Self::ClassDelete { .. }
             | Self::AllocationReclaim(_) => Permission::Manage,
             Self::TenantCreate(_)
             | Self::TenantDelete { .. }
@@ -85,7 +88,10 @@ impl Command {
             Self::Batch { tenant, .. }
             | Self::AliasDelete { tenant, .. }
             | Self::PoolDelete { tenant, .. }
+            | Self::ClassDelete { tenant, .. }
             | Self::PoolOpen { tenant, .. } => Some(tenant),
+            Self::ClassCreate(spec) => Some(&spec.tenant),
+            Self::ClassEdit(edit) => Some(&edit.tenant),
             Self::PoolCreate(spec) | Self::PoolRecover(spec) => Some(&spec.tenant),
             Self::RecoveryReport(report) => Some(&report.tenant),
             Self::PoolCascade(cascade) => Some(&cascade.tenant),

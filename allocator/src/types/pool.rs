@@ -198,3 +198,19 @@ pub enum Gateway {
     /// This one: in the subnet, or link-local.
     Address(Address),
 }
+
+/// Blocks at the two ends of each of a pool's CIDRs that are never allocated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndReservations {
+    /// The number of blocks at the start.
+    pub leading: u16,
+    /// The number of blocks at the end.
+    pub trailing: u16,
+    /// The prefix length of each block. Default: a single address.
+    pub unit_prefix_length: Option<u8>,
+}
+
+impl EndReservations {
+    /// Maximum number of blocks at each end.
+    pub const UNITS_MAX: u16 = 1_024;
+}

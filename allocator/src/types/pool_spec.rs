@@ -9,12 +9,13 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::edit::{DnsChange, LabelsChange};
+use super::edit::{DnsChange, LabelsChange, ReservationsChange};
 use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
-use super::name::{Labels, Name, Owner};
+use super::name::{Labels, Name, Owner, same_names};
 use super::network_config::{NetworkConfig, Route};
 use super::pool::{
-    Alias, Exclusion, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
+    Alias, EndReservations, Exclusion, Gateway, PRIORITY_DEFAULT, PoolCidr, PoolRef, PoolSource,
+    Sharing, Strategy,
 };
 use super::prefix::{Address, Family, Prefix};
 use crate::rules::FIRST;
@@ -80,6 +81,21 @@ pub struct PoolSpec {
     /// Its former names, by name. Only a change of the plan adds one to an existing pool.
     #[serde(with = "crate::versioned::v4")]
     pub aliases: Vec<Alias>,
+    /// The classes that it offers.
+    #[serde(with = "crate::versioned::v4")]
+    pub classes: Vec<Name>,
+    /// The roles and values that a claim of a class must have to be served from it.
+    #[serde(with = "crate::versioned::v4")]
+    pub scope: Labels,
+    /// The class whose carved pool for `scope` it is.
+    #[serde(with = "crate::versioned::v4")]
+    pub carved_for: Option<Name>,
+    /// The blocks that it reserves at the ends of each CIDR.
+    #[serde(with = "crate::versioned::v4")]
+    pub reservations: Option<EndReservations>,
+    /// The longest time for which a block is kept under `Retain`.
+    #[serde(with = "crate::versioned::v4")]
+    pub max_retention_seconds: Option<u32>,
 }
 
 impl PoolSpec {
@@ -112,6 +128,11 @@ impl PoolSpec {
             sparse: false,
             child_cidrs: Vec::new(),
             aliases: Vec::new(),
+            classes: Vec::new(),
+            scope: Labels::new(),
+            carved_for: None,
+            reservations: None,
+            max_retention_seconds: None,
         }
     }
 
@@ -171,6 +192,11 @@ impl PoolSpec {
             child_cidrs: _,
             // A request that was sent before a change of the plan does not know them.
             aliases: _,
+            classes,
+            scope,
+            carved_for,
+            reservations,
+            max_retention_seconds,
         } = self;
         let (config, theirs) = (&other.network_config, &other.lifecycle);
         [
@@ -206,6 +232,14 @@ impl PoolSpec {
                 *keep_empty_seconds == other.keep_empty_seconds,
             ),
             ("sparse", *sparse == other.sparse),
+            ("classes", same_names(classes, &other.classes)),
+            ("scope", *scope == other.scope),
+            ("carvedFor", *carved_for == other.carved_for),
+            ("reservations", *reservations == other.reservations),
+            (
+                "maxRetentionSeconds",
+                *max_retention_seconds == other.max_retention_seconds,
+            ),
         ]
         .into_iter()
     }
@@ -282,6 +316,16 @@ pub enum PoolChange {
     KeepEmptySeconds(Option<u32>),
     /// Whether blocks are spread over the pool from now on.
     Sparse(bool),
+    /// The classes that it offers.
+    Classes(Vec<Name>),
+    /// The roles of its scope. Immutable in a carved pool.
+    Scope(LabelsChange),
+    /// Immutable.
+    CarvedFor(Option<Name>),
+    /// The blocks that it reserves at its ends.
+    Reservations(Option<Vec<ReservationsChange>>),
+    /// The longest retention of blocks that are released from now on.
+    MaxRetentionSeconds(Option<u32>),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -299,6 +343,7 @@ impl PoolChange {
             | Self::Owner(_)
             | Self::Cidrs(_)
             | Self::Dns(_)
+            | Self::CarvedFor(_)
             | Self::Parameters(_) => {}
             Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
             Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
@@ -326,14 +371,25 @@ impl PoolChange {
             Self::Description(description) => spec.description.clone_from(description),
             Self::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
             Self::Sparse(sparse) => spec.sparse = *sparse,
+            Self::Classes(classes) => spec.classes.clone_from(classes),
+            Self::MaxRetentionSeconds(longest) => spec.max_retention_seconds = *longest,
+            Self::Scope(scope) => scope.apply(&mut spec.scope),
+            Self::Reservations(changes) => {
+                ReservationsChange::apply(changes.as_deref(), &mut spec.reservations);
+            }
         }
     }
 
     /// The first state version that has this change.
     pub(crate) fn since(&self) -> u32 {
         match self {
-            Self::Sparse(_) => 4,
             Self::KeepEmptySeconds(_) => 3,
+            Self::Sparse(_)
+            | Self::Classes(_)
+            | Self::Scope(_)
+            | Self::CarvedFor(_)
+            | Self::Reservations(_)
+            | Self::MaxRetentionSeconds(_) => 4,
             Self::Name(_)
             | Self::Space(_)
             | Self::Family(_)

@@ -498,6 +498,12 @@ pub enum EventKind {
     ClaimHandedOver,
     /// The generation that a growth or a handover replaces has ended. The next event has its successor.
     ClaimSuperseded,
+    /// A class was created.
+    ClassCreated,
+    /// A class was edited.
+    ClassChanged,
+    /// A class was deleted.
+    ClassDeleted,
 }
 
 /// One page of a pool's layout, as address ranges in order.

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::class::ClassView;
 use super::name::{Labels, Name, Owner};
 use super::selector::LabelSelector;
 use super::view::{ClaimView, EventId, EventKind, Phase, PoolView, TenantView};
@@ -18,6 +19,8 @@ pub enum WatchedKind {
     Pool,
     /// A tenant.
     Tenant,
+    /// A class.
+    Class,
 }
 
 impl EventKind {
@@ -35,6 +38,7 @@ impl EventKind {
             | Self::PoolRenamed
             | Self::PoolBlockAdded
             | Self::PoolBlockRemoved => WatchedKind::Pool,
+            Self::ClassCreated | Self::ClassChanged | Self::ClassDeleted => WatchedKind::Class,
             Self::Allocated
             | Self::Confirmed
             | Self::Renewed
@@ -84,7 +88,7 @@ pub struct WatchedEvent {
     pub at_ms: u64,
     /// The tenant whose object it concerns.
     pub tenant: Name,
-    /// The affected pool, or the pool of the affected allocation.
+    /// The affected pool or class, or the pool of the affected allocation.
     pub pool: Option<Name>,
     /// The affected object.
     pub object: WatchedObject,
@@ -101,8 +105,10 @@ pub enum WatchedObject {
     Pool(Box<PoolView>),
     /// The tenant in its current state.
     Tenant(Box<TenantView>),
-    /// A pool or tenant that was deleted.
+    /// A pool, class or tenant that was deleted.
     Gone,
+    /// The class in its current state.
+    Class(Box<ClassView>),
 }
 
 /// One page of a watch.
@@ -161,10 +167,11 @@ impl EventFilter {
             WatchedObject::Claim(claim) => (claim.spec.owner.as_ref(), &claim.spec.labels),
             WatchedObject::Pool(pool) => (pool.spec.owner.as_ref(), &pool.spec.labels),
             WatchedObject::Tenant(tenant) => (None, &tenant.spec.labels),
+            WatchedObject::Class(class) => (None, &class.spec.labels),
             WatchedObject::Gone => {
                 return matches!(
                     event.kind,
-                    EventKind::PoolDeleted | EventKind::TenantDeleted
+                    EventKind::PoolDeleted | EventKind::TenantDeleted | EventKind::ClassDeleted
                 );
             }
         };
@@ -177,7 +184,10 @@ impl WatchedEvent {
     fn is_of_pool(&self, pool: &Name) -> bool {
         let own = match &self.object {
             WatchedObject::Claim(claim) => claim.pool_tenant == self.tenant,
-            WatchedObject::Pool(_) | WatchedObject::Tenant(_) | WatchedObject::Gone => true,
+            WatchedObject::Pool(_)
+            | WatchedObject::Tenant(_)
+            | WatchedObject::Class(_)
+            | WatchedObject::Gone => self.kind.concerns() != Some(WatchedKind::Class),
         };
         own && (self.pool.as_ref() == Some(pool) || self.aliases.contains(pool))
     }

@@ -9,6 +9,8 @@ mod cascade;
 #[cfg(test)]
 mod cells;
 #[cfg(test)]
+mod classes;
+#[cfg(test)]
 mod combined;
 #[cfg(test)]
 mod conditional;

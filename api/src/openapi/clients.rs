@@ -25,6 +25,7 @@ const SHARED: &[&str] = &[
     "PoolCidr",
     "PoolRef",
     "PoolSelector",
+    "Reservations",
     "Route",
 ];
 
@@ -111,7 +112,10 @@ fn patch(schema: &mut Value) {
         {
             members.insert("type".to_owned(), json!([kind, "null"]));
         }
-        if matches!(field.as_str(), "labels" | "annotations" | "parameters") {
+        if matches!(
+            field.as_str(),
+            "labels" | "annotations" | "parameters" | "scope"
+        ) {
             let text = property
                 .to_string()
                 .replace("schemas/Labels\"", "schemas/LabelsPatch\"");

@@ -27,6 +27,11 @@ pub fn bodies() -> Vec<(&'static str, Value)> {
             json!({ "labels": { "zone": "b" }, "maxTtlSeconds": 86400 }),
         ),
         (
+            "class_create",
+            json!({ "name": "public", "family": "IPv4", "defaultPrefixLength": 32, "reclaimPolicy": "Retain" }),
+        ),
+        ("class_edit", json!({ "retentionSeconds": 86400 })),
+        (
             "claim_create",
             json!({ "name": "web", "pool": "site", "prefixLength": 28, "owner": "node-1/eth0", "ttlSeconds": 3600 }),
         ),
@@ -105,6 +110,7 @@ pub fn of_path(parameter: &str) -> Value {
         "tenant" => "acme".into(),
         "pool" => "site".into(),
         "claim" => "web".into(),
+        "class" => "public".into(),
         "cidr" => "10.20.0.16/28".into(),
         "id" => 1.into(),
         other => other.into(),
@@ -154,6 +160,7 @@ mod tests {
         check::<views::Binding>("Binding");
         check::<views::Change>("Change");
         check::<views::Claim>("Claim");
+        check::<views::Class>("Class");
         check::<views::ClockAdvanced>("ClockAdvanced");
         check::<views::Cluster>("Cluster");
         check::<views::Digest>("Digest");

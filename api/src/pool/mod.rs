@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::status::{CLOSED, PoolStatus};
-use crate::fields::{Alias, Exclusion, Labels, PoolCidr, PoolRef, sharing_texts};
+use crate::fields::{Alias, Exclusion, Labels, PoolCidr, PoolRef, Reservations, sharing_texts};
 use crate::network_config::{self, Dns, Route, routes_of};
 use crate::parse;
 use crate::patch::Stated;
@@ -129,6 +129,17 @@ resource! {
     keep_empty_seconds: Option<u32>,
     /// Spread the blocks over the pool, so that each can grow in place (RFC 3531). Needs the strategy `FirstFit`.
     sparse: bool,
+    /// The classes that it offers: at most 64, of its own family and without a parent. They need not exist yet.
+    classes: Vec<String>,
+    /// A value for each role, such as `location`. It serves only claims of a class whose scope has all of them.
+    scope: Labels,
+    /// The class whose pool for `scope` this child pool is. Set when a claim carves the pool. Immutable, and so is its `scope`.
+    #[schema(value_type = Option<String>)]
+    carved_for: Option<String> as Option<Name>,
+    /// Blocks at the ends of each CIDR that are never allocated.
+    reservations: Option<Reservations>,
+    /// The longest time in seconds for which a released block is kept under `Retain`. If absent, there is no limit.
+    max_retention_seconds: Option<u32>,
 }
 
 impl PoolCreate {
@@ -158,6 +169,8 @@ impl PoolCreate {
         let labels = check.labels("labels", &self.labels);
         let annotations = check.labels("annotations", &self.annotations);
         let description = check.description("description", &self.description);
+        let classes = check.texts("classes", &self.classes, parse::name);
+        let carved_for = check.optional("carvedFor", self.carved_for.as_deref(), parse::name);
         Ok(PoolSpec {
             tenant: tenant.clone(),
             name: name?,
@@ -200,6 +213,11 @@ impl PoolCreate {
             sparse: self.sparse,
             child_cidrs: Vec::new(),
             aliases: aliases?,
+            classes: classes?,
+            scope: name::Labels::from(&self.scope),
+            carved_for: carved_for?,
+            reservations: self.reservations.map(Into::into),
+            max_retention_seconds: self.max_retention_seconds,
         })
     }
 
@@ -266,6 +284,11 @@ impl PoolCreate {
             sparse,
             child_cidrs: _,
             aliases: _,
+            classes,
+            scope,
+            carved_for,
+            reservations,
+            max_retention_seconds,
         } = self.spec(check, tenant, Ok(pool.clone()), Ok(source))?;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels("parameters", set));
@@ -334,6 +357,17 @@ impl PoolCreate {
                 PoolChange::KeepEmptySeconds(keep_empty_seconds),
             ),
             ("sparse", PoolChange::Sparse(sparse)),
+            (
+                "maxRetentionSeconds",
+                PoolChange::MaxRetentionSeconds(max_retention_seconds),
+            ),
+            ("classes", PoolChange::Classes(classes)),
+            ("scope", PoolChange::Scope(stated.labels("scope", scope))),
+            ("carvedFor", PoolChange::CarvedFor(carved_for)),
+            (
+                "reservations",
+                PoolChange::Reservations(stated.reservations(reservations)),
+            ),
         ]))
     }
 }
@@ -416,6 +450,11 @@ impl From<&PoolView> for Pool {
             description: spec.description.to_string(),
             keep_empty_seconds: spec.keep_empty_seconds,
             sparse: spec.sparse,
+            classes: spec.classes.iter().map(Name::to_string).collect(),
+            scope: Labels::from(&spec.scope),
+            carved_for: spec.carved_for.clone(),
+            reservations: spec.reservations.map(Into::into),
+            max_retention_seconds: spec.max_retention_seconds,
             status: PoolStatus::from(view),
         }
     }

@@ -67,6 +67,12 @@ catalogue! {
         "There is no pool of that name, or none that the caller may see. Check the name and the tenant; another tenant's pool must be shared with yours.";
     NoPoolMatches "no_pool_matches" 404 false "No pool matches the selector"
         "None of the pools that the tenant may use has the labels and the address family that `poolSelector` requires. Change the selector, or the labels of a pool.";
+    ClassNotFound "class_not_found" 404 false "No such class"
+        "The tenant has no class of that name. Check the name, or create the class; a parent must be created before its children.";
+    NoDefaultClass "no_default_class" 404 false "No default class"
+        "The claim names neither a pool nor a class, and the tenant has no default class of that `family`. Name one, or set `default` on a class.";
+    NoOfferingPool "no_offering_pool" 404 false "No pool offers the class"
+        "No pool lists `class` in its `classes` and has a `scope` that the claim repeats. Check the claim's scope, or add the class to a pool.";
     ClaimNotFound "claim_not_found" 404 false "No such claim"
         "No active claim has that name. `ended` is the last allocation under that name, if it is still in the history. Check the name. If you wanted to release the claim, nothing is left to do.";
     AllocationNotFound "allocation_not_found" 404 false "No such allocation"
@@ -86,13 +92,19 @@ catalogue! {
     RequestTimeout "request_timeout" 408 true "The request did not arrive in time"
         "The server timed out waiting for the rest of the request. Nothing was changed; send it again.";
     AlreadyExists "already_exists" 409 false "The name is taken"
-        "A tenant, pool, token or binding of that name exists with different content; `field` is the first field that differs. Use another name, or edit the existing object.";
+        "A tenant, pool, class, token or binding of that name exists with different content; `field` is the first field that differs. Use another name, or edit the existing object.";
     ClaimMismatch "claim_mismatch" 409 false "The claim exists with different fields"
         "A claim of that name exists and differs from the request; `field` is the first field that differs. A claim's name is its idempotency key: use another name.";
     CidrOverlap "cidr_overlap" 409 false "The CIDR overlaps another root pool"
         "The CIDRs of a tenant's root pools in one space must not overlap. `other` is the conflicting CIDR and `pool` its pool. Choose another CIDR or another space.";
     PoolInUse "pool_in_use" 409 false "The pool is in use"
         "A pool can be deleted, or a CIDR removed from it, only if it has no allocations. `claims` and `children` count the pool's allocations, or `cidr` is the CIDR in use; `holders` lists the first ten. Release them first, or delete the pool with `cascade=true`.";
+    ClassInUse "class_in_use" 409 false "The class is in use"
+        "A class can be deleted only if it has no child classes, carved pools or claims; `classes`, `pools` and `claims` count them, including blocks that are kept after a release. Delete them first.";
+    RangeHeld "range_held" 409 false "A claim holds the pool"
+        "`claim` holds the whole `pool` (`target: ScopeRange`), so no other claim can, and only its release deletes the pool. Use that claim, or release it.";
+    BlockRetained "block_retained" 409 false "A block is retained under the claim's name"
+        "A released claim of that name retains `cidr`, which differs from the request in `field`. Repeat the original request to get it back, reclaim the block, or use another name.";
     TenantInUse "tenant_in_use" 409 false "The tenant has pools or claims"
         "A tenant can be deleted only if it has no pools and no claims; `pools` and `claims` count them. Delete them first.";
     AddressTaken "address_taken" 409 false "The block is already allocated"
@@ -130,9 +142,11 @@ catalogue! {
     InvalidField "invalid_field" 422 false "A field is not valid"
         "`fields` lists each invalid field, with the problem and the allowed values. Correct all of them.";
     PrefixLengthOutOfBounds "prefix_length_out_of_bounds" 422 false "The prefix length is outside the pool's bounds"
-        "`minPrefixLength` and `maxPrefixLength` are the pool's bounds. Request a length within them. `asked` is absent if the request has no length and the pool has no default.";
+        "`minPrefixLength` and `maxPrefixLength` are the bounds of the pool, or of the `class`. Request a length within them. `asked` is absent if the request has no length and the pool has no default.";
     FamilyMismatch "family_mismatch" 422 false "The address family does not match the pool"
-        "`asked` is the address family of the request, and `family` that of the pool. Use another pool, or request this pool's family.";
+        "`asked` is the address family of the request, and `family` that of the pool or the `class`. Use another pool, or request this pool's family.";
+    ScopeRolesMissing "scope_roles_missing" 422 false "The scope lacks roles"
+        "The class needs a value for each of `roles` in the claim's `scope`. Add them.";
     GatewayNotInSubnet "gateway_not_in_subnet" 422 false "The gateway is not in the subnet"
         "A gateway must be `first`, `last`, an address in the subnet, or a link-local address.";
     NotPrivate "not_private" 422 false "The block is not private"

@@ -4,6 +4,7 @@
 
 use allocator::access::CredentialKind;
 use allocator::answer::{Clash, ObjectKind, Rejection};
+use allocator::class::ClassRefusal;
 use allocator::count::Count;
 use allocator::name::Name;
 use allocator::plan::Obstacle;
@@ -298,6 +299,7 @@ fn problem_of(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         }
         // The operations of a batch are not batches: one inside of another cannot be made.
         Rejection::BatchRefused { .. } | Rejection::NotApplied => Problem::not_applied(),
+        Rejection::Class(refusal) => of_class(refusal),
         Rejection::NotTogether(clash) => not_together(clash),
         Rejection::CredentialNotFound {
             kind: CredentialKind::Token,
@@ -353,6 +355,86 @@ fn pool_is_alias(alias: &Name, pools: &[Name], is_new_name: bool) -> Problem {
     }
     problem!(PoolIsAlias, "The name {alias} is an alias of {of}, and does not serve this request.";
         "alias": alias, "pools": pools)
+}
+
+/// The problem for a command that a rule of classes forbids.
+fn of_class(refusal: &ClassRefusal) -> Problem {
+    match refusal {
+        ClassRefusal::NotFound { tenant, class } => {
+            problem!(ClassNotFound, "There is no class {class} in tenant {tenant}.";
+                "tenant": tenant, "class": class)
+        }
+        ClassRefusal::Exists { class, field } => {
+            problem!(AlreadyExists, "The class {class} exists and differs in {field}.";
+                "kind": "class", "name": class, "field": field)
+        }
+        ClassRefusal::InUse {
+            class,
+            classes,
+            pools,
+            claims,
+        } => {
+            let (has_pools, has_claims) = (counted(pools, "carved pool"), counted(claims, "claim"));
+            let children = if *classes == 1 {
+                "child class"
+            } else {
+                "child classes"
+            };
+            problem!(ClassInUse, "The class {class} has {classes} {children}, {has_pools} and {has_claims}, counting kept blocks. Delete them first.";
+                "class": class, "classes": classes, "pools": pools, "claims": claims)
+        }
+        ClassRefusal::NoDefault { tenant, family } => {
+            problem!(NoDefaultClass, "The claim names neither a pool nor a class, and tenant {tenant} has no default {family} class.";
+                "tenant": tenant, "family": family.to_string())
+        }
+        ClassRefusal::Family {
+            class,
+            asked,
+            family,
+        } => {
+            problem!(FamilyMismatch, "The claim asks for {asked}, but the class {class} is {family}.";
+                "class": class, "field": "family", "asked": asked.to_string(), "family": family.to_string())
+        }
+        ClassRefusal::Length {
+            class,
+            asked,
+            min,
+            max,
+        } => {
+            let detail = match asked {
+                Some(asked) => {
+                    format!("prefixLength is {asked}; the class {class} allows {min} to {max}.")
+                }
+                None => format!(
+                    "prefixLength is missing and the class {class} has no default; it allows {min} to {max}."
+                ),
+            };
+            problem!(PrefixLengthOutOfBounds, detail;
+                "class": class, "field": "prefixLength", "asked": asked, "minPrefixLength": min, "maxPrefixLength": max)
+        }
+        ClassRefusal::RolesMissing { class, roles } => {
+            let names: Vec<&str> = roles.iter().map(Name::as_str).collect();
+            let names = names.join(", ");
+            problem!(ScopeRolesMissing, "The class {class} needs these roles in the claim's scope: {names}.";
+                "class": class, "roles": roles)
+        }
+        ClassRefusal::NoPool { class, scope } => {
+            let pairs = scope.iter().map(|(role, value)| format!("{role}={value}"));
+            let detail = match pairs.collect::<Vec<_>>().join(", ").as_str() {
+                "" => format!("No pool offers the class {class} to a claim without a scope."),
+                pairs => format!("No pool offers the class {class} for the scope {pairs}."),
+            };
+            problem!(NoOfferingPool, detail; "class": class)
+        }
+        ClassRefusal::RangeHeld { pool, claim } => {
+            problem!(RangeHeld, "The claim {claim} holds the pool {pool}. Release that claim first.";
+                "pool": pool, "claim": claim)
+        }
+        ClassRefusal::Retained { claim, cidr, field } => {
+            problem!(BlockRetained, "{cidr} is retained for the claim {claim}, and the request differs in {field}. Repeat the original request, or reclaim the block.";
+                "claim": claim, "cidr": cidr.to_string(), "field": field)
+        }
+    }
 }
 
 /// The problem for an operation that conflicts with an earlier one in the same atomic batch.

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use allocator::command::{ClaimFrom, ClaimSpec, Command, NodeBlock, PoolRef};
+use allocator::command::{ClaimFrom, ClaimSpec, ClassChoice, Command, NodeBlock, PoolRef};
 use allocator::edit::{ClaimChange, ClaimEdit};
 use allocator::lifecycle::ClaimLifecycle;
 use allocator::name::Name;
 
-use crate::fields::ClaimPurpose;
+use crate::fields::{ClaimPurpose, ClaimTarget};
 use crate::patch::{self, Stated};
 use crate::problem::Problem;
 use crate::validation::{Check, Checked};
@@ -66,9 +66,10 @@ impl ClaimCreate {
         tenant: &Name,
         fallback: impl FnOnce() -> Name,
     ) -> Checked<ClaimSpec> {
-        const ONE_OF_THEM: &str = "either pool or poolSelector";
+        const ONE_OF_THEM: &str = "one of pool, poolSelector and class";
         let name = check.optional("name", self.name.as_deref(), parse::name);
         let from = match (&self.pool, &self.pool_selector, &self.node_block) {
+            (_, None, None) if self.is_of_class() => self.class_choice(check),
             (Some(pool), None, None) => check.pool_ref("pool", pool).map(ClaimFrom::Pool),
             (None, Some(selector), None) => selector.read(check).map(ClaimFrom::Selector),
             (None, None, Some(block)) => {
@@ -85,6 +86,21 @@ impl ClaimCreate {
                 "nodeBlock alone, or absent",
             ),
         };
+        if !self.is_of_class() {
+            for (field, is_stated) in [
+                ("class", self.class.is_some()),
+                ("scope", !self.scope.is_empty()),
+                ("target", self.target == Some(ClaimTarget::ScopeRange)),
+            ] {
+                if is_stated && from.is_ok() {
+                    check.note(
+                        field,
+                        "is set for a claim that chooses its pool itself",
+                        "only for a claim of a class",
+                    );
+                }
+            }
+        }
         let node_block = self.node_block.as_ref().map(|block| {
             let node = check.text("nodeBlock.owner", &block.owner, parse::name);
             node.map(|node| {
@@ -105,6 +121,31 @@ impl ClaimCreate {
             node_block: node_block.transpose()?,
             ..self.spec(check, tenant, name, from)?
         })
+    }
+
+    /// Whether it names a class, or only a family and so its default class.
+    fn is_of_class(&self) -> bool {
+        let is_default = self.pool.is_none() && self.family.is_some();
+        self.pool_selector.is_none()
+            && self.node_block.is_none()
+            && (self.class.is_some() || is_default)
+    }
+
+    fn class_choice(&self, check: &mut Check) -> Checked<ClaimFrom> {
+        let name = check.optional("class", self.class.as_deref(), parse::name);
+        let pool = match &self.pool {
+            None => None,
+            Some(pool) if pool.tenant.is_none() => {
+                Some(check.text("pool", &pool.name, parse::name)?)
+            }
+            Some(_) => return check.refuse("pool.tenant", "is set together with class", "absent"),
+        };
+        Ok(ClaimFrom::Class(Box::new(ClassChoice {
+            name: name?,
+            scope: (&self.scope).into(),
+            range: self.target == Some(ClaimTarget::ScopeRange),
+            pool,
+        })))
     }
 
     /// The fields that a new claim and an edit have in common.
@@ -193,12 +234,17 @@ impl ClaimCreate {
         }
         let spec = self.spec(check, tenant, Ok(claim.clone()), Ok(from));
         let (name, pool, selector, spec) = (name?, pool?, selector?, spec?);
+        let class = check.optional("class", self.class.as_deref(), parse::name)?;
+        let is_range = self.target == Some(ClaimTarget::ScopeRange);
         let labels = stated.labels("labels", spec.labels);
         let annotations = stated.labels("annotations", spec.annotations);
         Ok(stated.of([
             ("name", ClaimChange::Name(name)),
             ("pool", ClaimChange::Pool(pool)),
             ("poolSelector", ClaimChange::PoolSelector(selector)),
+            ("class", ClaimChange::Class(class)),
+            ("scope", ClaimChange::Scope((&self.scope).into())),
+            ("target", ClaimChange::Range(is_range)),
             ("purpose", ClaimChange::Reservation(spec.reservation)),
             (
                 "prefixLength",

@@ -15,6 +15,7 @@
 mod access;
 mod batch;
 mod claim;
+mod class;
 mod cluster;
 mod lifecycle;
 mod owners;
@@ -31,6 +32,7 @@ mod tenant;
 pub use access::{BindingCreate, TokenCreate};
 pub use batch::{Batch, BatchOperation, BatchRead, ClaimRelease, RefusedOperations};
 pub use claim::{ClaimCreate, ClaimPatch, Naming, generated_name};
+pub use class::{ClassCreate, ClassPatch};
 pub use cluster::MemberAdd;
 pub use lifecycle::{AllocationReclaim, ClaimConfirm, ClaimRenew, ClockAdvance};
 pub use owners::{HoldingRef, OwnerRelease};

@@ -56,8 +56,8 @@ groups! {
     FROM = FROM_REVISION LAST_EVENT IF_MIN_REVISION;
     CHANGE_FILTERS = OF_TENANT WHO SINCE;
     TENANT_FILTERS = LABEL_SELECTOR;
-    POOL_FILTERS = PARENT SPACE FAMILY POOL_PHASE OWNER OWNER_PREFIX WITHIN CONTAINS LABEL_SELECTOR;
-    CLAIM_FILTERS = POOL SPACE FAMILY CLAIM_PURPOSE PHASE OWNER OWNER_PREFIX WITHIN CONTAINS ALLOCATED_BEFORE LABEL_SELECTOR;
+    POOL_FILTERS = PARENT POOL_CLASS SPACE FAMILY POOL_PHASE OWNER OWNER_PREFIX WITHIN CONTAINS LABEL_SELECTOR;
+    CLAIM_FILTERS = POOL CLASS SPACE FAMILY CLAIM_PURPOSE PHASE OWNER OWNER_PREFIX WITHIN CONTAINS ALLOCATED_BEFORE LABEL_SELECTOR;
     ALLOCATION_FILTERS = POOL SPACE FAMILY PURPOSE PHASE OWNER OWNER_PREFIX WITHIN CONTAINS ALLOCATED_BEFORE LABEL_SELECTOR;
     HISTORY_FILTERS = OVERLAPS SPACE CLAIM POOL_NAME OWNER;
     WATCH_FILTERS = KIND WATCHED_POOL OWNER LABEL_SELECTOR;
@@ -122,6 +122,10 @@ parameters! {
         "Continue after this event, on any node. It takes precedence over `fromRevision`.";
     PARENT Query "parent" Text,
         "Only children of this pool. In a list across tenants: of any pool with this name.";
+    POOL_CLASS Query "class" Text,
+        "Only pools that offer this class or were carved for it.";
+    CLASS Query "class" Text,
+        "Only claims of this class.";
     POOL Query "pool" Text,
         "Only items from this pool. In a list across tenants: from any pool with this name.";
     SPACE Query "space" Text,
@@ -160,7 +164,7 @@ parameters! {
         "Only changes made by this actor, such as `token:ci`.";
     SINCE Query "since" Text,
         "Only changes at or after this time (RFC 3339).";
-    KIND Query "kind" Words(&["Claim", "Pool", "Tenant"]),
+    KIND Query "kind" Words(&["Claim", "Pool", "Tenant", "Class"]),
         "Only events of this kind of object.";
     WATCHED_POOL Query "pool" Text,
         "Only events of this pool of the tenant, and of the claims from it.";

@@ -94,7 +94,7 @@ operations! {
         200 Tenant "The tenant after the edit."
         fails TenantNotFound RevisionMismatch VersionRefused MemoryFull;
     tenant_delete Delete "/v1/tenants/{tenant}" needs Administer takes [DRY_RUN IF_REVISION]
-        "Deletes a tenant that has neither pools nor claims."
+        "Deletes a tenant that has neither pools nor claims, together with its classes."
         200 Tenant "The tenant was deleted; the response shows its last state."
         fails TenantNotFound RevisionMismatch VersionRefused TenantInUse;
 }
@@ -103,7 +103,7 @@ operations! {
         "Creates a root pool, or a child pool carved from its parent."
         201 Pool "The pool was created."
         200 Pool "An identical pool already exists."
-        fails QuotaExceeded TenantNotFound PoolNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
+        fails QuotaExceeded TenantNotFound PoolNotFound ClassNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
             PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Read takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."
@@ -124,7 +124,7 @@ operations! {
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
         200 PoolDeletion "The pool was deleted; the response shows its last state. With `cascade`: what was released and what is left."
-        fails TenantNotFound PoolNotFound PoolIsAlias PoolInUse TooMany RevisionMismatch InvalidField;
+        fails TenantNotFound PoolNotFound PoolIsAlias PoolInUse RangeHeld TooMany RevisionMismatch InvalidField;
     pool_free Get "/v1/tenants/{tenant}/pools/{pool}/free" needs Read takes [FREE READING]
         "Lists a pool's free blocks: the largest possible ones first, or those of one prefix length."
         200 Free "The free blocks."
@@ -178,12 +178,36 @@ operations! {
         200 Pool "The alias was deleted; the response shows its last state."
         fails TenantNotFound PoolNotFound InvalidField VersionRefused;
 }
+"Classes" {
+    class_create Post "/v1/tenants/{tenant}/classes" body ClassCreate needs Manage takes [DRY_RUN]
+        "Creates a class: a kind of address that claims request instead of naming a pool."
+        201 Class "The class was created."
+        200 Class "An identical class already exists."
+        fails TenantNotFound ClassNotFound AlreadyExists TooMany VersionRefused MemoryFull;
+    class_list Get "/v1/tenants/{tenant}/classes" needs Read takes [TENANT_FILTERS PAGING READING]
+        "Lists a tenant's classes by name."
+        200 [Class] "A page of the list."
+        fails TenantNotFound;
+    class_show Get "/v1/tenants/{tenant}/classes/{class}" needs Read takes [READING]
+        "Shows a class."
+        200 Class "The class."
+        fails TenantNotFound ClassNotFound;
+    class_edit Patch "/v1/tenants/{tenant}/classes/{class}" body ClassPatch needs Manage takes [DRY_RUN IF_REVISION]
+        "Edits a class. Existing pools and claims stay as they are."
+        200 Class "The class after the edit."
+        fails TenantNotFound ClassNotFound RevisionMismatch VersionRefused MemoryFull;
+    class_delete Delete "/v1/tenants/{tenant}/classes/{class}" needs Manage takes [DRY_RUN IF_REVISION]
+        "Deletes a class that has no claims, carved pools or child classes."
+        200 Class "The class was deleted; the response shows its last state."
+        fails TenantNotFound ClassNotFound ClassInUse RevisionMismatch VersionRefused;
+}
 "Claims" {
     claim_create Post "/v1/tenants/{tenant}/claims" body ClaimCreate needs Claim takes [DRY_RUN IDEMPOTENCY_KEY]
         "Claims a block. The name is the idempotency key: a repeated request returns the same block."
         201 Claim "A block was allocated to the claim."
         200 Claim "The claim already exists; the response shows its block."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimMismatch AddressTaken PoolDraining PoolClosed
+            ClassNotFound NoDefaultClass NoOfferingPool ScopeRolesMissing RangeHeld BlockRetained VersionRefused
             PrefixLengthOutOfBounds FamilyMismatch PoolExhausted MemoryFull;
     claim_list Get "/v1/tenants/{tenant}/claims" needs Read takes [CLAIM_FILTERS PAGING READING]
         "Lists a tenant's claims by name."
@@ -203,7 +227,7 @@ operations! {
     claim_release Delete "/v1/tenants/{tenant}/claims/{claim}" needs Claim takes [DRY_RUN IF_REVISION GENERATION]
         "Releases a claim and its block."
         200 Claim "The claim was released, by this request or an earlier one; the response shows its last state."
-        fails TenantNotFound ClaimNotFound GenerationStale RevisionMismatch VersionRefused;
+        fails TenantNotFound ClaimNotFound GenerationStale RevisionMismatch VersionRefused PoolInUse RangeHeld PoolClosed TooMany;
     claim_confirm Post "/v1/tenants/{tenant}/claims/{claim}/confirm" body ClaimConfirm needs Claim takes [DRY_RUN]
         "Confirms that the holder uses its block."
         200 Claim "The claim is now in use, or already was."
@@ -225,6 +249,7 @@ operations! {
         "Creates and releases up to 1,000 claims, either atomically or independently of each other."
         200 BatchAnswer "One result for each operation. A rejected atomic batch returns the status and code of the first rejected operation, with `failedIndex` and `results`."
         fails QuotaExceeded TenantNotFound PoolNotFound NoPoolMatches ClaimNotFound ClaimMismatch AddressTaken PoolDraining PoolClosed
+            ClassNotFound NoDefaultClass NoOfferingPool ScopeRolesMissing RangeHeld BlockRetained VersionRefused PoolInUse
             GenerationStale PrefixLengthOutOfBounds FamilyMismatch NotApplied PoolExhausted MemoryFull;
 }
 "Allocations" {

@@ -44,7 +44,7 @@ pub struct Change {
     /// The generation of the claim's allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// The token or binding.
+    /// The token, binding or class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
@@ -62,12 +62,15 @@ pub(crate) fn actor(asker: Option<&Asker>) -> Option<String> {
 
 impl From<&ChangeView> for Change {
     fn from(view: &ChangeView) -> Self {
-        let is_of_access = matches!(
+        let is_not_of_pool = matches!(
             view.kind,
             EventKind::TokenCreated
                 | EventKind::TokenRevoked
                 | EventKind::BindingCreated
                 | EventKind::BindingDeleted
+                | EventKind::ClassCreated
+                | EventKind::ClassChanged
+                | EventKind::ClassDeleted
         );
         Self {
             revision: view.id.revision,
@@ -76,11 +79,11 @@ impl From<&ChangeView> for Change {
             actor: stated(&view.by.actor),
             source: stated(&view.by.source),
             tenant: view.tenant.clone(),
-            pool: view.name.clone().filter(|_| !is_of_access),
+            pool: view.name.clone().filter(|_| !is_not_of_pool),
             claim: view.claim.as_ref().map(|(name, _)| name.clone()),
             cidr: view.claim.as_ref().map(|(_, block)| Cidr(*block)),
             generation: view.generation,
-            name: view.name.clone().filter(|_| is_of_access),
+            name: view.name.clone().filter(|_| is_not_of_pool),
         }
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Condition;
-use crate::fields::{ClaimPurpose, Labels, NodeBlock, PoolRef};
+use crate::fields::{ClaimPurpose, ClaimTarget, Labels, NodeBlock, PoolRef};
 use crate::network_config::{Dns, Route, routes_of};
 use crate::pool_selector::PoolSelector;
 use crate::resource::resource;
@@ -53,10 +53,18 @@ resource! {
         pub tenant: Option<Name>,
     } status ClaimStatus;
 
-    /// The pool to allocate from. Set either this or `poolSelector`. Immutable.
+    /// The pool to allocate from. Set one of this, `poolSelector` and `class`. Immutable.
     pool: Option<PoolRef>,
     /// Selects the pool by labels: the first matching pool, by `priority` and name, that can serve the claim. Immutable.
     pool_selector: Option<PoolSelector>,
+    /// The class that chooses the pool. A claim with only a `family` gets the default class of that family. Together with `pool`
+    /// and `cidr`, it restores an exported claim. Immutable.
+    #[schema(value_type = Option<String>)]
+    class: Option<String> as Option<Name>,
+    /// For a claim of a class: a value for each role, such as `{"location": "fra"}`; at most 16. Immutable.
+    scope: Labels,
+    /// For a claim of a class: what it holds. Defaults to `Block`. Immutable.
+    target: Option<ClaimTarget>,
     /// `Reservation` reserves the block: the pool's length bounds do not apply, the block counts as reserved, and it is free as
     /// soon as the claim is released. Immutable.
     purpose: Option<ClaimPurpose>,
@@ -165,15 +173,18 @@ impl Claim {
 
 impl From<&ClaimView> for Claim {
     fn from(view: &ClaimView) -> Self {
-        let spec = &view.spec;
+        let (spec, class) = (&view.spec, view.spec.class());
         Self {
             name: spec.name.clone(),
             tenant: None,
             pool: spec.pool().map(PoolRef::from),
             pool_selector: match &spec.from {
-                ClaimFrom::Pool(_) => None,
+                ClaimFrom::Pool(_) | ClaimFrom::Class(_) => None,
                 ClaimFrom::Selector(selector) => Some(PoolSelector::from(&**selector)),
             },
+            class: class.and_then(|class| class.name.clone()),
+            scope: class.map_or_else(Labels::default, |class| Labels::from(&class.scope)),
+            target: class.and_then(|class| class.range.then_some(ClaimTarget::ScopeRange)),
             purpose: ClaimPurpose::shown(spec.reservation),
             prefix_length: spec.prefix_length,
             cidr: spec.cidr.map(Cidr),

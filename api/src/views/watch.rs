@@ -6,7 +6,7 @@ use allocator::watch::{WatchedEvent, WatchedObject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Claim, Pool, Tenant};
+use super::{Claim, Class, Pool, Tenant};
 use crate::problem::{Problem, Viewer};
 use crate::scalar::Time;
 
@@ -67,6 +67,12 @@ pub enum WatchType {
     TenantChanged,
     /// A tenant was deleted.
     TenantDeleted,
+    /// A class was created.
+    ClassCreated,
+    /// A class was edited.
+    ClassChanged,
+    /// A class was deleted.
+    ClassDeleted,
     /// A token was created. Token and binding events appear only in the audit log.
     TokenCreated,
     /// A token was revoked.
@@ -114,9 +120,11 @@ pub enum WatchObject {
     Pool(Box<Pool>),
     /// The tenant's current state.
     Tenant(Box<Tenant>),
+    /// The class's current state.
+    Class(Box<Class>),
     /// Why a stream ends.
     Problem(Box<Problem>),
-    /// A pool or tenant that has been deleted.
+    /// A pool, class or tenant that has been deleted.
     Gone {
         /// Its name.
         #[schema(value_type = String)]
@@ -131,6 +139,7 @@ impl WatchEvent {
             WatchedObject::Claim(view) => WatchObject::Claim(Box::new(Claim::from(&**view))),
             WatchedObject::Pool(view) => WatchObject::Pool(Box::new(Pool::from(&**view))),
             WatchedObject::Tenant(view) => WatchObject::Tenant(Box::new(Tenant::from(&**view))),
+            WatchedObject::Class(view) => WatchObject::Class(Box::new(Class::from(&**view))),
             WatchedObject::Gone => WatchObject::Gone {
                 name: event.pool.as_ref().unwrap_or(&event.tenant).clone(),
             },
@@ -221,6 +230,9 @@ impl From<EventKind> for WatchType {
             EventKind::ClaimChanged => Self::ClaimChanged,
             EventKind::Returned => Self::Returned,
             EventKind::Reclaimed => Self::Reclaimed,
+            EventKind::ClassCreated => Self::ClassCreated,
+            EventKind::ClassChanged => Self::ClassChanged,
+            EventKind::ClassDeleted => Self::ClassDeleted,
             EventKind::TokenCreated => Self::TokenCreated,
             EventKind::TokenRevoked => Self::TokenRevoked,
             EventKind::BindingCreated => Self::BindingCreated,

@@ -85,6 +85,7 @@ fn a_reader_tells_each_kind_of_object_from_the_others() {
             Some(WatchObject::Claim(_)) => "claim",
             Some(WatchObject::Pool(_)) => "pool",
             Some(WatchObject::Tenant(_)) => "tenant",
+            Some(WatchObject::Class(_)) => "class",
             Some(WatchObject::Problem(_)) => "problem",
             Some(WatchObject::Gone { .. }) => "gone",
             None => "nothing",

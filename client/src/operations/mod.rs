@@ -9,6 +9,7 @@
 mod access;
 mod allocations;
 mod claims;
+mod classes;
 mod cluster;
 mod events;
 mod health;

@@ -60,6 +60,8 @@ pub(crate) enum Exported {
     Allocations,
     /// Pools
     Pools,
+    /// Classes, always as JSON
+    Classes,
 }
 
 /// The file format of an export.

@@ -6,7 +6,7 @@ use client::Filter;
 
 use super::shared::{ListFilter, Paging, Phase, Purpose, name, word};
 
-/// `tenant list`
+/// `tenant list` and `class list`
 #[derive(Debug, Args)]
 pub(crate) struct TenantList {
     /// Label selector, such as app=web,tier!=db,zone in (a,b),!old
@@ -25,6 +25,9 @@ pub(crate) struct PoolList {
     /// Only children of this pool
     #[arg(long, value_parser = name, value_name = "POOL")]
     parent: Option<Name>,
+    /// Only pools that offer this class or were carved for it
+    #[arg(long, value_parser = name, value_name = "CLASS")]
+    class: Option<Name>,
     /// Only in this phase
     #[arg(long, value_enum)]
     phase: Option<PoolPhase>,
@@ -59,13 +62,22 @@ pub(crate) struct BlockList<P: ValueEnum + Clone + Send + Sync + 'static> {
 }
 
 /// `claim list`
-pub(crate) type ClaimList = BlockList<ClaimPurpose>;
+#[derive(Debug, Args)]
+pub(crate) struct ClaimList {
+    /// Only of this class
+    #[arg(long, value_parser = name, value_name = "CLASS")]
+    pub(crate) class: Option<Name>,
+    #[command(flatten)]
+    pub(crate) blocks: BlockList<ClaimPurpose>,
+}
+
 /// `allocation list`
 pub(crate) type AllocationList = BlockList<Purpose>;
 
 impl PoolList {
     pub(crate) fn filter(&self) -> Filter {
         self.narrow.filter([
+            ("class", self.class.as_ref().map(Name::to_string)),
             ("parent", self.parent.as_ref().map(Name::to_string)),
             ("phase", word(self.phase)),
         ])

@@ -1,6 +1,7 @@
 //! The command-line interface, defined with `clap`: global flags, and the tenant, pool, claim and allocation commands.
 
 mod access;
+mod class;
 mod cluster;
 mod edit;
 mod events;
@@ -23,9 +24,10 @@ use api::fields::PoolRef;
 use api::pool_selector::PoolSelector;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use shared::{block, name, pool_ref, pool_selector, some_selector};
+use shared::{block, name, pair, pool_ref, pool_selector, some_selector};
 
 pub(crate) use access::{Audit, BindingCommand, ConfigCommand, TokenCommand};
+pub(crate) use class::{ClassCommand, ClassEdit, scope};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
 pub(crate) use edit::{ClaimEdit, TenantEdit, about, insert};
 pub(crate) use events::{Archive, ClusterSettings, History, Watch};
@@ -138,6 +140,9 @@ pub(crate) enum Command {
     /// Manage pools of address space
     #[command(subcommand)]
     Pool(PoolCommand),
+    /// Manage classes: kinds of addresses that claims request instead of a pool
+    #[command(subcommand)]
+    Class(ClassCommand),
     /// Manage claims: named requests for a block
     #[command(subcommand)]
     Claim(ClaimCommand),
@@ -181,11 +186,11 @@ pub(crate) enum Command {
     Archive(Archive),
     /// Watch events as they happen
     Watch(Watch),
-    /// Create or update tenants, pools and claims from manifest files
+    /// Create or update tenants, classes, pools and claims from manifest files
     Apply(Apply),
     /// Show what apply would do, without changing anything
     Plan(Manifests),
-    /// Write all claims, allocations or pools to stdout as CSV or JSON
+    /// Write all claims, allocations, pools or classes to stdout as CSV or JSON
     Export(Export),
     /// Import pools and claims from files; importing a file again changes nothing
     Import(Import),
@@ -414,11 +419,20 @@ pub(crate) struct ClaimCreate {
     /// Claim name [default: a random name]
     pub(crate) name: Option<String>,
     /// The pool: NAME or TENANT/NAME
-    #[arg(long, value_parser = pool_ref, value_name = "POOL", required_unless_present = "pool_selector")]
+    #[arg(long, value_parser = pool_ref, value_name = "POOL", required_unless_present_any = ["pool_selector", "class", "family"])]
     pub(crate) pool: Option<PoolRef>,
     /// Use the first pool with matching labels that has a free block
     #[arg(long, value_parser = pool_selector, value_name = "SELECTOR", conflicts_with = "pool")]
     pub(crate) pool_selector: Option<PoolSelector>,
+    /// Let this class choose the pool [default with only --family: the default class]
+    #[arg(long, value_name = "CLASS", conflicts_with_all = ["pool", "pool_selector"])]
+    pub(crate) class: Option<String>,
+    /// Where the block of a class is used, such as location=fra; may be repeated
+    #[arg(long, value_parser = pair, value_delimiter = ',', value_name = "ROLE=VALUE", conflicts_with_all = ["pool", "pool_selector"])]
+    pub(crate) scope: Vec<(String, String)>,
+    /// Hold the class's whole pool for the scope; the release deletes that pool
+    #[arg(long, conflicts_with_all = ["pool", "pool_selector"])]
+    pub(crate) scope_range: bool,
     /// The tenant whose shared pools --pool-selector searches
     #[arg(long, value_parser = name, value_name = "TENANT", requires = "pool_selector")]
     pub(crate) pool_tenant: Option<Name>,
@@ -426,8 +440,8 @@ pub(crate) struct ClaimCreate {
     #[arg(
         long,
         value_name = "HOST",
-        requires = "node_block_length",
-        conflicts_with = "pool_selector"
+        requires_all = ["node_block_length", "pool"],
+        conflicts_with_all = ["pool_selector", "class"]
     )]
     pub(crate) node_block: Option<String>,
     /// Prefix length of each of the host's child pools
@@ -442,7 +456,7 @@ pub(crate) struct ClaimCreate {
     /// Only reserve the block, so that no other claim gets it
     #[arg(long)]
     pub(crate) reservation: bool,
-    /// Prefix length [default: the pool's]
+    /// Prefix length [default: the class's or the pool's]
     #[arg(long, conflicts_with = "cidr", value_name = "LENGTH")]
     pub(crate) length: Option<u8>,
     /// Claim exactly this block

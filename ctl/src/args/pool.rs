@@ -8,10 +8,11 @@ use api::requests;
 use clap::Args;
 use serde_json::{Map, Value, json};
 
+use super::class::{ReserveEditFlags, ReserveFlags, scope};
 use super::edit::{Bound, MetadataEditFlags, about, bound, insert, keys};
 use super::network_config::{NetworkConfig, NetworkConfigEdit};
 use super::shared::{
-    DryRun, Family, MetadataFlags, ReclaimPolicy, Strategy, meant, name, pool_ref, word,
+    DryRun, Family, MetadataFlags, ReclaimPolicy, Strategy, meant, name, pair, pool_ref, word,
 };
 use crate::failure::Failure;
 use crate::output;
@@ -113,6 +114,20 @@ pub(crate) struct PoolCreate {
     /// Return a child pool to its parent after it has been empty for this long
     #[arg(long, requires = "parent", value_name = "SECONDS")]
     pub(crate) keep_empty: Option<u32>,
+    /// A class that the pool offers; may be repeated
+    #[arg(long = "class", value_delimiter = ',', value_name = "CLASS")]
+    pub(crate) classes: Vec<String>,
+    /// Serve only claims of a class with this scope, such as location=fra; may be repeated
+    #[arg(long, value_parser = pair, value_delimiter = ',', value_name = "ROLE=VALUE")]
+    pub(crate) scope: Vec<(String, String)>,
+    /// Make the child pool this class's pool for --scope, instead of letting the first claim carve one
+    #[arg(long, requires = "parent", value_name = "CLASS")]
+    pub(crate) carved_for: Option<String>,
+    #[command(flatten)]
+    pub(crate) reserve: ReserveFlags,
+    /// Free a block after it has been kept for this long under the policy Retain
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) max_retention: Option<u32>,
     #[command(flatten)]
     pub(crate) about: MetadataFlags,
     #[command(flatten)]
@@ -190,6 +205,28 @@ pub(crate) struct PoolEdit {
     /// Return a child pool to its parent after it has been empty for this long; none: never
     #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
     pub(crate) keep_empty: Option<Bound>,
+    /// A class that the pool offers; may be repeated; replaces the current list
+    #[arg(
+        long = "class",
+        value_delimiter = ',',
+        conflicts_with = "no_classes",
+        value_name = "CLASS"
+    )]
+    pub(crate) classes: Vec<String>,
+    /// Stop offering classes
+    #[arg(long)]
+    pub(crate) no_classes: bool,
+    /// Set a role of the pool's scope; may be repeated
+    #[arg(long, value_parser = pair, value_delimiter = ',', value_name = "ROLE=VALUE")]
+    pub(crate) scope: Vec<(String, String)>,
+    /// Remove a role from the pool's scope; may be repeated
+    #[arg(long = "remove-scope", value_name = "ROLE")]
+    pub(crate) scope_removed: Vec<String>,
+    #[command(flatten)]
+    pub(crate) reserve: ReserveEditFlags,
+    /// Free a block after it has been kept for this long under the policy Retain; none: never. Applies to later releases
+    #[arg(long, value_parser = bound, value_name = "SECONDS|none")]
+    pub(crate) max_retention: Option<Bound>,
     #[command(flatten)]
     pub(crate) about: MetadataEditFlags,
     #[command(flatten)]
@@ -197,7 +234,7 @@ pub(crate) struct PoolEdit {
 }
 
 /// The request that `pool create` sends. With `--parent`, `--cidr` is the child's own block.
-pub(crate) fn pool_request(create: &PoolCreate) -> requests::PoolCreate {
+pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, Failure> {
     let (cidr, cidrs) = match (&create.parent, create.cidr.as_slice()) {
         (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
         (_, cidrs) => (
@@ -205,7 +242,7 @@ pub(crate) fn pool_request(create: &PoolCreate) -> requests::PoolCreate {
             cidrs.iter().map(|cidr| cidr.as_str().into()).collect(),
         ),
     };
-    requests::PoolCreate {
+    Ok(requests::PoolCreate {
         name: create.name.clone(),
         space: create.space.clone(),
         cidrs,
@@ -245,8 +282,13 @@ pub(crate) fn pool_request(create: &PoolCreate) -> requests::PoolCreate {
         keep_empty_seconds: create.keep_empty,
         sparse: create.sparse,
         aliases: Vec::new(),
+        classes: create.classes.clone(),
+        scope: scope(&create.scope)?,
+        carved_for: create.carved_for.clone(),
+        reservations: create.reserve.reservations(),
+        max_retention_seconds: create.max_retention,
         status: Ignored,
-    }
+    })
 }
 
 /// A pool with a gateway is a network of hosts, unless it allocates larger blocks. Its first host must not get the network address.
@@ -292,6 +334,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure>
     let times = [
         ("graceSeconds", edit.grace),
         ("maxGraceSeconds", edit.max_grace),
+        ("maxRetentionSeconds", edit.max_retention),
         ("maxTtlSeconds", edit.max_ttl),
         ("keepEmptySeconds", edit.keep_empty),
     ];
@@ -300,6 +343,16 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure>
     }
     insert(&mut patch, "reclaimPolicy", word(edit.reclaim_policy));
     insert(&mut patch, "allowRetain", edit.allow_retain);
+    if edit.no_classes || !edit.classes.is_empty() {
+        patch.insert("classes".to_owned(), json!(edit.classes));
+    }
+    keys(
+        &mut patch,
+        "scope",
+        scope(&edit.scope)?.0,
+        &edit.scope_removed,
+    );
+    edit.reserve.add_to(&mut patch);
     Ok(patch)
 }
 
@@ -339,6 +392,7 @@ mod tests {
     const EVERY_FLAG: &str = "edit p --min-length 1 --max-length 1 --default-length 1 --strategy FirstFit --usable-only true
         --private-only true --share-with t --priority 1 --exclude 10.0.0.1 --subnet none --gateway none --no-routes
         --nameserver 10.0.0.1 --mtu 1500 --parameter a=b --grace 1 --reclaim-policy Retain --max-grace 1 --allow-retain true
+        --class c --scope a=b --reserve-leading 1 --max-retention 1
         --max-ttl 1 --label a=b --annotation a=b --description d --keep-empty 1 --sparse true";
     const IMMUTABLE: &[&str] = &[
         "name",
@@ -348,6 +402,7 @@ mod tests {
         "prefixLength",
         "cidr",
         "owner",
+        "carvedFor",
     ];
     /// `pool resize`, `pool drain` and `pool unalias` edit these.
     const OTHER_COMMANDS: &[&str] = &["cidrs", "drain", "aliases"];

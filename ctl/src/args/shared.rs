@@ -214,6 +214,9 @@ pub(crate) enum WatchedKind {
     /// Tenants
     #[value(alias = "tenant")]
     Tenant,
+    /// Classes
+    #[value(alias = "class")]
+    Class,
 }
 
 /// The purpose of an allocation.

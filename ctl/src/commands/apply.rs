@@ -9,7 +9,7 @@
 //!    tried.
 
 use api::problem::Code;
-use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
+use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
 use client::{Answer, Client};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -268,11 +268,13 @@ impl<'a> Run<'a> {
 async fn show(client: &Client, key: &Key) -> Result<Option<Value>, client::Error> {
     let shown = match key.kind {
         Kind::Tenant => document(client.tenant_show(&key.name).await),
+        Kind::Class => document(client.class_show(&key.tenant, &key.name).await),
         Kind::Pool => document(client.pool_show(&key.tenant, &key.name).await),
         Kind::Claim => document(client.claim_show(&key.tenant, &key.name).await),
     };
     let missing = [
         Code::TenantNotFound,
+        Code::ClassNotFound,
         Code::PoolNotFound,
         Code::ClaimNotFound,
     ];
@@ -293,6 +295,10 @@ async fn create(client: &Client, asked: &Document) -> Result<Value, client::Erro
     let (key, fields) = (&asked.key, asked.creation());
     match key.kind {
         Kind::Tenant => document(client.tenant_create(&read::<TenantCreate>(fields)?).await),
+        Kind::Class => {
+            let class = read::<ClassCreate>(fields)?;
+            document(client.class_create(&key.tenant, &class).await)
+        }
         Kind::Pool => {
             let pool = read::<PoolCreate>(fields)?;
             let made = client.pool_create(&key.tenant, &pool).await;
@@ -313,6 +319,14 @@ async fn edit(client: &Client, asked: &Document, before: &Value) -> Result<Value
     let (key, patch) = (&asked.key, &asked.patch(before));
     match key.kind {
         Kind::Tenant => document(client.tenant_edit(&key.name, patch).await),
+        Kind::Class => {
+            let revision = before["status"]["revision"].as_u64();
+            document(
+                client
+                    .class_edit(&key.tenant, &key.name, patch, revision)
+                    .await,
+            )
+        }
         Kind::Pool => {
             let revision = before["status"]["revision"].as_u64();
             document(

@@ -140,7 +140,14 @@ enum PlannedChange {
 pub(super) struct Planned(BTreeMap<Key, PlannedChange>);
 
 /// Pool fields that determine its capacity.
-const SPACE: &[&str] = &["cidrs", "exclude", "usableOnly", "gateway", "subnet"];
+const SPACE: &[&str] = &[
+    "cidrs",
+    "exclude",
+    "usableOnly",
+    "gateway",
+    "subnet",
+    "reservations",
+];
 /// Pool fields that determine which blocks it allocates.
 const LENGTHS: &[&str] = &[
     "cidrs",
@@ -180,6 +187,16 @@ impl Planned {
                 let other = other.and_then(|pool| Key::pool(document.key.tenant.as_str(), pool));
                 other.is_some_and(|other| self.edits(&other, &["cidrs"]))
             }
+            Code::ClassNotFound => {
+                class_of(document, problem).is_some_and(|class| self.makes(&class))
+            }
+            Code::NoDefaultClass => self.0.keys().any(|key| {
+                (key.kind, &key.tenant) == (Kind::Class, &tenant.tenant)
+                    && self.gives(key, &["default"])
+            }),
+            Code::PrefixLengthOutOfBounds if problem.facts.contains_key("class") => {
+                class_of(document, problem).is_some_and(|class| self.edits(&class, LENGTHS))
+            }
             _ => match document.source() {
                 Some(source) => self.pool_explains(&source, code, problem),
                 None => self.0.keys().any(|key| {
@@ -195,6 +212,7 @@ impl Planned {
             Code::PoolNotFound => self.makes(pool) || self.edits(pool, &["sharedWith"]),
             Code::NoPoolMatches => self.makes(pool) || self.edits(pool, &["labels", "sharedWith"]),
             Code::PoolExhausted | Code::AddressTaken => self.gives(pool, SPACE),
+            Code::NoOfferingPool => self.gives(pool, &["classes", "scope"]),
             Code::PoolDraining => self.gives(pool, &["drain"]),
             Code::PrefixLengthOutOfBounds => self.gives(pool, LENGTHS),
             Code::InvalidField => {
@@ -232,12 +250,22 @@ impl Planned {
     }
 }
 
-/// Whether a claim's selector searches that tenant's pools.
+/// The class that a refusal names.
+fn class_of(document: &Document, problem: &Problem) -> Option<Key> {
+    let class = problem.facts.get("class")?.as_str()?;
+    Some(Key {
+        kind: Kind::Class,
+        ..Key::pool(document.key.tenant.as_str(), class)?
+    })
+}
+
+/// Whether a claim's selector or class searches that tenant's pools.
 fn selects_among(document: &Document, pool: &Key) -> bool {
-    let Some(selector) = document.fields.get("poolSelector") else {
+    if document.key.kind != Kind::Claim || document.fields.contains_key("nodeBlock") {
         return false;
-    };
-    let tenant = match selector.get("tenant").and_then(Value::as_str) {
+    }
+    let selector = document.fields.get("poolSelector");
+    let tenant = match selector.and_then(|selector| selector.get("tenant")?.as_str()) {
         Some(tenant) => tenant,
         None => document.key.tenant.as_str(),
     };
@@ -270,7 +298,7 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<Change> {
         );
         // A pool inherits the last two from its parent if they are absent, but not if they are empty.
         let by_key = match field {
-            "labels" | "annotations" | "quota" => true,
+            "labels" | "annotations" | "quota" | "scope" => true,
             "dns" | "parameters" => from.is_object() && to.is_object(),
             _ => false,
         };

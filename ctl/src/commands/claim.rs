@@ -1,13 +1,13 @@
 //! `ipamctl claim`: creates, lists, shows, confirms and renews claims.
 
 use allocator::name::Name;
-use api::fields::{ClaimPurpose, NodeBlock};
+use api::fields::{ClaimPurpose, ClaimTarget, NodeBlock};
 use api::pool_selector::PoolSelector;
 use api::requests::{self, generated_name};
 use client::Filter;
 use rand::Rng;
 
-use crate::args::{ClaimCommand, ClaimCreate, ClaimList, meant};
+use crate::args::{ClaimCommand, ClaimCreate, ClaimList, meant, scope};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output;
@@ -17,7 +17,7 @@ pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), 
     let tenant = context.tenant();
     match command {
         ClaimCommand::Create(create) => {
-            let document = document(&create);
+            let document = document(&create)?;
             let answer = context
                 .writer(create.dry_run)
                 .claim_create(tenant?, &document)
@@ -60,7 +60,14 @@ pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), 
 }
 
 async fn list(context: &Context, asked: ClaimList) -> Result<(), Failure> {
-    let (client, filter) = (&context.client, asked.filter());
+    let ClaimList {
+        class,
+        blocks: asked,
+    } = asked;
+    let (client, mut filter) = (&context.client, asked.filter());
+    if let Some(class) = class {
+        filter = filter.by("class", class.as_str());
+    }
     if asked.all_tenants {
         let page = |filter: Filter| async move { client.claim_list_all(&filter).await };
         return context.list_all(filter, &asked.paging, page).await;
@@ -71,7 +78,7 @@ async fn list(context: &Context, asked: ClaimList) -> Result<(), Failure> {
 }
 
 /// An unnamed claim gets its name on the client, so that the name can be printed if the outcome is unknown.
-fn document(create: &ClaimCreate) -> requests::ClaimCreate {
+fn document(create: &ClaimCreate) -> Result<requests::ClaimCreate, Failure> {
     let name = create
         .name
         .clone()
@@ -84,11 +91,14 @@ fn document(create: &ClaimCreate) -> requests::ClaimCreate {
         ..selector
     });
     let node_block = node_block(create);
-    requests::ClaimCreate {
+    Ok(requests::ClaimCreate {
         name: Some(name),
         pool: create.pool.clone().filter(|_| node_block.is_none()),
         node_block,
         pool_selector,
+        class: create.class.clone(),
+        scope: scope(&create.scope)?,
+        target: create.scope_range.then_some(ClaimTarget::ScopeRange),
         purpose: create.reservation.then_some(ClaimPurpose::Reservation),
         prefix_length: create.length,
         cidr: create.cidr.clone(),
@@ -103,7 +113,7 @@ fn document(create: &ClaimCreate) -> requests::ClaimCreate {
         annotations: create.about.annotations(),
         description: create.about.description.clone(),
         ..requests::ClaimCreate::default()
-    }
+    })
 }
 
 fn node_block(create: &ClaimCreate) -> Option<NodeBlock> {

@@ -10,7 +10,9 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::editor::Draft;
-use crate::args::{ClaimEdit, DryRun, PoolEdit, TenantEdit, about, insert, pool_patch, word};
+use crate::args::{
+    ClaimEdit, ClassEdit, DryRun, PoolEdit, TenantEdit, about, insert, pool_patch, word,
+};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{self, Row};
@@ -130,6 +132,24 @@ pub(super) async fn claim(context: &Context, edit: &ClaimEdit) -> Result<(), Fai
         client.claim_edit(tenant, name, &patch).await?
     };
     edited(context, "claim", &answer, edit.dry_run)
+}
+
+pub(super) async fn class(context: &Context, edit: &ClassEdit) -> Result<(), Failure> {
+    let patch = edit.patch();
+    let (client, tenant, name) = (context.writer(edit.dry_run), context.tenant()?, &edit.name);
+    let answer = if edit.about.editor {
+        alone(&patch)?;
+        let shown = context.client.class_show(tenant, name).await?.body;
+        let revision = Some(edit.if_revision.unwrap_or(shown.status.revision));
+        let send = |patch| async move { client.class_edit(tenant, name, &patch, revision).await };
+        in_editor("class", name, &shown, edit.dry_run, send).await?
+    } else {
+        require(&patch)?;
+        client
+            .class_edit(tenant, name, &patch, edit.if_revision)
+            .await?
+    };
+    edited(context, "class", &answer, edit.dry_run)
 }
 
 /// Sends the changes that were made in a text editor.

@@ -7,6 +7,7 @@ mod apply_steps;
 mod archive_query;
 mod cascade;
 mod claim;
+mod class;
 mod cluster;
 mod config;
 mod edit;
@@ -78,6 +79,7 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         Command::Tenant(command) => tenant::run(&context, command).await,
         Command::Pool(command) => pool::run(&context, command).await,
+        Command::Class(command) => class::run(&context, command).await,
         Command::Claim(command) => claim::run(&context, command).await,
         Command::Allocation(command) => allocation::run(&context, command).await,
         Command::Owner(command) => owner::run(&context, command).await,

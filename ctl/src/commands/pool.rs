@@ -14,7 +14,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
     let tenant = context.tenant();
     match command {
         PoolCommand::Create(create) => {
-            let document = pool_request(&create);
+            let document = pool_request(&create)?;
             let answer = context
                 .writer(create.dry_run)
                 .pool_create(tenant?, &document)

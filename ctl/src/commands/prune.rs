@@ -1,10 +1,11 @@
 //! Finds and deletes what `apply --prune` removes: pools and claims that match the selector and are in no file.
 //!
-//! Tenants are never pruned: a label match is too weak a reason to delete a whole tenant.
+//! Tenants and classes are never pruned: a label match is too weak a reason to delete what others depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
+use api::fields::ClaimTarget;
 use client::Filter;
 
 use crate::confirm::confirm;
@@ -31,7 +32,7 @@ pub(super) async fn find(
         .map(|key| key.tenant.clone())
         .chain(stated.cloned())
         .collect();
-    let (mut claims, mut pools) = (Vec::new(), Vec::new());
+    let (mut claims, mut ranges, mut pools) = (Vec::new(), Vec::new(), Vec::new());
     for tenant in &tenants {
         let filter = Filter::new().by("labelSelector", selector);
         let page = |filter: Filter| async move { context.client.claim_list(tenant, &filter).await };
@@ -41,14 +42,20 @@ pub(super) async fn find(
             Err(failure) if failure.exit_code() == 4 => continue,
             Err(failure) => return Err(failure),
         };
-        claims.extend(found.into_iter().map(|claim| {
+        for claim in found {
             let key = Key {
                 kind: Kind::Claim,
                 tenant: tenant.clone(),
                 name: claim.name,
             };
-            (key, claim.status.generation)
-        }));
+            let entry = (key, claim.status.generation);
+            match claim.target {
+                Some(ClaimTarget::ScopeRange) => {
+                    ranges.push((claim.status.allocated_cidr.0.length(), entry))
+                }
+                Some(ClaimTarget::Block) | None => claims.push(entry),
+            }
+        }
         let page = |filter: Filter| async move { context.client.pool_list(tenant, &filter).await };
         let (found, _) = collect(filter, None, page).await?;
         pools.extend(found.into_iter().map(|pool| {
@@ -75,7 +82,10 @@ pub(super) async fn find(
     };
     pools.sort_by_cached_key(|(key, _, _)| std::cmp::Reverse(depth(key)));
     let pools = pools.into_iter().map(|(key, revision, _)| (key, revision));
-    let all = claims.into_iter().chain(pools);
+    // A range can be released only after the blocks and the smaller ranges in it.
+    ranges.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
+    let ranges = ranges.into_iter().map(|(_, range)| range);
+    let all = claims.into_iter().chain(ranges).chain(pools);
     Ok(PruneCandidate(
         all.filter(|(key, _)| !kept.contains(key)).collect(),
     ))

@@ -82,6 +82,10 @@ impl Line {
                 name: tenant.name.to_string(),
                 ..Self::default()
             },
+            Some(WatchObject::Class(class)) => Self {
+                name: class.name.to_string(),
+                ..Self::default()
+            },
             Some(WatchObject::Gone { name }) => Self {
                 name: name.to_string(),
                 ..Self::default()

@@ -8,7 +8,7 @@ use allocator::prefix::Prefix;
 use api::Problem;
 use api::plural::counted;
 use api::problem::Code;
-use api::requests::{Batch, BatchOperation, ClaimCreate, PoolCreate};
+use api::requests::{Batch, BatchOperation, ClaimCreate, ClassCreate, PoolCreate};
 use api::views::Claim;
 use client::Client;
 use serde_json::{Map, Value, json};
@@ -51,6 +51,7 @@ pub(crate) async fn apply<'a>(
         report: Report::new(import.report.as_deref())?,
         plan,
         planned: BTreeSet::new(),
+        planned_classes: BTreeSet::new(),
         drained: Vec::new(),
         batch: Pending::default(),
         sent: JoinSet::new(),
@@ -89,6 +90,8 @@ struct Run<'a> {
     plan: Plan<'a>,
     /// Pools that exist only in a dry run, so the node cannot be asked about them.
     planned: BTreeSet<String>,
+    /// Classes that exist only in a dry run.
+    planned_classes: BTreeSet<String>,
     /// New pools that are drained once they have their claims.
     drained: Vec<Name>,
     batch: Pending,
@@ -112,6 +115,7 @@ impl Run<'_> {
                     self.add(place, *claim, bytes).await?;
                 }
                 Ok(Some(Step::Pool { place, pool })) => self.make_pool(&place, &pool).await?,
+                Ok(Some(Step::Class { place, class })) => self.make_class(&place, &class).await?,
                 Ok(Some(step)) => self.record(step)?,
                 Ok(None) => break Ok(()),
                 Err(failure) => break Err(failure),
@@ -147,7 +151,7 @@ impl Run<'_> {
                     .refused(&place, &code, &detail, exit_code, &self.plan.progress)?;
             }
             Step::Note(text) => self.note(&text),
-            Step::Skipped { .. } | Step::Pool { .. } | Step::Claim { .. } => {}
+            Step::Skipped { .. } | Step::Class { .. } | Step::Pool { .. } | Step::Claim { .. } => {}
         }
         Ok(())
     }
@@ -183,6 +187,34 @@ impl Run<'_> {
         }
     }
 
+    async fn make_class(&mut self, place: &RowRef, class: &ClassCreate) -> Result<(), Failure> {
+        match self
+            .client
+            .class_create(self.context.tenant()?, class)
+            .await
+        {
+            Ok(answer) if answer.is_new() => {}
+            Ok(_) => {
+                self.report.count(place, Outcome::Unchanged);
+                return Ok(());
+            }
+            Err(client::Error::Refused(_)) if self.is_planned(class.parent.as_ref()) => {}
+            Err(client::Error::Refused(problem)) => return self.refuse(place, &problem),
+            Err(error) => return Err(error.into()),
+        }
+        self.report.count(place, Outcome::Created);
+        if self.import.dry_run.dry_run {
+            self.tell(place, &format!("would be class {}", class.name));
+            self.planned_classes.insert(class.name.clone());
+        }
+        Ok(())
+    }
+
+    /// Whether the class exists only in a dry run.
+    fn is_planned(&self, class: Option<&String>) -> bool {
+        class.is_some_and(|class| self.planned_classes.contains(class))
+    }
+
     async fn make_pool(&mut self, place: &RowRef, pool: &PoolCreate) -> Result<(), Failure> {
         let is_dry = self.import.dry_run.dry_run;
         let has_planned_parent = pool
@@ -201,6 +233,9 @@ impl Run<'_> {
             }
             Err(client::Error::Refused(problem))
                 if has_planned_parent && problem.known_code() == Some(Code::PoolNotFound) => {}
+            Err(client::Error::Refused(problem))
+                if self.is_planned(pool.carved_for.as_ref())
+                    && problem.known_code() == Some(Code::ClassNotFound) => {}
             Err(client::Error::Refused(problem)) => {
                 self.plan.pool_refused(&pool.name);
                 if !place.is_implied {
@@ -279,7 +314,9 @@ impl Run<'_> {
     ) -> Result<(), Failure> {
         // A dry run cannot ask a pool that does not exist.
         let pool = claim.pool.as_ref().filter(|pool| pool.tenant.is_none());
-        if pool.is_some_and(|pool| self.planned.contains(&pool.name)) {
+        if pool.is_some_and(|pool| self.planned.contains(&pool.name))
+            || self.is_planned(claim.class.as_ref())
+        {
             self.created(&place);
             return Ok(());
         }

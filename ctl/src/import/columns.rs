@@ -27,6 +27,10 @@ pub(super) const CLAIMS: &[Column] = &[
     ("generation", &["status", "generation"]),
     ("allocatedAt", &["status", "allocatedAt"]),
     ("expiresAt", &["status", "expiresAt"]),
+    // Spreadsheets use the headings `class` and `scope` for other things.
+    ("className", &["class"]),
+    ("classScope", &["scope"]),
+    ("classTarget", &["target"]),
 ];
 
 /// The columns of allocations.
@@ -88,6 +92,11 @@ pub(super) const POOLS: &[Column] = &[
     ("keepEmptySeconds", &["keepEmptySeconds"]),
     ("sparse", &["sparse"]),
     ("aliases", &["status", "aliases"]),
+    ("classes", &["classes"]),
+    ("scope", &["scope"]),
+    ("carvedFor", &["carvedFor"]),
+    ("reservations", &["reservations"]),
+    ("maxRetentionSeconds", &["maxRetentionSeconds"]),
 ];
 
 /// Columns of claims and allocations that an import ignores: the system assigned them.
@@ -128,6 +137,9 @@ const TEXTS: &[&str] = &[
     "owner",
     "description",
     "reason",
+    "className",
+    "classes",
+    "carvedFor",
 ];
 
 /// One row of CSV.
@@ -150,6 +162,11 @@ pub(super) fn write_row(text: &mut String, columns: &[Column], document: &Value)
         };
         match value {
             Value::Null => text.push(','),
+            // Roles named `tenant` and `name` must not be taken for a pool reference.
+            Value::Object(scope) if path.last() == Some(&"scope") => {
+                write_cell(text, &escape_formula(&pairs(scope)));
+            }
+            Value::Object(_) if *title == "reservations" => write_cell(text, &value.to_string()),
             _ if TEXTS.contains(title) => write_cell(text, &escape_formula_in_text(&cell(value))),
             _ => write_cell(text, &escape_formula(&cell(value))),
         }
@@ -422,7 +439,7 @@ mod tests {
         });
         assert_eq!(
             row_of(CLAIMS, &claim),
-            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,\n"
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,\n"
         );
         let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
         assert!(row_of(POOLS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));

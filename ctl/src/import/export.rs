@@ -1,4 +1,4 @@
-//! `ipamctl export`: streams claims, allocations or pools to stdout as CSV or JSON Lines.
+//! `ipamctl export`: streams claims, allocations, pools or classes to stdout as CSV or JSON Lines.
 
 use std::future::Future;
 use std::io::{self, IsTerminal, Write};
@@ -26,6 +26,7 @@ pub(crate) async fn run(context: &Context, export: &Export) -> Result<(), Failur
     let filter = export.narrow.filter([("pool", pool)]);
     let format = match (export.format, context.output.format()) {
         (Some(format), _) => format,
+        (None, Format::Table) if export.what == Exported::Classes => ExportFormat::Json,
         (None, Format::Json) => ExportFormat::Json,
         (None, Format::Table) => ExportFormat::Csv,
         (None, Format::Wide | Format::Yaml | Format::Name) => {
@@ -46,6 +47,13 @@ pub(crate) async fn run(context: &Context, export: &Export) -> Result<(), Failur
         Exported::Pools => {
             let page = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
             pages(format, "Pool", POOLS, filter, page).await
+        }
+        Exported::Classes if format == ExportFormat::Csv => Err(Failure::Usage(
+            "classes are exported only as JSON".to_owned(),
+        )),
+        Exported::Classes => {
+            let page = |filter: Filter| async move { client.class_list(tenant, &filter).await };
+            pages(format, "Class", &[], filter, page).await
         }
     }
 }

@@ -10,6 +10,7 @@
 
 mod address;
 mod apply;
+mod class_requests;
 mod columns;
 mod export;
 mod files;

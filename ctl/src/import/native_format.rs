@@ -27,12 +27,19 @@ fn fields_of(is_of_pools: bool) -> Vec<&'static str> {
     [&titles(CLAIMS), &titles(ALLOCATIONS), ASSIGNED].concat()
 }
 
+/// The fields that suggest ipamd's own format. Other systems have fields with the omitted names, too.
+fn distinctive_fields() -> Vec<&'static str> {
+    let mut fields = [fields_of(false), fields_of(true)].concat();
+    fields.retain(|field| !["classes", "scope", "reservations"].contains(field));
+    fields
+}
+
 /// Whether the headings are those of ipamd's own format, and not a sheet that merely has a `cidr` column.
 pub(super) fn is_own(headings: &[String]) -> bool {
     let (blocks, others): (Vec<&String>, Vec<&String>) = headings
         .iter()
         .partition(|heading| matches!(plain(heading).as_str(), "cidr" | "cidrs"));
-    let known = [fields_of(false), fields_of(true)].concat();
+    let known = distinctive_fields();
     let is_sheet = others.iter().any(|heading| meaning(heading).is_some())
         && !others.iter().any(|heading| own(heading, &known).is_some());
     !blocks.is_empty() && !is_sheet
@@ -49,10 +56,14 @@ pub(super) fn is_streamed(headings: &[String]) -> bool {
 pub(super) fn is_own_object(object: &Map<String, Value>) -> bool {
     let has = |key: &str| object.get(key).is_some_and(|value| !value.is_null());
     let kind = object.get("kind").and_then(Value::as_str);
-    let known = [fields_of(false), fields_of(true)].concat();
+    let known = distinctive_fields();
     // Google Cloud's kinds are like `compute#subnetwork`.
     kind.is_some_and(|kind| !kind.contains('#'))
         || ["poolSelector", "cidrs", "claim"].into_iter().any(has)
+        || object.get("status").is_some_and(|status| {
+            status["requiredRoles"].is_array()
+                || (has("class") && status["allocatedCIDR"].is_string())
+        })
         || (has("pool") && (has("cidr") || has("status")))
         || (has("parent") && (has("cidr") || has("prefixLength") || has("status")))
         || (object.keys()).all(|key| known.contains(&key.as_str()) && key != "subnet")
@@ -163,8 +174,14 @@ fn cells(
             }
             continue;
         }
-        let value = match field.as_str() {
-            "labels" | "annotations" | "parameters" => {
+        let field = match field.as_str() {
+            "className" => "class",
+            "classScope" => "scope",
+            "classTarget" => "target",
+            field => field,
+        };
+        let value = match field {
+            "labels" | "annotations" | "parameters" | "scope" => {
                 let mut all = labels(cell).map_err(wrong)?;
                 let is_sure = is_export || field != "labels" || cell.starts_with('{');
                 if let Some(value) = all.values().find(|value| !is_sure && has_another(value)) {
@@ -186,18 +203,19 @@ fn cells(
                     _ => cell.into(),
                 }
             }
-            "cidrs" | "sharedWith" | "exclude" if !cell.starts_with('[') => list(cell).into(),
-            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "aliases" => {
-                serde_json::from_str(cell)
-                    .map_err(|error| wrong(format!("is not JSON: {error}")))?
+            "cidrs" | "sharedWith" | "exclude" | "classes" if !cell.starts_with('[') => {
+                list(cell).into()
             }
+            "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "classes" | "reservations"
+            | "aliases" => serde_json::from_str(cell)
+                .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => one_block(cell)?.into(),
             field if field == "ttlSeconds" || has_type(field, "integer") => {
                 whole(cell).map_or_else(|| cell.into(), Value::from)
             }
             _ => cell.into(),
         };
-        found.insert(field.clone(), value);
+        found.insert(field.to_owned(), value);
     }
     Ok(found)
 }

@@ -18,6 +18,8 @@ pub(super) enum ParsedRow {
     Claim(Map<String, Value>),
     /// Fields of a pool.
     Pool(Map<String, Value>),
+    /// Fields of a class.
+    Class(Map<String, Value>),
     /// The row is intentionally not imported.
     Skipped(String),
     /// The object is skipped because it is of another kind.

@@ -1,6 +1,6 @@
 //! Plans an import: reads the files, checks the tables, and yields the steps one by one. It changes nothing in the cluster.
 //!
-//! Pools come first, then the rows that are streamed, then the rows of tables.
+//! Classes and pools come first, then the rows that are streamed, then the rows of tables.
 
 use std::collections::VecDeque;
 
@@ -9,12 +9,13 @@ use allocator::prefix::Prefix;
 use allocator::view::{Phase, Purpose};
 use api::Problem;
 use api::plural::counted;
-use api::requests::{ClaimCreate, Naming};
+use api::requests::{ClaimCreate, ClassCreate, Naming};
 use api::views::Allocation;
 use client::Filter;
 use serde_json::{Map, Value};
 
 use super::address::Span;
+use super::class_requests;
 use super::files::{Opened, Streams};
 use super::parsed_row::ParsedRow;
 use super::pool_requests::{self, NewPool};
@@ -38,6 +39,8 @@ pub(crate) struct Plan<'a> {
     pub(super) progress: Progress,
     spaces: Spaces<'a>,
     ready: VecDeque<Step>,
+    /// Classes that come before the next pool or claim.
+    new_classes: Vec<(RowRef, ClassCreate)>,
     /// Pools that come before the next claim.
     new_pools: Vec<NewPool>,
     /// A claim that waits for the pools before it.
@@ -69,6 +72,7 @@ impl<'a> Plan<'a> {
             progress,
             spaces: Spaces::new(context, import),
             ready: notes.into_iter().map(Step::Note).collect(),
+            new_classes: Vec::new(),
             new_pools: Vec::new(),
             waiting: None,
             streams,
@@ -98,13 +102,13 @@ impl<'a> Plan<'a> {
                 self.take(place, parsed).await?;
             } else if let Some((place, parsed)) = self.streams.next().await? {
                 let place = self.numbered(place, &parsed);
-                if matches!(parsed, ParsedRow::Claim(_)) && !self.new_pools.is_empty() {
+                if matches!(parsed, ParsedRow::Claim(_)) && self.has_new() {
                     self.release_pools();
                     self.waiting = Some((place, parsed));
                 } else {
                     self.take(place, parsed).await?;
                 }
-            } else if !self.new_pools.is_empty() {
+            } else if self.has_new() {
                 self.release_pools();
             } else if self.table_row < self.sheets.rows() {
                 self.take_table_row().await?;
@@ -264,6 +268,16 @@ impl<'a> Plan<'a> {
         let step = match parsed {
             ParsedRow::Claim(fields) => self.claim(place, fields).await?,
             ParsedRow::Pool(fields) => return self.native_pool(place, fields).await,
+            ParsedRow::Class(fields) => {
+                let place = described(place, &fields);
+                match class_requests::checked(fields, self.context.tenant()?) {
+                    Ok(class) => {
+                        self.new_classes.push((place, class));
+                        return Ok(());
+                    }
+                    Err(problem) => Step::refused(place, &problem),
+                }
+            }
             ParsedRow::Remark(text) => Step::Note(format!("{}: {text}", place.file)),
             ParsedRow::Skipped(why) | ParsedRow::OfOtherKind(why) => Step::skipped(place, why),
             ParsedRow::Wrong(detail) => Step::Refused {
@@ -329,7 +343,14 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
+    /// Whether classes or pools wait to be released.
+    fn has_new(&self) -> bool {
+        !self.new_classes.is_empty() || !self.new_pools.is_empty()
+    }
+
     fn release_pools(&mut self) {
+        let classes = std::mem::take(&mut self.new_classes);
+        self.ready.extend(class_requests::steps(classes));
         let pools = pool_requests::ordered(std::mem::take(&mut self.new_pools)).into_iter();
         self.ready.extend(pools.map(|new| Step::Pool {
             place: new.place,
@@ -370,7 +391,10 @@ impl<'a> Plan<'a> {
             let pool = serde_json::to_value(pool).map_err(client::Error::Unwritable)?;
             fields.insert("pool".to_owned(), pool);
             fields.remove("poolSelector");
-        } else if !fields.contains_key("pool") && !fields.contains_key("poolSelector") {
+        } else if !["pool", "poolSelector", "class"]
+            .iter()
+            .any(|field| fields.contains_key(*field))
+        {
             let pools = self.spaces.load(&space).await?;
             // Field validation reports a value that is not a block.
             let name = block.map_or(Some("none"), |block| {

@@ -356,9 +356,14 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
     };
     fields.retain(|_, value| !value.is_null());
     let kind = fields.remove("kind");
+    let is_class = fields
+        .get("status")
+        .is_some_and(|status| status["requiredRoles"].is_array());
     let is_pool = fields.contains_key("cidrs") || fields.contains_key("parent");
     match kind.as_ref().and_then(Value::as_str) {
         Some("Pool") => return pool(fields),
+        Some("Class") => return ParsedRow::Class(fields),
+        None if is_class => return ParsedRow::Class(fields),
         None if is_pool => return pool(fields),
         None | Some("Claim" | "Allocation") => {}
         Some(other) => {
@@ -368,7 +373,7 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
                 None if other == "Tenant" => {
                     "it is a tenant, which 'ipamctl apply' reads".to_owned()
                 }
-                None => format!("its kind is {other:?}; import reads claims and pools"),
+                None => format!("its kind is {other:?}; import reads claims, pools and classes"),
             });
         }
     }
@@ -449,6 +454,7 @@ mod tests {
             &mut |line, parsed| {
                 told.push(match parsed {
                     ParsedRow::Claim(fields) => format!("{line} {}", Value::from(fields)),
+                    ParsedRow::Class(fields) => format!("{line} class {}", Value::from(fields)),
                     ParsedRow::Pool(fields) => format!("{line} pool {}", Value::from(fields)),
                     ParsedRow::Remark(text) => format!("{line} remark: {text}"),
                     ParsedRow::Skipped(why) | ParsedRow::OfOtherKind(why) => {

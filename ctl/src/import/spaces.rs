@@ -92,9 +92,10 @@ impl<'a> Spaces<'a> {
         &mut self,
         fields: &mut Map<String, Value>,
     ) -> Result<Placement, Failure> {
-        let mut named = |field: &str| match fields.remove(field) {
-            Some(Value::String(space)) => Name::new(&space).ok(),
-            _ => None,
+        let mut named = |field: &str| {
+            // An object is the scope of a class, which is a field of the claim.
+            fields.get(field).filter(|value| !value.is_object())?;
+            Name::new(fields.remove(field)?.as_str()?).ok()
         };
         let [stated, scope, namespace] = ["space", "scope", "spaceIfThere"].map(&mut named);
         let of = |space| Placement {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use allocator::name::Name;
 use api::Problem;
 use api::problem::{Code, field_told};
-use api::requests::{ClaimCreate, PoolCreate};
+use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
 
 use super::sanitize_names::is_of_row;
 use crate::failure::code_of_status;
@@ -13,6 +13,11 @@ use crate::failure::code_of_status;
 /// One thing that an import does. A row may lead to several: a range is several blocks.
 #[derive(Debug)]
 pub(crate) enum Step {
+    /// Create a class. Classes come before pools, and a parent before its children.
+    Class {
+        place: RowRef,
+        class: Box<ClassCreate>,
+    },
     /// Create a pool. A parent comes before its children, and a pool before its claims.
     Pool {
         place: RowRef,

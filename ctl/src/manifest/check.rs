@@ -2,7 +2,7 @@
 
 use allocator::name::Name;
 use api::Problem;
-use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
+use api::requests::{ClaimCreate, ClassCreate, Naming, PoolCreate, TenantCreate};
 use serde_json::{Map, Value, json};
 
 use super::unwrapped::Opened;
@@ -51,6 +51,7 @@ pub(super) fn check(
     };
     let parsed = match kind {
         Kind::Tenant => TenantCreate::parse(body.as_bytes()),
+        Kind::Class => ClassCreate::parse(body.as_bytes(), &tenant),
         Kind::Pool => PoolCreate::parse(body.as_bytes(), &tenant),
         Kind::Claim => ClaimCreate::parse(body.as_bytes(), &tenant, naming),
     };
@@ -79,7 +80,7 @@ fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<Stri
     let block = match kind {
         Kind::Pool if is_child => &status["allocatedCIDRs"][0],
         Kind::Claim => &status["allocatedCIDR"],
-        Kind::Pool | Kind::Tenant => &Value::Null,
+        Kind::Class | Kind::Pool | Kind::Tenant => &Value::Null,
     };
     if block.is_string() {
         assigned.insert("cidr".to_owned(), block.clone());

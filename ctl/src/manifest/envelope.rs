@@ -38,9 +38,10 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
         let envelope = unpacked(&place, fields)?;
         return milo::open(place, &kind, envelope);
     }
-    let allowed = "Tenant, Pool, Claim, or Milo's IPPool, IPClaim";
+    let allowed = "Tenant, Class, Pool, Claim, or Milo's IPPool, IPClaim";
     let kind = match kind.as_str() {
         "Tenant" => Kind::Tenant,
+        "Class" => Kind::Class,
         "Pool" => Kind::Pool,
         "Claim" => Kind::Claim,
         "" => kind_shown(&fields).ok_or_else(|| {
@@ -74,7 +75,7 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
     }
     let tenant = match kind {
         Kind::Tenant => None,
-        Kind::Pool | Kind::Claim => taken_text(&place, &mut fields, "tenant")?,
+        Kind::Class | Kind::Pool | Kind::Claim => taken_text(&place, &mut fields, "tenant")?,
     };
     Ok(Opened {
         place,
@@ -96,9 +97,11 @@ fn kind_shown(fields: &Map<String, Value>) -> Option<Kind> {
             .get("status")
             .is_some_and(|status| !status[field].is_null())
     };
-    if has("cidrs") || has("parent") || shows("allocatedCIDRs") {
+    if has("poolPer") || shows("requiredRoles") {
+        Some(Kind::Class)
+    } else if has("cidrs") || has("parent") || shows("allocatedCIDRs") {
         Some(Kind::Pool)
-    } else if has("pool") || has("poolSelector") || shows("allocatedCIDR") {
+    } else if has("pool") || has("poolSelector") || has("class") || shows("allocatedCIDR") {
         Some(Kind::Claim)
     } else {
         (has("quota") || shows("usage")).then_some(Kind::Tenant)

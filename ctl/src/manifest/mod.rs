@@ -2,7 +2,7 @@
 //!
 //! 1. All documents are checked before any node is asked. All errors are reported at once, with file, document and field.
 //! 2. Only what a server assigned (`status`, a `uid`) is ignored. An unknown field is an error.
-//! 3. Tenants come first, then pools, parents before children, then claims.
+//! 3. Tenants come first, then classes and pools, parents before children, then claims.
 
 mod check;
 mod envelope;
@@ -33,6 +33,8 @@ pub(crate) use envelope::of_another;
 pub(crate) enum Kind {
     /// A tenant.
     Tenant,
+    /// A class.
+    Class,
     /// A pool.
     Pool,
     /// A claim.
@@ -44,6 +46,7 @@ impl Kind {
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Tenant => "tenant",
+            Self::Class => "class",
             Self::Pool => "pool",
             Self::Claim => "claim",
         }
@@ -182,10 +185,17 @@ impl Document {
         Some(open)
     }
 
-    /// The pool that it allocates from, if it names one.
+    /// The pool that it allocates from, if it names one; for a class, its parent.
     pub(crate) fn source(&self) -> Option<Key> {
         let field = match self.key.kind {
             Kind::Tenant => return None,
+            Kind::Class => {
+                let name = Name::new(self.fields.get("parent")?.as_str()?).ok()?;
+                return Some(Key {
+                    name,
+                    ..self.key.clone()
+                });
+            }
             Kind::Pool => "parent",
             Kind::Claim => "pool",
         };

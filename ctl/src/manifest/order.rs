@@ -22,12 +22,12 @@ pub(super) fn twice(documents: &[Document]) -> Vec<ValidationError> {
     faults
 }
 
-/// Sorts tenants first, then pools with parents before children, then claims, and otherwise keeps the order. Pools whose parents
-/// form a cycle come last among the pools, and the server refuses each.
+/// Sorts tenants first, then classes and pools with parents before children, then claims, and otherwise keeps the order. Pools whose
+/// parents form a cycle come last among the pools, and the server refuses each.
 pub(super) fn sorted(mut documents: Vec<Document>) -> Vec<Document> {
     let parents: BTreeMap<Key, Option<Key>> = documents
         .iter()
-        .filter(|document| document.key.kind == Kind::Pool)
+        .filter(|document| matches!(document.key.kind, Kind::Class | Kind::Pool))
         .map(|document| (document.key.clone(), document.source()))
         .collect();
     documents.sort_by_cached_key(|document| (document.key.kind, depth(&document.key, &parents)));

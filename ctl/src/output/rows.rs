@@ -4,7 +4,7 @@ use allocator::name::Name;
 use allocator::view::Purpose;
 use api::fields::Labels;
 use api::scalar::{Ratio, Time};
-use api::views::{Allocation, Blocks, Claim, Pool, SearchHit, Tenant};
+use api::views::{Allocation, Blocks, Claim, Class, Pool, SearchHit, Tenant};
 
 use super::{Column, Row, age, columns, joined, shown};
 
@@ -34,7 +34,7 @@ impl Row for Pool {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "UTIL" "PHASE" "AGE"
         ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "LARGEST" "LABELS"
-        ; filled "DESCRIPTION"
+        ; filled "CLASS" "SCOPE" "DESCRIPTION"
     );
 
     fn name(&self) -> String {
@@ -66,12 +66,52 @@ impl Row for Pool {
                     .map(|length| format!("/{length}")),
             ),
             labels(&self.labels),
+            self.carved_for
+                .as_ref()
+                .map_or_else(|| self.classes.join(","), Name::to_string),
+            labels(&self.scope),
             self.description.clone(),
         ]
     }
 
     fn tenant(&self) -> Option<&Name> {
         self.tenant.as_ref()
+    }
+}
+
+impl Row for Class {
+    const COLUMNS: &'static [Column] = columns!(
+        "NAME" "FAMILY" "PARENT" "LENGTH" "POOL-PER" "DEFAULT" "OFFERED-BY" "CARVED" "CLAIMS" "AGE"
+        ; wide "ROLES" "RECLAIM" "LABELS"
+        ; filled "DESCRIPTION"
+    );
+
+    fn name(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn cells(&self, now_ms: u64) -> Vec<String> {
+        let status = &self.status;
+        let only = self
+            .min_prefix_length
+            .filter(|_| self.min_prefix_length == self.max_prefix_length);
+        let length = self.default_prefix_length.or(only);
+        vec![
+            self.name.to_string(),
+            self.family.to_string(),
+            shown(self.parent.as_ref()),
+            shown(length.map(|length| format!("/{length}"))),
+            self.pool_per.join(","),
+            shown(self.default.then_some("yes")),
+            status.offering_pools.to_string(),
+            status.carved_pools.to_string(),
+            status.claims.to_string(),
+            age_of(status.created_at, now_ms),
+            status.required_roles.join(","),
+            shown(self.reclaim_policy.map(|policy| format!("{policy:?}"))),
+            labels(&self.labels),
+            self.description.clone(),
+        ]
     }
 }
 
@@ -107,7 +147,7 @@ impl Row for Claim {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "POOL" "BLOCK" "OWNER" "PHASE" "EXPIRES" "AGE"
         ; wide "ADDRESS" "GATEWAY" "GENERATION" "LABELS"
-        ; filled "DESCRIPTION"
+        ; filled "CLASS" "SCOPE" "TARGET" "DESCRIPTION"
     );
 
     fn name(&self) -> String {
@@ -128,6 +168,9 @@ impl Row for Claim {
             shown(status.gateway),
             status.generation.to_string(),
             labels(&self.labels),
+            shown(self.class.as_ref()),
+            labels(&self.scope),
+            shown(self.target.map(|target| format!("{target:?}"))),
             self.description.clone(),
         ]
     }

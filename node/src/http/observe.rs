@@ -91,6 +91,10 @@ pub(crate) fn observe(server: &Server, call: &Call, outcome: &Outcome, revision:
         | Outcome::CredentialCreated(_)
         | Outcome::CredentialRepeated(_)
         | Outcome::CredentialDeleted(_)
+        | Outcome::ClassCreated(_)
+        | Outcome::ClassRepeated(_)
+        | Outcome::ClassEdited(_)
+        | Outcome::ClassDeleted(_)
         | Outcome::HostReported(..)
         | Outcome::PlanChanged(_)
         | Outcome::RecoveryEnded(_) => {}

@@ -144,7 +144,7 @@ pub(crate) async fn write(
             ClaimFrom::Selector(selector) => {
                 Some((spec.tenant.clone(), PoolSelector::clone(selector)))
             }
-            ClaimFrom::Pool(_) => None,
+            ClaimFrom::Pool(_) | ClaimFrom::Class(_) => None,
         },
         _ => None,
     };
@@ -185,7 +185,10 @@ fn may_undo_something_newer(command: &Command) -> bool {
     let any = |release: &ClaimRelease| release.generation.is_none();
     match command {
         Command::ClaimRelease(release) => any(release),
-        Command::PoolDelete { if_revision, .. } => if_revision.is_none(),
+        Command::PoolDelete { if_revision, .. } | Command::ClassDelete { if_revision, .. } => {
+            if_revision.is_none()
+        }
+        Command::ClassEdit(edit) => edit.if_revision.is_none(),
         Command::PoolEdit(edit) => edit.if_revision.is_none(),
         Command::PlanChange(change) => change.at_revision.is_none(),
         Command::AliasDelete { .. }

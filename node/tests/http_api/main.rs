@@ -4,6 +4,7 @@
 
 mod all_tenants;
 mod bad_input;
+mod classes;
 mod console;
 mod contract;
 mod dry_runs;

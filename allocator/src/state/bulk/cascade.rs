@@ -168,6 +168,14 @@ impl State {
                 ControlFlow::Continue(())
             });
         }
+        if let Some(range) = self.index.classes.range(id)
+            && !more
+            && !newer
+        {
+            // The range claim goes last, so that it holds the pool as long as anything is left in it.
+            let left = self.cascade_allocation(plan, range);
+            (more, newer) = (left == Left::More, left == Left::Newer);
+        }
         if !more && !newer {
             return Left::Nothing;
         }

@@ -18,13 +18,27 @@ use crate::state::pools::constraints::{
 };
 use crate::state::store::Actor;
 use crate::state::validation::invalid;
-use crate::types::{ClaimFrom, ClaimSpec, EventKind, Outcome, Phase, Prefix, Rejection};
+use crate::types::{
+    ClaimFrom, ClaimSpec, ClassChoice, EventKind, Outcome, Phase, Prefix, Rejection,
+};
 
 use super::lifecycle::claim_lifecycle_check;
 use super::plan::{ClaimPlan, Wanted};
 
 impl State {
     pub(crate) fn claim_create(
+        &mut self,
+        who: Actor<'_>,
+        spec: &ClaimSpec,
+    ) -> Result<Outcome, Rejection> {
+        match spec.class() {
+            Some(choice) => self.claim_of_class(who, spec, choice),
+            None => self.claim_from_pools(who, spec),
+        }
+    }
+
+    /// Creates a claim, after the pools of its class have been carved.
+    pub(crate) fn claim_from_pools(
         &mut self,
         who: Actor<'_>,
         spec: &ClaimSpec,
@@ -109,7 +123,7 @@ impl State {
         let pools = match (existing, &spec.from) {
             (Some(id), _) => vec![self.tables.allocation(id).pool],
             (None, ClaimFrom::Pool(pool)) => self.pools_resolve((tenant, &spec.tenant), pool)?,
-            (None, ClaimFrom::Selector(_)) => self.claim_pools(spec)?,
+            (None, ClaimFrom::Selector(_) | ClaimFrom::Class(_)) => self.claim_pools(spec)?,
         };
         let mut pools = pools.into_iter();
         pools.try_for_each(|id| open_check(self.tables.pool(id)))
@@ -163,7 +177,8 @@ impl State {
         } else {
             length_check(field, asked, pool)?
         };
-        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &pool.spec.lifecycle)?;
+        let limits = self.lifecycle_limits(spec.class(), pool);
+        claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
         Ok(Wanted { length, spans })
     }
 
@@ -253,7 +268,7 @@ impl State {
 }
 
 /// Validates the fields that need no state.
-pub(super) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
+pub(crate) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
     if let (Some(length), Some(cidr)) = (spec.prefix_length, spec.cidr)
         && cidr.length() != length
     {
@@ -286,6 +301,7 @@ fn no_pool_matches(spec: &ClaimSpec) -> Rejection {
     let tenant = match &spec.from {
         ClaimFrom::Selector(selector) => selector.tenant.as_ref(),
         ClaimFrom::Pool(pool) => pool.tenant.as_ref(),
+        ClaimFrom::Class(_) => None,
     };
     Rejection::NoPoolMatches {
         tenant: tenant.unwrap_or(&spec.tenant).clone(),
@@ -311,12 +327,18 @@ pub(crate) fn extras_of(spec: &ClaimSpec) -> Option<Arc<Extras>> {
             owner: spec.owner.clone(),
             within: Box::from(&*spec.within),
             selector: match &spec.from {
-                ClaimFrom::Pool(_) => None,
+                ClaimFrom::Pool(_) | ClaimFrom::Class(_) => None,
                 ClaimFrom::Selector(selector) => Some(selector.clone()),
             },
             labels: PackedLabels::new(&spec.labels),
             annotations: PackedLabels::new(&spec.annotations),
             description: spec.description.clone(),
+            class: spec.class().map(|choice| {
+                Box::new(ClassChoice {
+                    pool: None,
+                    ..choice.clone()
+                })
+            }),
         })
     })
 }

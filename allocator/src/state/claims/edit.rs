@@ -14,7 +14,7 @@ use crate::types::{
 };
 
 use super::create::extras_of;
-use super::lifecycle::claim_lifecycle_check;
+use super::lifecycle::{claim_lifecycle_check, range_lifecycle_check};
 
 impl State {
     pub(crate) fn claim_edit(
@@ -58,7 +58,8 @@ impl State {
     ) -> Result<(Option<Arc<Extras>>, ClaimLifecycle), Rejection> {
         let mut spec = self.claim_view_of(id).spec;
         let allocation = self.tables.allocation(id);
-        let held_in = &self.tables.pool(allocation.pool).spec;
+        let pool = self.tables.pool(allocation.pool);
+        let held_in = &pool.spec;
         let mut problems = Problems::default();
         for change in changes {
             match change {
@@ -70,13 +71,13 @@ impl State {
                         Some(pool) => {
                             self.is_held_in((allocation.pool, allocation.block), pool, &spec.tenant)
                         }
-                        None => matches!(spec.from, ClaimFrom::Selector(_)),
+                        None => spec.pool().is_none(),
                     };
                     problems.immutable("pool", same);
                 }
                 ClaimChange::PoolSelector(selector) => {
                     let same = match &spec.from {
-                        ClaimFrom::Pool(_) => selector.is_none(),
+                        ClaimFrom::Pool(_) | ClaimFrom::Class(_) => selector.is_none(),
                         ClaimFrom::Selector(there) => selector.as_ref() == Some(there),
                     };
                     problems.immutable("poolSelector", same);
@@ -106,10 +107,26 @@ impl State {
                 ClaimChange::Owner(owner) => problems.immutable("owner", *owner == spec.owner),
                 ClaimChange::TtlSeconds(ttl) => spec.lifecycle.ttl_seconds = *ttl,
                 ClaimChange::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
-                ClaimChange::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
+                ClaimChange::ReclaimPolicy(policy) => {
+                    let class = spec.class().filter(|choice| !choice.range);
+                    let of_class = || self.class_of(pool.tenant, class?)?.reclaim_policy;
+                    spec.lifecycle.reclaim_policy = policy.or_else(of_class);
+                }
                 ClaimChange::Labels(labels) => labels.apply(&mut spec.labels),
                 ClaimChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
                 ClaimChange::Description(description) => spec.description.clone_from(description),
+                ClaimChange::Class(name) => {
+                    let there = spec.class().and_then(|choice| choice.name.as_ref());
+                    problems.immutable("class", name.as_ref() == there);
+                }
+                ClaimChange::Scope(scope) => {
+                    let there = spec.class().map(|choice| &choice.scope);
+                    let same = there.map_or(scope.is_empty(), |there| there == scope);
+                    problems.immutable("scope", same);
+                }
+                ClaimChange::Range(range) => {
+                    problems.immutable("target", *range == allocation.is_range());
+                }
             }
         }
         problems.check()?;
@@ -118,7 +135,11 @@ impl State {
             .claim()
             .is_none_or(|claim| claim.lifecycle_asked() != spec.lifecycle)
         {
-            claim_lifecycle_check(spec.reservation, &spec.lifecycle, &held_in.lifecycle)?;
+            if allocation.is_range() {
+                range_lifecycle_check(&spec.lifecycle)?;
+            }
+            let limits = self.lifecycle_limits(spec.class(), pool);
+            claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;
         }
         Ok((extras_of(&spec), spec.lifecycle))
     }

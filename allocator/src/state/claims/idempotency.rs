@@ -26,7 +26,7 @@ impl State {
         } else {
             self.compared_as_asked(allocation, claim, spec)
         };
-        validation::difference(fields)
+        class_difference(claim, spec).or_else(|| validation::difference(fields))
     }
 
     /// Compares the fields that the request sets with the existing claim. The owner is compared even if it is absent,
@@ -51,6 +51,11 @@ impl State {
                 let same = claim.selector() == Some(&**asked)
                     || self.is_selected(allocation, asked, &spec.tenant);
                 (true, same)
+            }
+            ClaimFrom::Class(asked) => {
+                let there = &self.tables.pool(allocation.pool).spec;
+                let is_there = |name| there.answers_to(name, allocation.block);
+                (asked.pool.as_ref().is_none_or(is_there), true)
             }
         };
         let (asked, pool) = (
@@ -107,6 +112,7 @@ impl State {
                 true,
             ),
             ClaimFrom::Selector(asked) => (selector.is_some(), selector == Some(&**asked)),
+            ClaimFrom::Class(_) => (true, true),
         };
         let family = claim.asked.family.then_some(allocation.block.family());
         let asked = claim.lifecycle_asked();
@@ -150,6 +156,20 @@ impl State {
         let pool = self.tables.pool(allocation.pool);
         let owner = selector.tenant.as_ref().unwrap_or(caller);
         pool.spec.tenant == *owner && selector.matches(pool.family, &pool.spec.labels)
+    }
+}
+
+/// The first field about classes in which the claim differs. A request may name the pool of a class's block instead.
+fn class_difference(claim: &Claim, spec: &ClaimSpec) -> Option<&'static str> {
+    match (claim.class(), spec.class()) {
+        (None, None) => None,
+        (None, Some(_)) => Some("class"),
+        (Some(there), None) => there.range.then_some("target"),
+        (Some(there), Some(asked)) => validation::difference([
+            ("class", asked.name.is_none() || asked.name == there.name),
+            ("scope", asked.scope == there.scope),
+            ("target", asked.range == there.range),
+        ]),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::state::pools::closing::open_check;
 use crate::state::store::Actor;
 use crate::state::store::index::lifecycle::LifecycleIndex;
 use crate::state::store::keys::Holding;
-use crate::state::validation::invalid;
+use crate::state::validation::{difference, invalid};
 use crate::types::{
     ClaimConfirm, ClaimLifecycle, ClaimRenew, ClaimSpec, EventKind, Name, Outcome, Owner, Phase,
     PoolLifecycle, Prefix, ReclaimPolicy, Rejection, address_number,
@@ -56,6 +56,9 @@ impl State {
             renew.generation,
         )?;
         let allocation = self.tables.allocation(id);
+        if allocation.is_range() {
+            return Err(not_for_ranges("ttlSeconds"));
+        }
         let longest = self
             .tables
             .pool(allocation.pool)
@@ -315,6 +318,22 @@ pub(crate) fn claim_lifecycle_check(
         ));
     }
     Ok(())
+}
+
+/// Checks that a range claim has neither a lease nor a grace period, since its release can be refused.
+pub(crate) fn range_lifecycle_check(asked: &ClaimLifecycle) -> Result<(), Rejection> {
+    let stated = difference([
+        ("ttlSeconds", asked.ttl_seconds.is_none()),
+        ("graceSeconds", asked.grace_seconds.is_none()),
+        ("reclaimPolicy", asked.reclaim_policy.is_none()),
+    ]);
+    stated.map_or(Ok(()), |field| Err(not_for_ranges(field)))
+}
+
+/// The rejection of a field that a range claim cannot have.
+pub(crate) fn not_for_ranges(field: &str) -> Rejection {
+    let allowed = String::from("only with target Block");
+    invalid(field, "is set for a range claim", allowed)
 }
 
 /// Checks that a requested TTL is positive and within the pool's maximum.

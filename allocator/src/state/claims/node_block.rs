@@ -120,6 +120,7 @@ impl State {
                 .iter()
                 .any(|block| block.rule.is_some() || block.flat),
             lifecycle: record.spec.lifecycle,
+            max_retention_seconds: record.spec.max_retention_seconds,
             keep_empty_seconds: Some(node.keep_empty_seconds),
             ..PoolSpec::new(spec.tenant.clone(), name, source)
         })

@@ -21,6 +21,7 @@ impl State {
     pub(crate) fn claim_pools(&self, spec: &ClaimSpec) -> Result<Vec<PoolId>, Rejection> {
         match (&spec.from, &spec.node_block) {
             (ClaimFrom::Selector(selector), _) => Ok(self.candidates(&spec.tenant, selector)),
+            (ClaimFrom::Class(choice), _) => self.class_pools(spec, choice),
             (ClaimFrom::Pool(pool), None) => {
                 let tenant = self.tenant_find(&spec.tenant)?;
                 self.pools_resolve((tenant, &spec.tenant), pool)

@@ -78,9 +78,7 @@ impl State {
         claim_check_alone(spec)?;
         let tenant = self.tenant_find(&spec.tenant)?;
         if let Some(id) = self.claim_find(tenant, &spec.name) {
-            let allocation = self.tables.allocation(id);
-            let is_from_backup =
-                self.tables.pool(allocation.pool).is_closed() && !self.is_recovered(allocation);
+            let is_from_backup = self.is_from_backup(id);
             match self.claim_difference(id, spec) {
                 None => {
                     if is_from_backup {
@@ -105,6 +103,12 @@ impl State {
             }
             None => self.claim_try(who, spec),
         }
+    }
+
+    /// Whether a claim is in a closed pool, and no client has recovered it.
+    pub(crate) fn is_from_backup(&self, id: AllocationId) -> bool {
+        let allocation = self.tables.allocation(id);
+        self.tables.pool(allocation.pool).is_closed() && !self.is_recovered(allocation)
     }
 
     /// Marks a claim from the backup as recovered, by a new revision. It keeps its generation. If the request states a longer
@@ -260,7 +264,7 @@ impl State {
     }
 }
 
-fn needs_cidr() -> Rejection {
+pub(crate) fn needs_cidr() -> Rejection {
     invalid(
         "cidr",
         "it is missing, and a recovery names the block that is in use",

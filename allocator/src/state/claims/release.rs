@@ -35,7 +35,11 @@ impl State {
             ReleasePlan::EndedBefore(view) => Ok(Outcome::ClaimAlreadyReleased(view)),
             ReleasePlan::End(id) => {
                 let mut view = Box::new(self.claim_view_of(id));
-                self.release_commit(who, id, EventKind::Released);
+                if self.tables.allocation(id).is_range() {
+                    self.range_release(who, id)?;
+                } else {
+                    self.release_commit(who, id, EventKind::Released);
+                }
                 self.released_view(id, &mut view);
                 Ok(Outcome::ClaimReleased(view))
             }
@@ -89,7 +93,7 @@ impl State {
         let allocation = self.tables.allocation(id);
         let claim = allocation.claim().expect("a claim's hold is released");
         let pool = self.tables.pool(allocation.pool);
-        let kept_for = kept_for(claim, pool);
+        let kept_for = self.kept_for(claim, pool);
         if kept_for == Some(0) {
             self.end_commit(who, id, kind);
         } else {
@@ -131,7 +135,7 @@ impl State {
         allocation.kept().is_some()
             || allocation
                 .claim()
-                .is_some_and(|claim| kept_for(claim, pool) == Some(0))
+                .is_some_and(|claim| self.kept_for(claim, pool) == Some(0))
     }
 
     /// Removes an allocation and frees its block, without a grace period or at the end of one. `kind` is the reason.
@@ -141,7 +145,11 @@ impl State {
         let pool = self.tables.allocation(id).pool;
         let ended = self.ended_of(id, kind);
         self.ended_push(ended);
-        self.allocation_end(id);
+        if self.tables.allocation(id).is_range() {
+            self.allocation_remove(id);
+        } else {
+            self.allocation_end(id);
+        }
         self.content_touch(pool);
         self.event_push(who, happened);
     }
@@ -190,26 +198,26 @@ impl State {
             },
         }
     }
-}
 
-/// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
-fn kept_for(claim: &Claim, pool: &Pool) -> Option<u32> {
-    let asked = claim.lifecycle_asked();
-    // Reservations have no grace period.
-    let pool_lifecycle = if claim.asked.reservation {
-        PoolLifecycle::default()
-    } else {
-        pool.spec.lifecycle
-    };
-    match asked
-        .reclaim_policy
-        .unwrap_or_else(|| pool_lifecycle.policy())
-    {
-        ReclaimPolicy::Retain => None,
-        ReclaimPolicy::Delete => Some(
-            asked
-                .grace_seconds
-                .unwrap_or_else(|| pool_lifecycle.grace()),
-        ),
+    /// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
+    fn kept_for(&self, claim: &Claim, pool: &Pool) -> Option<u32> {
+        let asked = claim.lifecycle_asked();
+        // Reservations and ranges have no grace period.
+        let pool_lifecycle = if claim.asked.reservation || claim.is_range() {
+            PoolLifecycle::default()
+        } else {
+            pool.spec.lifecycle
+        };
+        match asked
+            .reclaim_policy
+            .unwrap_or_else(|| pool_lifecycle.policy())
+        {
+            ReclaimPolicy::Retain => self.retention_seconds(claim.class(), pool),
+            ReclaimPolicy::Delete => Some(
+                asked
+                    .grace_seconds
+                    .unwrap_or_else(|| pool_lifecycle.grace()),
+            ),
+        }
     }
 }

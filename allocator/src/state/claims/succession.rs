@@ -20,6 +20,7 @@ use crate::types::{
 };
 
 use super::create::extras_of;
+use super::lifecycle::not_for_ranges;
 
 impl State {
     pub(crate) fn claim_grow(
@@ -27,7 +28,7 @@ impl State {
         who: Actor<'_>,
         grow: &ClaimGrow,
     ) -> Result<Outcome, Rejection> {
-        let mut id = self.claim_open(&grow.tenant, &grow.name)?;
+        let mut id = self.claim_open(&grow.tenant, &grow.name, "prefixLength")?;
         let before = self.tables.allocation(id);
         let is_done = before.block.length() == grow.prefix_length;
         if self.generation_check(id, grow.generation, is_done.then_some(FreedBy::Growth))? {
@@ -56,7 +57,7 @@ impl State {
         who: Actor<'_>,
         handover: &ClaimHandover,
     ) -> Result<Outcome, Rejection> {
-        let mut id = self.claim_open(&handover.tenant, &handover.name)?;
+        let mut id = self.claim_open(&handover.tenant, &handover.name, "owner")?;
         let before = self.tables.allocation(id);
         let claim = before.claim().expect("a name leads to a claim");
         let is_done = claim.owner() == Some(&handover.owner);
@@ -88,13 +89,22 @@ impl State {
         Ok(Outcome::ClaimEdited(Box::new(self.claim_view_of(id))))
     }
 
-    /// The claim of that name, unless its pool is closed.
-    fn claim_open(&self, tenant: &Name, name: &Name) -> Result<AllocationId, Rejection> {
+    /// The claim of that name, unless its pool is closed or it holds a range, which lacks `field`.
+    fn claim_open(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        field: &str,
+    ) -> Result<AllocationId, Rejection> {
         let tenant = self.tenant_find(tenant)?;
         let id = self
             .claim_find(tenant, name)
             .ok_or_else(|| self.claim_not_found(tenant, name))?;
-        open_check(self.tables.pool(self.tables.allocation(id).pool))?;
+        let allocation = self.tables.allocation(id);
+        if allocation.claim().is_some_and(Claim::is_range) {
+            return Err(not_for_ranges(field));
+        }
+        open_check(self.tables.pool(allocation.pool))?;
         Ok(id)
     }
 
@@ -138,6 +148,7 @@ impl State {
             reservation_length("prefixLength", Some(length), pool)?;
         } else {
             length_check("prefixLength", Some(length), pool)?;
+            self.class_length_check(claim, length)?;
             drain_check(pool)?;
         }
         let tenant = self.tenant_name(claim.tenant);

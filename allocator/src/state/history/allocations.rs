@@ -81,9 +81,11 @@ impl State {
         let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
         let owner = ended.extras().and_then(|extras| extras.owner.as_ref());
         let owner = owner.filter(|_| seen);
-        passes(filter.tenant.as_ref(), |name| {
-            is(ended.tenant, name) || is(ended.pool_tenant, name)
-        }) && passes(filter.space.as_ref(), |name| is(ended.space, name))
+        !ended.is_range()
+            && passes(filter.tenant.as_ref(), |name| {
+                is(ended.tenant, name) || is(ended.pool_tenant, name)
+            })
+            && passes(filter.space.as_ref(), |name| is(ended.space, name))
             && passes(filter.cidr, |cidr| cidr.overlaps(ended.block))
             && passes(filter.claim.as_ref(), |name| {
                 of_claim && ended.name() == name

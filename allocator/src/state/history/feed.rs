@@ -1,8 +1,10 @@
 //! The event feed for external archives: every event of every tenant, each with the allocation that it refers to.
 
-use crate::record::{Closure, Event};
+use crate::record::{Closure, Event, Extras};
 use crate::state::State;
 use crate::types::{EventId, EventKind, FeedEvent, HoldingView, Page, Phase};
+
+use super::events::Holding;
 
 impl State {
     /// Up to `limit` retained events after the given one.
@@ -43,7 +45,10 @@ impl State {
     }
 
     fn allocation_as_of(&self, event: &Event) -> Option<HoldingView> {
-        if event.generation == 0 {
+        // The events of its carved pool report the block of a range claim.
+        let holding = self.holding_record(event);
+        let extras = holding.as_ref().and_then(Holding::extras);
+        if event.generation == 0 || extras.is_some_and(Extras::is_range) {
             return None;
         }
         let live = self.tables.allocations.get(event.allocation);
@@ -68,8 +73,7 @@ impl State {
                 | EventKind::ClaimSuperseded
         );
         view.end = view.end.filter(|_| has_begun_to_end);
-        let is_in_use = self.holding_record(event);
-        let is_in_use = is_in_use.is_some_and(|record| record.used_by(event.revision));
+        let is_in_use = holding.is_some_and(|record| record.used_by(event.revision));
         view.phase = match (has_begun_to_end, is_in_use) {
             (true, _) => Phase::Released,
             (false, true) => Phase::InUse,

@@ -171,15 +171,18 @@ impl State {
                 let aliases = pool.spec.aliases.iter();
                 aliases.map(|alias| alias.name.clone()).collect()
             }
-            WatchedObject::Claim(_) | WatchedObject::Tenant(_) | WatchedObject::Gone => Vec::new(),
+            WatchedObject::Claim(_)
+            | WatchedObject::Tenant(_)
+            | WatchedObject::Class(_)
+            | WatchedObject::Gone => Vec::new(),
         }
     }
 
-    /// The pool or tenant of an event, if it still exists. A later object with the same name does not count.
+    /// The pool, class or tenant of an event, if it still exists. A later object with the same name does not count.
     fn watched_object(&self, tenant: &Name, pool: Option<&Name>, event: &Event) -> WatchedObject {
         let deleted = matches!(
             event.kind,
-            EventKind::PoolDeleted | EventKind::TenantDeleted
+            EventKind::PoolDeleted | EventKind::TenantDeleted | EventKind::ClassDeleted
         );
         let Some(tenant) = self.tenant_find(tenant).ok().filter(|_| !deleted) else {
             return WatchedObject::Gone;
@@ -190,6 +193,13 @@ impl State {
                 WatchedObject::Tenant(Box::new(self.tenant_view(tenant)))
             } else {
                 WatchedObject::Gone
+            };
+        }
+        if event.kind.concerns() == Some(WatchedKind::Class) {
+            let id = pool.and_then(|class| self.index.classes.find(tenant, class));
+            return match id.filter(|id| self.tables.class(*id).created_revision <= event.revision) {
+                Some(id) => WatchedObject::Class(Box::new(self.class_view(id))),
+                None => WatchedObject::Gone,
             };
         }
         if let Some(name) = pool {

@@ -91,6 +91,7 @@ impl State {
         let mut spec = draft.spec.clone();
         if draft.is_reshaped {
             spec.aliases = clipped(take(&mut spec.aliases), &cidrs);
+            spec.exclude.extend(self.former_ends(draft));
             spec.exclude = exclusions_in(&spec.exclude, &draft.blocks);
             spec.min_prefix_length = spec.min_prefix_length.map(|min| min.max(widest));
             self.source_derive(redraft, id, draft, &mut spec)?;
@@ -237,6 +238,19 @@ impl State {
                 blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)
             })
             .map(|(address, reason)| former_exclusion(address, &reason))
+            .collect()
+    }
+
+    /// Exclusions for what the sources reserve at the ends of their CIDRs, unless the pool's own ends cover it.
+    fn former_ends(&self, draft: &Draft) -> Vec<Exclusion> {
+        let now = layout::end_exclusions(&draft.spec, &draft.blocks);
+        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        sources
+            .flat_map(|pool| layout::end_exclusions(&pool.spec, &pool.blocks))
+            .filter(|end| {
+                !now.iter()
+                    .any(|it| it.first <= end.first && end.last <= it.last)
+            })
             .collect()
     }
 

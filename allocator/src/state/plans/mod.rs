@@ -11,6 +11,7 @@
 //! 5. A preview runs the same checks as the change, and writes nothing.
 
 mod access;
+mod classes;
 mod commit;
 mod complete;
 mod draft;

@@ -36,6 +36,7 @@ type Arrivals = BTreeMap<PoolId, Vec<(Prefix, Option<AllocationId>)>>;
 
 impl State {
     pub(super) fn plan_check(&self, mut redraft: Redraft) -> Result<Checked, Rejection> {
+        self.plan_classes_check(&redraft)?;
         self.descendants_draft(&mut redraft)?;
         let mut pools = BTreeMap::new();
         for (id, draft) in &redraft.pools {

@@ -124,6 +124,7 @@ fn child_extras(spec: &PoolSpec) -> Option<Arc<Extras>> {
             labels: PackedLabels::new(&spec.labels),
             annotations: PackedLabels::new(&Labels::new()),
             description: Box::from(""),
+            class: None,
         })
     })
 }

@@ -123,6 +123,7 @@ impl State {
             }
         };
         self.aliases_check(tenant, spec, &make.cidrs())?;
+        self.pool_classes_check(tenant, spec, make.fields.family, None)?;
         Ok(PoolPlan::Make(Box::new(make)))
     }
 
@@ -320,6 +321,7 @@ impl State {
     ) -> Result<PoolId, Rejection> {
         let id = self.pool_get(tenant, pool)?;
         revision_check(if_revision, self.tables.pool(id).revision)?;
+        self.unheld_range_check(id)?;
         let index = self.pool_index(id);
         let claims = index
             .held
@@ -339,7 +341,7 @@ impl State {
     }
 
     /// The first holders of a pool by address.
-    fn first_holders(&self, pool: PoolId) -> Vec<AllocationView> {
+    pub(crate) fn first_holders(&self, pool: PoolId) -> Vec<AllocationView> {
         self.first_holders_of(self.pool_index(pool).tries.iter())
     }
 

@@ -98,6 +98,7 @@ impl State {
         let cidrs: Vec<Prefix> = fields.blocks.iter().map(|block| block.cidr).collect();
         aliases::narrow(&pool.spec, &mut spec, &cidrs);
         check_network_config(&spec.network_config, fields.family)?;
+        self.pool_classes_check(pool.tenant, &spec, pool.family, Some(&pool.spec))?;
         let withheld = fields::withheld(&spec, &fields)?;
         if pool.parent.is_none() {
             for block in &fields.blocks {
@@ -210,6 +211,7 @@ impl State {
         let holds_otherwise = before.blocks != edited.fields.blocks
             || before.spec.strategy != edited.spec.strategy
             || before.spec.exclude != edited.spec.exclude
+            || before.spec.reservations != edited.spec.reservations
             || before.spec.usable_only != edited.spec.usable_only
             || before.spec.keep_empty_seconds != edited.spec.keep_empty_seconds
             || before.min_prefix_length != edited.fields.bounds.min
@@ -269,6 +271,9 @@ fn changed(
                 problems.immutable("cidr", *cidr == child_block(&spec).1);
             }
             PoolChange::Owner(owner) => problems.immutable("owner", *owner == spec.owner),
+            PoolChange::CarvedFor(class) => {
+                problems.immutable("carvedFor", *class == spec.carved_for);
+            }
             PoolChange::Cidrs(asked) => match &mut spec.source {
                 PoolSource::Root { cidrs, .. } => cidrs.clone_from(asked),
                 PoolSource::Child { .. } => problems.immutable("cidrs", *asked == spec.child_cidrs),

@@ -11,8 +11,8 @@ use crate::state::layout;
 use crate::state::layout::{RESERVATIONS_MAX, Singles, singles, widest};
 use crate::state::validation::{Problems, blocks_text, invalid, number_check};
 use crate::types::{
-    Address, ChildBlock, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec, Prefix, Rejection,
-    SPACE_DEFAULT, Strategy, address_number, count,
+    Address, ChildBlock, EndReservations, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec,
+    Prefix, Rejection, SPACE_DEFAULT, Strategy, address_number, count,
 };
 
 use super::constraints::family_check;
@@ -89,6 +89,10 @@ pub(crate) fn check_alone(spec: &PoolSpec) -> Result<(), Rejection> {
         );
     }
     check_lifecycle(&spec.lifecycle, &mut problems);
+    if spec.max_retention_seconds == Some(0) {
+        let allowed = format_args!("1 to {}, or absent", u32::MAX);
+        problems.add(&"maxRetentionSeconds", "is 0", &allowed);
+    }
     for (place, exclusion) in spec.exclude.iter().enumerate().take(EXCLUSIONS_MAX) {
         let ordered = Family::of(exclusion.first) == Family::of(exclusion.last)
             && address_number(exclusion.first) <= address_number(exclusion.last);
@@ -289,6 +293,10 @@ pub(crate) fn withheld(
             );
         }
     }
+    if let Some(ends) = spec.reservations {
+        let narrowest = fields.blocks.iter().map(|block| block.cidr.length()).max();
+        check_reservations(ends, fields.family, narrowest.unwrap_or(0), &mut problems);
+    }
     problems.check()?;
     let singles = singles(spec.usable_only, fields.bounds.default, fields.family);
     if spec.usable_only && singles == Singles::None {
@@ -298,9 +306,36 @@ pub(crate) fn withheld(
             format!("false, or a default length of {}", fields.family.bits()),
         ));
     }
-    let withheld = layout::withheld(&fields.blocks, fields.family, singles, &spec.exclude);
+    let exclusions = layout::exclusions(spec, &fields.blocks);
+    let withheld = layout::withheld(&fields.blocks, fields.family, singles, &exclusions);
     number_check("exclude", count(withheld.len()), count(RESERVATIONS_MAX))?;
     Ok(withheld)
+}
+
+/// Checks that reservations at the ends of a CIDR of this length leave some of it free.
+pub(crate) fn check_reservations(
+    ends: EndReservations,
+    family: Family,
+    length: u8,
+    problems: &mut Problems,
+) {
+    let most = EndReservations::UNITS_MAX;
+    let unit_length = ends.unit_prefix_length.unwrap_or(family.bits());
+    let extra_bits = unit_length.saturating_sub(length);
+    let units = 1_u32.checked_shl(extra_bits.into()).unwrap_or(u32::MAX);
+    if ends.leading > most || ends.trailing > most {
+        let allowed = format_args!("at most {most} at each end");
+        problems.add(&"reservations", "has too many blocks", &allowed);
+    } else if !(length..=family.bits()).contains(&unit_length) {
+        problems.add(
+            &"reservations.unitPrefixLength",
+            "the pool has no block of that length",
+            &format_args!("{length} to {}", family.bits()),
+        );
+    } else if u32::from(ends.leading.saturating_add(ends.trailing)) >= units {
+        let allowed = format_args!("fewer than {units} blocks of that length");
+        problems.add(&"reservations", "would reserve the whole pool", &allowed);
+    }
 }
 
 pub(crate) fn default_space() -> Name {

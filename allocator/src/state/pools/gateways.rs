@@ -47,7 +47,8 @@ pub(crate) fn former(before: &Pool, spec: &PoolSpec, fields: &Resolved) -> Vec<E
         (Singles::UsableOnly, Singles::UsableOnly) => Singles::UsableOnly,
         _ => Singles::All,
     };
-    let withheld = layout::withheld(&fields.blocks, fields.family, now, &spec.exclude);
+    let exclusions = layout::exclusions(spec, &fields.blocks);
+    let withheld = layout::withheld(&fields.blocks, fields.family, now, &exclusions);
     layout::withheld(&before.blocks, before.family, both, &[])
         .into_iter()
         .filter(|(block, _)| {

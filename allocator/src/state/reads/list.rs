@@ -213,6 +213,9 @@ impl State {
         passes(filter.parent.as_ref(), |name| {
             parent.is_some_and(|(parent, block)| parent.answers_to(name, block.cidr))
         }) && passes(filter.space.as_ref(), |space| pool.space == *space)
+            && passes(filter.class.as_ref(), |class| {
+                pool.spec.classes.contains(class) || pool.spec.carved_for.as_ref() == Some(class)
+            })
             && passes(filter.family, |family| pool.family == family)
             && passes(filter.phase, |phase| self.pool_phase(id) == phase)
             && owner_passes(owner, filter.owner.as_ref(), filter.owner_prefix.as_ref())
@@ -315,6 +318,11 @@ impl State {
         }) && passes(filter.purpose, |purpose| allocation.purpose() == purpose)
             && passes(filter.space.as_ref(), |space| pool.space == *space)
             && passes(filter.phase, |phase| allocation.phase == phase)
+            && passes(filter.class.as_ref(), |class| {
+                claim
+                    .class()
+                    .is_some_and(|it| it.name.as_ref() == Some(class))
+            })
             && block_passes(
                 allocation.block,
                 filter.family,

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::record::{
-    Allocation, AllocationId, Content, Credential, CredentialId, Meta, Pool, PoolId, ScopeId,
-    ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
+    Allocation, AllocationId, Class, ClassId, Content, Credential, CredentialId, Meta, Pool,
+    PoolId, ScopeId, ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
 };
 use crate::state::State;
 use crate::types::{EventKind, Outcome, Rejection, Swept};
@@ -64,6 +64,8 @@ pub(crate) enum Undo {
     CredentialInserted(CredentialId),
     CredentialRemoved(CredentialId, Credential),
     CredentialReplaced(CredentialId, Credential),
+    ClassInserted(ClassId),
+    ClassRemoved(ClassId, Class),
     EventPushed,
     EndedPushed,
     Swapped(Swap),
@@ -178,6 +180,8 @@ impl State {
             Undo::CredentialRemoved(id, credential) => self.credential_put(id, credential),
             Undo::CredentialReplaced(id, credential) => self.credential_replace(id, credential),
             Undo::Swapped(swap) => self.swap(swap),
+            Undo::ClassInserted(id) => self.class_remove(id),
+            Undo::ClassRemoved(id, class) => self.class_put(id, class),
             Undo::EventPushed => {
                 let event = self
                     .tables

@@ -9,7 +9,7 @@ use super::tables::Tables;
 /// Sums of [`Footprint`]s.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct MemoryCounts {
-    /// Tenants, pools, allocations, scopes, suspects and credentials.
+    /// Tenants, pools, classes, allocations, scopes, suspects and credentials.
     pub(crate) objects_bytes: u64,
     objects: u64,
     /// Interned texts. They are apart from the objects, since any command may add its actor.
@@ -31,6 +31,7 @@ impl MemoryCounts {
         counts.add_all(table::SCOPES, tables.scopes.iter());
         counts.add_all(table::SUSPECTS, tables.suspects.iter());
         counts.add_all(table::PASSES, tables.credentials.iter());
+        counts.add_all(table::CLASSES, tables.classes.iter());
         counts
     }
 

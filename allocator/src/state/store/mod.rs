@@ -2,6 +2,7 @@
 //!
 //! Each write changes one record, updates the digest and the indexes, and adds an entry to the undo journal.
 
+mod classes;
 pub(super) mod credentials;
 pub(super) mod digest;
 pub(super) mod index;

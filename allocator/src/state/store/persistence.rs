@@ -41,6 +41,7 @@ impl State {
             scopes: self.tables.scopes.paged(),
             suspects: self.tables.suspects.paged(),
             credentials: self.tables.credentials.paged(),
+            classes: self.tables.classes.paged(),
         }
     }
 
@@ -125,6 +126,9 @@ impl State {
             (table::PASSES, Body::Credentials(leaf)) => {
                 tables.credentials.leaf_insert(key.index, owned(leaf))
             }
+            (table::CLASSES, Body::Classes(leaf)) => {
+                tables.classes.leaf_insert(key.index, owned(leaf))
+            }
             _ => None,
         }
     }
@@ -194,6 +198,9 @@ fn index_present(tables: &Tables, index: &mut Index) -> Result<(), Contradiction
     }
     for (id, credential) in tables.credentials.iter() {
         index.credentials.add(id, credential)?;
+    }
+    for (id, class) in tables.classes.iter() {
+        index.classes.class_add(id, class)?;
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use crate::clock::Correction;
 use crate::record::{
-    Allocation, Closure, Content, Credential, Ended, EndedHolder, Event, Holder, Lifecycle, Pool,
-    Tenant, table,
+    Allocation, Class, Closure, Content, Credential, Ended, EndedHolder, Event, Holder, Lifecycle,
+    Pool, Tenant, table,
 };
 use crate::state::State;
 
@@ -64,6 +64,7 @@ impl State {
         rewrite!(self, correction, contents, CONTENTS, content);
         rewrite!(self, correction, tenants, TENANTS, tenant);
         rewrite!(self, correction, credentials, PASSES, credential);
+        rewrite!(self, correction, classes, CLASSES, class);
 
         let dates = Dates {
             state: self,
@@ -180,6 +181,12 @@ impl Dates<'_> {
             *since_ms = self.of_a_host(*since_ms);
         }
         pool
+    }
+
+    fn class(&self, mut class: Class) -> Class {
+        class.created_at_ms = self.at(class.created_at_ms, Some(class.created_revision));
+        class.updated_at_ms = self.at(class.updated_at_ms, Some(class.revision));
+        class
     }
 
     fn content(&self, mut content: Content) -> Content {

@@ -5,8 +5,8 @@ use alloc::sync::Arc;
 use crate::cow_pages::{Ring, Slab};
 use crate::ordered_index::Key;
 use crate::record::{
-    Allocation, AllocationId, Content, Credential, Ended, Event, Pool, PoolId, ScopeId,
-    ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
+    Allocation, AllocationId, Class, ClassId, Content, Credential, Ended, Event, Pool, PoolId,
+    ScopeId, ScopeRecord, Suspect, SuspectId, Tenant, TenantId, TextId,
 };
 use crate::snapshot::size;
 
@@ -29,6 +29,7 @@ pub(crate) struct Tables {
     pub(crate) scopes: Slab<ScopeRecord, { size::SCOPES }>,
     pub(crate) suspects: Slab<Suspect, { size::SUSPECTS }>,
     pub(crate) credentials: Slab<Credential, { size::PASSES }>,
+    pub(crate) classes: Slab<Class, { size::CLASSES }>,
 }
 
 /// Defines the functions with which indexes read their records' keys.
@@ -53,6 +54,10 @@ impl Tables {
         self.allocations
             .get(id)
             .expect("an id of a hold leads to it")
+    }
+
+    pub(crate) fn class(&self, id: ClassId) -> &Class {
+        self.classes.get(id).expect("an id of a class leads to it")
     }
 
     pub(crate) fn scope(&self, id: ScopeId) -> &ScopeRecord {

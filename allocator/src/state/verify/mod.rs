@@ -1,5 +1,6 @@
 //! The consistency check of the state: recomputes counters, indexes and the digest from the records, and compares them.
 
+mod classes;
 mod lifecycle;
 mod owners;
 mod plans;
@@ -86,6 +87,7 @@ impl State {
         self.verify_lifecycle()?;
         self.verify_owners()?;
         self.verify_suspects()?;
+        self.verify_classes()?;
         self.verify_events()?;
         self.verify_texts()?;
         check(self.memory == MemoryCounts::of(&self.tables), 18, || {
@@ -132,10 +134,10 @@ impl State {
                     allocation.block, allocation.revision
                 )
             })?;
-            pools
-                .entry(allocation.pool)
-                .or_default()
-                .push((id, allocation));
+            if !allocation.is_range() {
+                let of_pool = pools.entry(allocation.pool).or_default();
+                of_pool.push((id, allocation));
+            }
         }
         for (pool, allocations) in &mut pools {
             allocations.sort_by_key(|(_, allocation)| allocation.block);
@@ -300,6 +302,7 @@ impl State {
         for (_, allocation) in self.tables.allocations.iter() {
             let usage = allocation
                 .claim()
+                .filter(|claim| !claim.is_range())
                 .and_then(|claim| usages.get_mut(&claim.tenant));
             if let Some(usage) = usage {
                 usage_change(usage, allocation.block, Step::Comes);

@@ -118,6 +118,7 @@ pub(crate) fn line(rejection: &Rejection) -> String {
             let reasons: Vec<String> = reasons.iter().map(line).collect();
             format!("batch {failed_index} [{}]", reasons.join("; "))
         }
+        Rejection::Class(refusal) => format!("{refusal:?}"),
         Rejection::NotApplied => String::from("not_applied"),
         Rejection::NotTogether(clash) => format!("not_together {}", clash_line(clash)),
         Rejection::CredentialNotFound { kind, name } => {

@@ -1,7 +1,8 @@
 //! Query parameters of the tenant, pool, claim and allocation lists: their filters and pagination keys.
 
 use allocator::filter::{
-    AllocationFilter, AllocationKey, ClaimFilter, PoolFilter, TenantFilter, TenantKey,
+    AllocationFilter, AllocationKey, ClaimFilter, LabelSelector, PoolFilter, TenantFilter,
+    TenantKey,
 };
 use allocator::name::Name;
 
@@ -12,6 +13,8 @@ use crate::problem::Problem;
 
 /// Parameters of `tenant_list`.
 pub type TenantList = List<TenantFilter, Name>;
+/// Parameters of `class_list`.
+pub type ClassList = List<LabelSelector, Name>;
 /// Parameters of `pool_list`.
 pub type PoolList = List<PoolFilter, Name>;
 /// Parameters of `pool_list_all`.
@@ -31,6 +34,19 @@ impl TenantList {
         let parameters = Parameters::of("tenant_list", query)?;
         let labels = parameters.labels()?;
         Self::new("tenant_list", "", &parameters, TenantFilter { labels })
+    }
+}
+
+impl ClassList {
+    /// Parses the query string.
+    pub fn parse(query: Option<&str>, tenant: &Name) -> Result<Self, Problem> {
+        let parameters = Parameters::of("class_list", query)?;
+        Self::new(
+            "class_list",
+            tenant.as_str(),
+            &parameters,
+            parameters.labels()?,
+        )
     }
 }
 
@@ -66,6 +82,7 @@ lists! {
 fn pools(parameters: &Parameters) -> Result<PoolFilter, Problem> {
     Ok(PoolFilter {
         parent: parameters.read("parent", parse::name)?,
+        class: parameters.read("class", parse::name)?,
         space: parameters.read("space", parse::name)?,
         family: parameters.word("family"),
         phase: parameters.word("phase"),
@@ -79,7 +96,16 @@ fn pools(parameters: &Parameters) -> Result<PoolFilter, Problem> {
 
 fn claims(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
+        class: parameters.read("class", parse::name)?,
+        ..holders(parameters)?
+    })
+}
+
+/// The filters that claims and allocations have in common.
+fn holders(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
+    Ok(ClaimFilter {
         pool: parameters.read("pool", parse::name)?,
+        class: None,
         space: parameters.read("space", parse::name)?,
         family: parameters.word("family"),
         purpose: parameters.word("purpose"),
@@ -95,7 +121,7 @@ fn claims(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
 
 /// An allocation has what its holder has.
 fn allocations(parameters: &Parameters) -> Result<AllocationFilter, Problem> {
-    let holder = claims(parameters)?;
+    let holder = holders(parameters)?;
     Ok(AllocationFilter {
         pool: holder.pool,
         space: holder.space,

@@ -26,7 +26,8 @@ use crate::routes::{DRY_RUN, READING, RECOVERY};
 pub use access::{ChangeList, PassList};
 pub use history::{EventList, HistoryList, Lookup};
 pub use lists::{
-    AllocationList, AllocationListAll, ClaimList, ClaimListAll, PoolList, PoolListAll, TenantList,
+    AllocationList, AllocationListAll, ClaimList, ClaimListAll, ClassList, PoolList, PoolListAll,
+    TenantList,
 };
 pub use map::{Cells, Map};
 use parameters::Parameters;

@@ -21,7 +21,7 @@ fn told(parsed: ParsedRow) -> String {
         ParsedRow::Claim(fields) => Value::from(fields).to_string(),
         ParsedRow::Skipped(why) | ParsedRow::OfOtherKind(why) => format!("skipped: {why}"),
         ParsedRow::Wrong(why) => format!("wrong: {why}"),
-        ParsedRow::Pool(_) | ParsedRow::Remark(_) => panic!("{parsed:?}"),
+        ParsedRow::Pool(_) | ParsedRow::Class(_) | ParsedRow::Remark(_) => panic!("{parsed:?}"),
     }
 }
 

@@ -64,7 +64,9 @@ impl EndedIndex {
         }
         self.generations.insert(ended.generation, number);
         let scope = (ended.pool_tenant, ended.space);
-        self.blocks.insert((scope, ended.block, number));
+        if !ended.is_range() {
+            self.blocks.insert((scope, ended.block, number));
+        }
         if ended.tenant != ended.pool_tenant {
             self.foreign.insert((ended.tenant, ended.block, number));
         }

@@ -4,6 +4,7 @@
 //! module.
 
 pub(crate) mod aliases;
+pub(crate) mod classes;
 pub(crate) mod credentials;
 pub(crate) mod cross_tenant;
 pub(crate) mod ended;
@@ -32,6 +33,7 @@ use crate::types::{Count, Name, Phase, Prefix, Usage, usage_of};
 use super::keys::{claim_key, pool_key, tenant_key};
 use super::tables::{Contradiction, Tables};
 use aliases::AliasIndex;
+use classes::ClassIndex;
 use credentials::CredentialIndex;
 use cross_tenant::CrossTenantIndex;
 use ended::EndedIndex;
@@ -63,6 +65,7 @@ pub(crate) struct Index {
     pub(crate) owners: OwnerIndex,
     pub(crate) suspects: SuspectIndex,
     pub(crate) credentials: CredentialIndex,
+    pub(crate) classes: ClassIndex,
     /// Blocks of root pools.
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
     /// Claims of all tenants.
@@ -142,6 +145,7 @@ impl Index {
         self.aliases.change(id, pool, Step::Comes);
         self.foreign.child_change(tables, pool, Step::Comes);
         self.selectors.add(id, pool);
+        self.classes.pool_add(id, pool)?;
         if pool.parent.is_none() {
             for block in &pool.blocks {
                 if self
@@ -181,6 +185,7 @@ impl Index {
         usage.pools = usage.pools.saturating_sub(1);
         self.foreign.child_change(tables, pool, Step::Goes);
         self.selectors.remove(id, pool);
+        self.classes.pool_remove(pool);
         if pool.parent.is_none() {
             for block in &pool.blocks {
                 self.roots
@@ -215,6 +220,10 @@ impl Index {
             self.selectors.remove(id, before);
             self.selectors.add(id, after);
         }
+        self.classes.pool_remove(before);
+        self.classes
+            .pool_add(id, after)
+            .expect("a plan only makes what contradicts nothing");
         self.aliases.change(id, before, Step::Goes);
         self.aliases.change(id, after, Step::Comes);
         self.pool_reshape(tables, id, after);
@@ -290,6 +299,9 @@ impl Index {
         allocation: &Allocation,
         step: Step,
     ) -> Result<(), Contradiction> {
+        if allocation.is_range() {
+            return Ok(());
+        }
         let index = self.pools.get_mut(place(allocation.pool));
         let index = index.and_then(Option::as_deref_mut);
         let index = index.ok_or("a hold has no pool")?;
@@ -389,6 +401,7 @@ impl Index {
             }
             self.claims = self.claims.saturating_add(1);
         }
+        self.classes.claim_change(id, allocation, Step::Comes);
         self.owners.allocation_add(tables, id, allocation)?;
         self.lifecycle.add(tables, id, allocation)
     }
@@ -399,6 +412,7 @@ impl Index {
             assert!(removed, "a claim is indexed by its name");
             self.claims = self.claims.saturating_sub(1);
         }
+        self.classes.claim_change(id, allocation, Step::Goes);
         self.owners.allocation_remove(id, allocation);
         self.lifecycle.remove(id, allocation);
     }

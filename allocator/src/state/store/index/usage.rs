@@ -45,6 +45,9 @@ pub(crate) struct Held {
 
 impl Held {
     pub(crate) fn change(&mut self, allocation: &Allocation, step: Step) {
+        if allocation.is_range() {
+            return;
+        }
         let size = allocation.block.size();
         let (addresses, claims) = match (&allocation.holder, allocation.phase) {
             (Holder::Reservation { .. }, _) => (&mut self.reserved, None),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
-use api::fields::{Exclusion, PoolRef};
+use api::fields::{ClaimTarget, Exclusion, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use serde::Serialize;
@@ -210,6 +210,9 @@ impl<'a> Differences<'a> {
         let Some(block) = claim.cidr.as_ref().and_then(|cidr| cidr.parse().ok()) else {
             return self.conflict(&claim, format!("{} names no block", place.at()));
         };
+        if claim.target == Some(ClaimTarget::ScopeRange) {
+            return self.range(claim, &name, block);
+        }
         if let Some(parent) = claim
             .pool
             .as_ref()
@@ -307,6 +310,22 @@ impl<'a> Differences<'a> {
                 held.described()
             );
         }
+    }
+
+    /// Takes a row that describes a range claim. It holds a pool, so no claim of a block is in its way.
+    fn range(&mut self, claim: ClaimCreate, name: &str, block: Prefix) {
+        if self.inventory.ranges.get(name) == Some(&block) {
+            self.unchanged += 1;
+            return;
+        }
+        self.lines.push(line(Change::Add, &claim, String::new()));
+        self.claims.push(Wanted {
+            line: self.lines.len() - 1,
+            claim,
+            succeeds: false,
+            is_export: true,
+            is_implied: false,
+        });
     }
 
     /// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.

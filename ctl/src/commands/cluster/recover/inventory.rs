@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
-use api::fields::{ClaimPurpose, PoolRef};
+use api::fields::{ClaimPurpose, ClaimTarget, PoolRef};
 use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
@@ -38,6 +38,8 @@ pub(super) struct Held {
 pub(super) struct Inventory {
     pub(super) pools: BTreeMap<String, Pool>,
     pub(super) claims: BTreeMap<String, Held>,
+    /// The blocks of the range claims, which are not among `claims`.
+    pub(super) ranges: BTreeMap<String, Prefix>,
     /// The claims' names, by pool and first address.
     by_address: BTreeMap<(String, Address), String>,
 }
@@ -55,6 +57,7 @@ impl Inventory {
         let mut inventory = Self {
             pools: pools.collect(),
             claims: BTreeMap::new(),
+            ranges: BTreeMap::new(),
             by_address: BTreeMap::new(),
         };
         let mut filter = Filter::new().limit(LIMIT_MAX);
@@ -62,6 +65,10 @@ impl Inventory {
             let page = client.claim_list(tenant, &filter).await?.body;
             for claim in &page.items {
                 let held = Held::of(claim, restore_revision);
+                if claim.target == Some(ClaimTarget::ScopeRange) {
+                    inventory.ranges.insert(held.name, held.block);
+                    continue;
+                }
                 let key = (held.pool.clone(), held.block.first());
                 inventory.by_address.insert(key, held.name.clone());
                 inventory.claims.insert(held.name.clone(), held);

@@ -99,6 +99,10 @@ async fn compare(
         match step {
             Step::Pool { place, pool } => differences.pool(&place, *pool),
             Step::Claim { place, claim, .. } => differences.claim(&place, *claim),
+            Step::Class { .. } => {
+                let reason = "a class holds no addresses; create it first with 'ipamctl import'";
+                *skipped.entry(reason.to_owned()).or_default() += 1;
+            }
             Step::Exists(_) => differences.unchanged += 1,
             Step::Skipped { reason, .. } => *skipped.entry(reason).or_default() += 1,
             Step::Refused {

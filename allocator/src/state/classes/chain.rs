@@ -1,0 +1,159 @@
+//! Finds or carves the pools of a chain of classes for a scope.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::digest::Digester;
+use crate::record::{PoolId, TenantId, table};
+use crate::state::State;
+use crate::state::pools::closing::open_check;
+use crate::state::store::Actor;
+use crate::state::validation::invalid;
+use crate::types::{
+    ChildBlock, ClassSpec, Labels, NAME_BYTES_MAX, Name, PoolRef, PoolSource, PoolSpec, Prefix,
+    Rejection,
+};
+
+/// The bytes that the hash takes at the end of a carved pool's name, with its hyphen.
+const SUFFIX_BYTES: usize = 9;
+
+/// The parts of a claim that decide about its carved pools.
+#[derive(Clone, Copy)]
+pub(super) struct Placement<'a> {
+    pub(super) tenant: TenantId,
+    pub(super) scope: &'a Labels,
+    /// Missing pools are carved around this block.
+    pub(super) cidr: Option<Prefix>,
+    pub(super) recovery: bool,
+}
+
+impl State {
+    /// The class's carved pool for a claim's scope, if it exists.
+    pub(super) fn carved_pool(
+        &self,
+        tenant: TenantId,
+        class: &ClassSpec,
+        scope: &Labels,
+    ) -> Option<PoolId> {
+        let scope = self.pool_scope(tenant, class, scope);
+        self.index.classes.carved(tenant, &class.name, &scope)
+    }
+
+    /// The class's carved pool for a claim's scope. Carves it, and the missing pools above it. The caller rolls back a
+    /// failure. The recursion is as deep as the chain.
+    pub(super) fn chain_carve(
+        &mut self,
+        who: Actor<'_>,
+        class: &Name,
+        place: Placement<'_>,
+    ) -> Result<PoolId, Rejection> {
+        let class = Arc::clone(&self.tables.class(self.class_get(place.tenant, class)?).spec);
+        if let Some(id) = self.carved_pool(place.tenant, &class, place.scope) {
+            return Ok(id);
+        }
+        let parents = match &class.parent {
+            Some(parent) => vec![self.chain_carve(who, parent, place)?],
+            None => self.offering_pools(place.tenant, &class.name, place.scope, place.cidr)?,
+        };
+        if !place.recovery {
+            // A closed pool is not skipped: the scope may have got its pool there after the backup.
+            let mut parents = parents.iter();
+            parents.try_for_each(|id| open_check(self.tables.pool(*id)))?;
+        }
+        let (mut full, mut refused) = (None, None);
+        for parent in parents {
+            let spec = self.pool_to_carve(&class, parent, place)?;
+            let created = if place.recovery {
+                self.pool_recover(who, &spec)
+            } else {
+                self.with_sweep(|state| state.pool_create(who, &spec))
+            };
+            match created {
+                Ok(_) => return self.pool_get(&spec.tenant, &spec.name),
+                Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
+                Err(refusal) => refused = refused.or(Some(refusal)),
+            }
+        }
+        Err(full.or(refused).expect("a parent was tried"))
+    }
+
+    /// The part of a claim's scope that identifies a carved pool of the class.
+    fn pool_scope(&self, tenant: TenantId, class: &ClassSpec, scope: &Labels) -> Labels {
+        let roles = self.pool_roles(tenant, class);
+        let values = roles
+            .iter()
+            .filter_map(|it| scope.get_key_value(it.as_str()));
+        values
+            .map(|(role, value)| (role.clone(), value.clone()))
+            .collect()
+    }
+
+    /// The specification of a new carved pool. Like a host's block, it inherits the parent's lifecycle settings, and
+    /// excludes the network and broadcast addresses if its holders share a link.
+    fn pool_to_carve(
+        &self,
+        class: &ClassSpec,
+        parent: PoolId,
+        place: Placement<'_>,
+    ) -> Result<PoolSpec, Rejection> {
+        let (parent, bits) = (self.tables.pool(parent), class.family.bits());
+        let length = class.length().expect("a class with poolPer has a length");
+        let block = match place.cidr {
+            None => ChildBlock::Length(length),
+            Some(cidr) => {
+                let around = Prefix::around(cidr.first(), length).filter(|it| it.contains(cidr));
+                ChildBlock::Cidr(around.ok_or_else(|| {
+                    let allowed = format!("a block inside a /{length}");
+                    invalid("cidr", "is larger than the pools of the class", allowed)
+                })?)
+            }
+        };
+        let source = PoolSource::Child {
+            parent: PoolRef {
+                tenant: None,
+                name: parent.spec.name.clone(),
+            },
+            block,
+        };
+        // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
+        let children = self.child_classes(place.tenant, &class.name);
+        let below = children.map(|child| child.length().unwrap_or(bits)).max();
+        let mut links = parent.blocks.iter();
+        let scope = self.pool_scope(place.tenant, class, place.scope);
+        let name = self.carved_name(place.tenant, &class.name, &scope);
+        Ok(PoolSpec {
+            default_prefix_length: below,
+            usable_only: below.is_none_or(|below| below == bits)
+                && links.any(|it| it.rule.is_some() || it.flat),
+            lifecycle: parent.spec.lifecycle,
+            max_retention_seconds: parent.spec.max_retention_seconds,
+            carved_for: Some(class.name.clone()),
+            reservations: class.reservations,
+            scope,
+            ..PoolSpec::new(class.tenant.clone(), name, source)
+        })
+    }
+
+    /// An unused name for a carved pool that is also valid in Kubernetes: the class, the scope's values and a hash.
+    fn carved_name(&self, tenant: TenantId, class: &Name, scope: &Labels) -> Name {
+        // A value such as `Location.example.com/fra` contributes its last part.
+        let values = scope.values().filter_map(|value| value.rsplit('/').next());
+        let parts = [class.as_str()].into_iter().chain(values);
+        let words = parts.flat_map(|part| part.split(|it: char| !it.is_ascii_alphanumeric()));
+        let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+        let mut stem: String = words.join("-").to_ascii_lowercase();
+        stem.truncate(NAME_BYTES_MAX.saturating_sub(SUFFIX_BYTES));
+        let mut digester = Digester::default();
+        let mut names = (0..=u64::MAX).filter_map(|attempt| {
+            let hash = digester.record(table::CLASSES, attempt, &(class, scope)) >> 96_u32;
+            Name::new(&format!("{stem}-{hash:08x}")).ok()
+        });
+        let name = names.find(|name| {
+            self.pool_find(tenant, name).is_none() && self.no_alias_check(tenant, name).is_ok()
+        });
+        name.expect("a tenant has fewer pools than there are hashes")
+    }
+}

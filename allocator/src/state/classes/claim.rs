@@ -1,0 +1,273 @@
+//! Claims of a class: resolves the class, the prefix length and the reclaim policy, and provides the pool.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::{Allocation, Claim, PoolId, TenantId};
+use crate::state::State;
+use crate::state::claims::create::claim_check_alone;
+use crate::state::claims::lifecycle::{not_for_ranges, range_lifecycle_check};
+use crate::state::claims::recover::needs_cidr;
+use crate::state::store::Actor;
+use crate::state::validation::{Problems, difference, invalid};
+use crate::types::{
+    ClaimFrom, ClaimSpec, ClassChoice, ClassRefusal, ClassSpec, EventKind, Outcome, Prefix,
+    ReclaimPolicy, Rejection,
+};
+
+use super::chain::Placement;
+use super::fields::check_scope;
+
+impl State {
+    pub(crate) fn claim_of_class(
+        &mut self,
+        who: Actor<'_>,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+    ) -> Result<Outcome, Rejection> {
+        choice_check(spec, choice)?;
+        let tenant = self.tenant_find(&spec.tenant)?;
+        let existing = self.claim_find(tenant, &spec.name);
+        let is_replaced = |id| {
+            spec.recovery && self.is_from_backup(id) && self.claim_difference(id, spec).is_some()
+        };
+        if existing.is_some_and(|id| !is_replaced(id)) {
+            return self.claim_from_pools(who, spec);
+        }
+        self.all_or_nothing(|state| {
+            if let Some(id) = existing {
+                state.end_commit(who, id, EventKind::Released);
+            }
+            let class = state.class_chosen(tenant, spec, choice)?;
+            let resolved = state.claim_resolved(tenant, spec, choice, class)?;
+            let (name, parent) = (class.name.clone(), class.parent.clone());
+            let place = Placement {
+                tenant,
+                scope: &choice.scope,
+                cidr: spec.cidr,
+                recovery: spec.recovery,
+            };
+            if choice.range {
+                let pool = state.chain_carve(who, &name, place)?;
+                return state.range_hold(who, &resolved, pool);
+            }
+            if let (Some(parent), None) = (parent, &choice.pool) {
+                state.chain_carve(who, &parent, place)?;
+            }
+            state.claim_from_pools(who, &resolved)
+        })
+    }
+
+    /// The existing pools that may serve a claim for a block of a class, in the order in which they are tried.
+    pub(crate) fn class_pools(
+        &self,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+    ) -> Result<Vec<PoolId>, Rejection> {
+        if let Some(pool) = &choice.pool {
+            return Ok(Vec::from([self.pool_get(&spec.tenant, pool)?]));
+        }
+        let tenant = self.tenant_find(&spec.tenant)?;
+        let class = self.class_chosen(tenant, spec, choice)?;
+        match self.ancestors(tenant, class).next() {
+            None => self.offering_pools(tenant, &class.name, &choice.scope, spec.cidr),
+            Some(parent) => {
+                let pool = self.carved_pool(tenant, parent, &choice.scope);
+                Ok(pool.into_iter().collect())
+            }
+        }
+    }
+
+    /// Checks that the class of a claim, if it has one, allows a block of this length.
+    pub(crate) fn class_length_check(&self, claim: &Claim, length: u8) -> Result<(), Rejection> {
+        let name = claim.class().and_then(|choice| choice.name.as_ref());
+        match name.and_then(|name| self.class_named(claim.tenant, name)) {
+            Some(class) => length_check(class, Some(length)).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// The class that the claim names, or else the default class of its family.
+    fn class_chosen(
+        &self,
+        tenant: TenantId,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+    ) -> Result<&ClassSpec, Rejection> {
+        let id = match (&choice.name, spec.family) {
+            (Some(name), _) => self.class_get(tenant, name)?,
+            (None, Some(family)) => {
+                let id = self.index.classes.default_of(tenant, family);
+                id.ok_or_else(|| ClassRefusal::NoDefault {
+                    tenant: spec.tenant.clone(),
+                    family,
+                })?
+            }
+            (None, None) => {
+                let allowed = String::from("a class, or a family for its default class");
+                return Err(invalid("class", "is missing", allowed));
+            }
+        };
+        Ok(&self.tables.class(id).spec)
+    }
+
+    /// Checks the claim against its class, and fills in the class's name, prefix length and reclaim policy. The claim
+    /// keeps them when the class is edited.
+    fn claim_resolved(
+        &self,
+        tenant: TenantId,
+        spec: &ClaimSpec,
+        choice: &ClassChoice,
+        class: &ClassSpec,
+    ) -> Result<ClaimSpec, Rejection> {
+        let families = [spec.family, spec.cidr.map(Prefix::family)].into_iter();
+        if let Some(asked) = families.flatten().find(|asked| *asked != class.family) {
+            return Err(Rejection::from(ClassRefusal::Family {
+                class: class.name.clone(),
+                asked,
+                family: class.family,
+            }));
+        }
+        let mut roles = match (choice.range, class.pool_per.is_empty()) {
+            (false, _) => self.block_roles(tenant, class),
+            (true, false) => self.pool_roles(tenant, class),
+            (true, true) => {
+                let allowed = String::from("Block, or a class with poolPer");
+                return Err(invalid(
+                    "target",
+                    "is ScopeRange, but the class carves no pools",
+                    allowed,
+                ));
+            }
+        };
+        roles.retain(|role| !choice.scope.contains_key(role.as_str()));
+        if !roles.is_empty() {
+            let class = class.name.clone();
+            return Err(Rejection::from(ClassRefusal::RolesMissing { class, roles }));
+        }
+        let mut resolved = ClaimSpec {
+            from: ClaimFrom::Class(Box::new(ClassChoice {
+                name: Some(class.name.clone()),
+                ..choice.clone()
+            })),
+            ..spec.clone()
+        };
+        let retained = self.retained_block(tenant, &resolved)?;
+        if !choice.range {
+            let preferred = spec.preferred.filter(|it| !it.is_single());
+            let asked = spec.cidr.or(retained).or(preferred).map(Prefix::length);
+            let length = length_check(class, asked.or(spec.prefix_length))?;
+            resolved.prefix_length = length.filter(|_| spec.cidr.is_none());
+            resolved.lifecycle.reclaim_policy =
+                spec.lifecycle.reclaim_policy.or(class.reclaim_policy);
+        }
+        Ok(resolved)
+    }
+
+    /// The block that a class retains under the claim's name. A request on other terms is rejected, because a second
+    /// block would leave the first one retained for a name that means something else.
+    fn retained_block(
+        &self,
+        tenant: TenantId,
+        spec: &ClaimSpec,
+    ) -> Result<Option<Prefix>, Rejection> {
+        let kept = self
+            .index
+            .lifecycle
+            .kept_of_name(&self.tables, tenant, &spec.name);
+        let kept = kept.map(|id| self.tables.allocation(id));
+        // A recovery claim reports what a holder uses, whatever the backup retains.
+        let Some(kept) = kept.filter(|kept| !spec.recovery && self.is_retained(kept)) else {
+            return Ok(None);
+        };
+        let Some((claim, (there, asked))) = kept
+            .claim()
+            .and_then(|claim| Some((claim, claim.class().zip(spec.class())?)))
+        else {
+            return Ok(None);
+        };
+        let is_in_reach = || {
+            self.class_pools(spec, asked)
+                .is_ok_and(|it| it.contains(&kept.pool))
+        };
+        let field = difference([
+            ("class", there.name == asked.name),
+            ("target", !asked.range),
+            ("owner", claim.owner() == spec.owner.as_ref()),
+            ("cidr", spec.cidr.is_none_or(|cidr| cidr == kept.block)),
+            (
+                "prefixLength",
+                spec.prefix_length
+                    .is_none_or(|it| it == kept.block.length()),
+            ),
+            ("scope", is_in_reach()),
+        ]);
+        match field {
+            None => Ok(Some(kept.block)),
+            Some(field) => Err(Rejection::from(ClassRefusal::Retained {
+                claim: spec.name.clone(),
+                cidr: kept.block,
+                field: Box::from(field),
+            })),
+        }
+    }
+
+    fn is_retained(&self, kept: &Allocation) -> bool {
+        let asked = kept
+            .claim()
+            .and_then(|it| it.lifecycle_asked().reclaim_policy);
+        let of_pool = self.tables.pool(kept.pool).spec.lifecycle.policy();
+        asked.unwrap_or(of_pool) == ReclaimPolicy::Retain
+    }
+}
+
+/// Validates the fields that need no state.
+fn choice_check(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), Rejection> {
+    claim_check_alone(spec)?;
+    if spec.recovery && spec.cidr.is_none() {
+        return Err(needs_cidr());
+    }
+    let mut problems = Problems::default();
+    check_scope(&choice.scope, &mut problems);
+    for (field, is_stated) in [
+        ("nodeBlock", spec.node_block.is_some()),
+        ("purpose", spec.reservation),
+    ] {
+        if is_stated {
+            problems.add(&field, "is set for a claim of a class", &"only with a pool");
+        }
+    }
+    if choice.pool.is_some() && spec.cidr.is_none() {
+        let allowed = "either pool or class; both only with cidr";
+        problems.add(&"class", "is set together with pool", &allowed);
+    }
+    problems.check()?;
+    if !choice.range {
+        return Ok(());
+    }
+    range_lifecycle_check(&spec.lifecycle)?;
+    let stated = difference([
+        ("prefixLength", spec.prefix_length.is_none()),
+        ("preferred", spec.preferred.is_none()),
+        ("within", spec.within.is_empty()),
+        ("owner", spec.owner.is_none()),
+    ]);
+    stated.map_or(Ok(()), |field| Err(not_for_ranges(field)))
+}
+
+/// The requested prefix length or the class's default, checked against the class's bounds. `None` leaves it to the pool,
+/// which only a class without bounds does.
+fn length_check(class: &ClassSpec, asked: Option<u8>) -> Result<Option<u8>, Rejection> {
+    let (min, max) = class.bounds();
+    match asked.or(class.length()) {
+        Some(length) if (min..=max).contains(&length) => Ok(Some(length)),
+        None if (min, max) == (0, class.family.bits()) => Ok(None),
+        Some(_) | None => Err(Rejection::from(ClassRefusal::Length {
+            class: class.name.clone(),
+            asked,
+            min,
+            max,
+        })),
+    }
+}

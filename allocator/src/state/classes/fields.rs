@@ -1,0 +1,185 @@
+//! Validates the fields of a class and of a scope, compares two classes, and applies an edit. These functions do not read
+//! the state.
+
+use alloc::collections::BTreeSet;
+
+use crate::state::pools::fields::check_reservations;
+use crate::state::validation::{Problems, difference, labels_check};
+use crate::types::{
+    ClassChange, ClassSpec, LABEL_KEY_BYTES_MAX, Labels, Name, ROLE_TENANT, ROLES_MAX, Rejection,
+    ReservationsChange, SCOPE_VALUE_BYTES_MAX, same_names,
+};
+
+/// Validates the fields that need no state.
+pub(super) fn check_alone(spec: &ClassSpec) -> Result<(), Rejection> {
+    let mut problems = Problems::default();
+    for (field, roles) in [
+        ("poolPer", &spec.pool_per),
+        ("uniqueWithin", &spec.unique_within),
+    ] {
+        check_names(field, roles, ROLES_MAX, &mut problems);
+        if roles.iter().any(|role| !is_role(role.as_str())) {
+            let allowed = format_args!("names of at most {LABEL_KEY_BYTES_MAX} bytes");
+            problems.add(&field, "has a role that is too long", &allowed);
+        }
+    }
+    let ((min, max), bits) = (spec.bounds(), spec.family.bits());
+    let is_outside = |length| !(min..=max).contains(&length);
+    if min > bits {
+        let allowed = format_args!("0 to {bits}");
+        problems.add(&"minPrefixLength", "is too large for the family", &allowed);
+    } else if max < min || max > bits {
+        problems.add(
+            &"maxPrefixLength",
+            "is less than minPrefixLength, or too large for the family",
+            &format_args!("{min} to {bits}"),
+        );
+    } else if spec.default_prefix_length.is_some_and(is_outside) {
+        let allowed = format_args!("{min} to {max}");
+        problems.add(&"defaultPrefixLength", "is outside the bounds", &allowed);
+    } else if !spec.pool_per.is_empty() && spec.length().is_none() {
+        problems.add(
+            &"defaultPrefixLength",
+            "is missing, and a class with poolPer needs it as the size of its pools",
+            &format_args!("{min} to {max}"),
+        );
+    } else if let Some(ends) = spec.reservations {
+        match spec.length().filter(|_| !spec.pool_per.is_empty()) {
+            Some(length) => check_reservations(ends, spec.family, length, &mut problems),
+            None => problems.add(
+                &"reservations",
+                "is set for a class that carves no pools",
+                &"only with poolPer; otherwise set it on the pool",
+            ),
+        }
+    }
+    if spec.retention_seconds == Some(0) {
+        let allowed = format_args!("1 to {}, or absent", u32::MAX);
+        problems.add(&"retentionSeconds", "is 0", &allowed);
+    }
+    problems.check()
+}
+
+/// Checks that a list of names is within its limit and has no name twice.
+pub(super) fn check_names(field: &str, names: &[Name], most: usize, problems: &mut Problems) {
+    if names.len() > most {
+        let allowed = format_args!("at most {most}");
+        problems.add(&field, "has too many entries", &allowed);
+    } else if names.iter().collect::<BTreeSet<_>>().len() < names.len() {
+        problems.add(&field, "has a name twice", &"each name once");
+    }
+}
+
+/// Checks the scope of a pool or a claim.
+pub(super) fn check_scope(scope: &Labels, problems: &mut Problems) {
+    if scope.len() > ROLES_MAX {
+        let allowed = format_args!("at most {ROLES_MAX}");
+        problems.add(&"scope", "has too many roles", &allowed);
+        return;
+    }
+    for (role, value) in scope {
+        if !is_role(role) {
+            let allowed = format_args!("names of at most {LABEL_KEY_BYTES_MAX} bytes");
+            problems.add(&"scope", "has a role that is not a valid name", &allowed);
+        } else if **role == *ROLE_TENANT {
+            let field = format_args!("scope.{role}");
+            problems.add(&field, "is reserved for the tenant", &"another role");
+        } else if !(1..=SCOPE_VALUE_BYTES_MAX).contains(&value.len())
+            || !value.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            problems.add(
+                &format_args!("scope.{role}"),
+                "is not a valid value",
+                &format_args!(
+                    "1 to {SCOPE_VALUE_BYTES_MAX} bytes of printable ASCII without spaces"
+                ),
+            );
+        }
+    }
+}
+
+fn is_role(text: &str) -> bool {
+    text.len() <= LABEL_KEY_BYTES_MAX && Name::new(text).is_ok()
+}
+
+/// The first field in which the existing class differs from the request.
+pub(super) fn class_difference(there: &ClassSpec, spec: &ClassSpec) -> Option<&'static str> {
+    let ClassSpec {
+        tenant: _,
+        name: _,
+        family,
+        parent,
+        pool_per,
+        unique_within,
+        min_prefix_length: _,
+        max_prefix_length: _,
+        default_prefix_length: _,
+        reservations,
+        reclaim_policy,
+        retention_seconds,
+        is_default,
+        labels,
+        annotations,
+        description,
+    } = there;
+    difference([
+        ("family", *family == spec.family),
+        ("parent", *parent == spec.parent),
+        ("poolPer", same_names(pool_per, &spec.pool_per)),
+        (
+            "uniqueWithin",
+            same_names(unique_within, &spec.unique_within),
+        ),
+        ("minPrefixLength", there.bounds().0 == spec.bounds().0),
+        ("maxPrefixLength", there.bounds().1 == spec.bounds().1),
+        ("defaultPrefixLength", there.length() == spec.length()),
+        ("reservations", *reservations == spec.reservations),
+        ("reclaimPolicy", *reclaim_policy == spec.reclaim_policy),
+        (
+            "retentionSeconds",
+            *retention_seconds == spec.retention_seconds,
+        ),
+        ("default", *is_default == spec.is_default),
+        ("labels", *labels == spec.labels),
+        ("annotations", *annotations == spec.annotations),
+        ("description", *description == spec.description),
+    ])
+}
+
+/// The class's specification after the changes.
+pub(super) fn changed(there: &ClassSpec, changes: &[ClassChange]) -> Result<ClassSpec, Rejection> {
+    let mut spec = there.clone();
+    let mut problems = Problems::default();
+    for change in changes {
+        match change {
+            ClassChange::Name(name) => {
+                problems.immutable("name", name.as_ref() == Some(&spec.name))
+            }
+            ClassChange::Family(family) => {
+                problems.immutable("family", *family == Some(spec.family))
+            }
+            ClassChange::Parent(parent) => problems.immutable("parent", *parent == spec.parent),
+            ClassChange::PoolPer(roles) => {
+                problems.immutable("poolPer", same_names(roles, &spec.pool_per));
+            }
+            ClassChange::UniqueWithin(roles) => {
+                problems.immutable("uniqueWithin", same_names(roles, &spec.unique_within));
+            }
+            ClassChange::MinPrefixLength(length) => spec.min_prefix_length = *length,
+            ClassChange::MaxPrefixLength(length) => spec.max_prefix_length = *length,
+            ClassChange::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
+            ClassChange::Reservations(changes) => {
+                ReservationsChange::apply(changes.as_deref(), &mut spec.reservations);
+            }
+            ClassChange::ReclaimPolicy(policy) => spec.reclaim_policy = *policy,
+            ClassChange::RetentionSeconds(seconds) => spec.retention_seconds = *seconds,
+            ClassChange::IsDefault(is_default) => spec.is_default = *is_default,
+            ClassChange::Labels(labels) => labels.apply(&mut spec.labels),
+            ClassChange::Annotations(annotations) => annotations.apply(&mut spec.annotations),
+            ClassChange::Description(description) => spec.description.clone_from(description),
+        }
+    }
+    problems.check()?;
+    labels_check(&spec.labels, &spec.annotations)?;
+    Ok(spec)
+}

@@ -1,0 +1,127 @@
+//! Checks the fields with which a pool offers classes or is a class's carved pool, and finds the offering pools.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::{PoolId, TenantId};
+use crate::state::State;
+use crate::state::validation::{Problems, number_check};
+use crate::types::{
+    ClassRefusal, ClassSpec, Family, Labels, Name, OFFERING_POOLS_MAX, POOL_CLASSES_MAX,
+    PoolSource, PoolSpec, Prefix, Rejection, count,
+};
+
+use super::fields::{check_names, check_scope};
+
+/// Maximum number of offering pools that a claim tries.
+const CANDIDATES_MAX: usize = 64;
+
+impl State {
+    /// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
+    /// `cidr`, only those.
+    pub(super) fn offering_pools(
+        &self,
+        tenant: TenantId,
+        class: &Name,
+        scope: &Labels,
+        cidr: Option<Prefix>,
+    ) -> Result<Vec<PoolId>, Rejection> {
+        let offering = self.index.classes.offering(tenant, class).filter(|id| {
+            let mut roles = self.tables.pool(*id).spec.scope.iter();
+            roles.all(|(role, value)| scope.get(role) == Some(value))
+        });
+        let mut pools: Vec<PoolId> = offering.collect();
+        let contains =
+            |id: &PoolId| cidr.is_some_and(|cidr| self.tables.pool(*id).block_of(cidr).is_some());
+        if pools.iter().any(contains) {
+            pools.retain(contains);
+        }
+        pools.truncate(CANDIDATES_MAX);
+        if pools.is_empty() {
+            return Err(Rejection::from(ClassRefusal::NoPool {
+                class: class.clone(),
+                scope: scope.clone(),
+            }));
+        }
+        Ok(pools)
+    }
+
+    /// Checks `classes`, `scope` and `carvedFor` of a new pool, or of one that had the specification `before`.
+    pub(crate) fn pool_classes_check(
+        &self,
+        tenant: TenantId,
+        spec: &PoolSpec,
+        family: Family,
+        before: Option<&PoolSpec>,
+    ) -> Result<(), Rejection> {
+        let mut problems = Problems::default();
+        check_names("classes", &spec.classes, POOL_CLASSES_MAX, &mut problems);
+        check_scope(&spec.scope, &mut problems);
+        problems.check()?;
+        let mut problems = Problems::default();
+        let is_new = |name: &&Name| before.is_none_or(|before| !before.classes.contains(name));
+        for name in spec.classes.iter().filter(is_new) {
+            let class = self.class_named(tenant, name);
+            if let Some(why) = class.and_then(|class| offer_problem(class, family)) {
+                let allowed = format_args!("{family} classes without a parent");
+                problems.add(&"classes", &format!("has {name}, which {why}"), &allowed);
+            }
+            let pools = count(self.index.classes.offering(tenant, name).count());
+            let what = "pools that offer the class";
+            number_check(what, pools.saturating_add(1), OFFERING_POOLS_MAX)?;
+        }
+        if let Some(name) = &spec.carved_for {
+            if spec.keep_empty_seconds.is_some() {
+                let allowed = "only without carvedFor";
+                problems.add(&"keepEmptySeconds", "is set for a carved pool", &allowed);
+            }
+            if let Some(before) = before {
+                problems.immutable("scope", spec.scope == before.scope);
+            } else {
+                let class = &self.tables.class(self.class_get(tenant, name)?).spec;
+                self.carved_check(tenant, spec, family, class, &mut problems);
+            }
+        }
+        problems.check()
+    }
+
+    /// Checks that a new pool can be the class's carved pool for its scope.
+    fn carved_check(
+        &self,
+        tenant: TenantId,
+        spec: &PoolSpec,
+        family: Family,
+        class: &ClassSpec,
+        problems: &mut Problems,
+    ) {
+        let roles = self.pool_roles(tenant, class);
+        let roles: Vec<&str> = roles.iter().map(Name::as_str).collect();
+        let stated = spec.scope.keys().map(|role| &**role);
+        if matches!(spec.source, PoolSource::Root { .. }) {
+            problems.add(&"carvedFor", "is set for a root pool", &"only with parent");
+        } else if class.pool_per.is_empty() || class.family != family {
+            let allowed = format_args!("an {family} class with poolPer");
+            problems.add(&"carvedFor", "is a class without such pools", &allowed);
+        } else if !stated.eq(roles.iter().copied()) {
+            let allowed = match roles.as_slice() {
+                [] => String::from("no roles"),
+                roles => format!("exactly the roles {}", roles.join(", ")),
+            };
+            problems.add(&"scope", "does not identify a pool of the class", &allowed);
+        } else if let Some(id) = self.index.classes.carved(tenant, &class.name, &spec.scope) {
+            let problem = format!("already has the pool {}", self.tables.pool(id).spec.name);
+            problems.add(&"scope", &problem, &"one pool per class and scope");
+        }
+    }
+}
+
+/// Why a pool of this family cannot offer the class.
+pub(super) fn offer_problem(class: &ClassSpec, family: Family) -> Option<&'static str> {
+    if class.family == family {
+        let has_parent = class.parent.is_some();
+        has_parent.then_some("allocates from the pools of its parent class")
+    } else {
+        Some("has another address family")
+    }
+}

@@ -1,0 +1,133 @@
+//! Range claims (`target: ScopeRange`), which hold a class's carved pool instead of a block.
+//!
+//! The pool's addresses are allocated to the pool, so the claim's record takes no space. It is an allocation record only
+//! so that range claims are found, listed, edited and watched like other claims.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::record::{Allocation, AllocationId, Claim, Holder, PoolId};
+use crate::state::State;
+use crate::state::pools::closing::open_check;
+use crate::state::store::Actor;
+use crate::state::validation::{invalid, number_check};
+use crate::types::{
+    CASCADE_POOLS_MAX, ClaimSpec, ClassRefusal, EventKind, Outcome, Phase, Rejection, count,
+};
+
+impl State {
+    /// Makes a new claim the holder of a carved pool.
+    pub(super) fn range_hold(
+        &mut self,
+        who: Actor<'_>,
+        spec: &ClaimSpec,
+        id: PoolId,
+    ) -> Result<Outcome, Rejection> {
+        let pool = self.tables.pool(id);
+        if !spec.recovery {
+            open_check(pool)?;
+        }
+        let block = match (pool.blocks.as_slice(), spec.cidr) {
+            ([only], cidr) if cidr.is_none_or(|cidr| cidr == only.cidr) => only.cidr,
+            ([only], _) => {
+                let problem = "is not the block of the scope's pool";
+                return Err(invalid("cidr", problem, format!("{} or absent", only.cidr)));
+            }
+            _ => {
+                let problem = format!(
+                    "is ScopeRange, but the pool {} has several blocks",
+                    pool.spec.name
+                );
+                return Err(invalid("target", &problem, "a pool with one block".into()));
+            }
+        };
+        let named = spec.class().and_then(|choice| choice.pool.as_ref());
+        if named.is_some_and(|name| *name != pool.spec.name) {
+            let allowed = format!("{} or absent", pool.spec.name);
+            return Err(invalid("pool", "is not the pool of the scope", allowed));
+        }
+        let tenant = pool.tenant;
+        let replaced = self.index.classes.range(id);
+        if let Some(replaced) = replaced.filter(|it| spec.recovery && self.is_from_backup(*it)) {
+            self.end_commit(who, replaced, EventKind::Released);
+        }
+        self.unheld_range_check(id)?;
+        let claim = Claim {
+            // The pool's lease applies to the blocks in it.
+            lifecycle: None,
+            ..self.claim_record(tenant, id, spec, None)
+        };
+        let (revision, generation) = (self.revision_open(), self.generation_next());
+        let range = self.allocation_insert(Allocation {
+            block,
+            phase: Phase::Allocated,
+            returned: false,
+            pool: id,
+            generation,
+            revision,
+            allocated_at_ms: self.meta.clock.wall_ms(),
+            holder: Holder::Claim(claim),
+        });
+        self.event_push(who, self.happened(EventKind::Allocated, range, false));
+        Ok(Outcome::ClaimCreated(Box::new(self.claim_view_of(range))))
+    }
+
+    /// Ends a range claim, and deletes its pool with the carved pools below. Rejected if anything else is in them.
+    pub(crate) fn range_release(
+        &mut self,
+        who: Actor<'_>,
+        id: AllocationId,
+    ) -> Result<(), Rejection> {
+        // Each pool comes after its parent.
+        let mut pools = Vec::from([self.tables.allocation(id).pool]);
+        let mut next = 0_usize;
+        while let Some(pool) = pools.get(next).copied() {
+            if next > 0 {
+                self.unheld_range_check(pool)?;
+            }
+            pools.extend(self.carved_children(pool)?);
+            number_check("pools", count(pools.len()), CASCADE_POOLS_MAX.into())?;
+            next = next.saturating_add(1);
+        }
+        self.end_commit(who, id, EventKind::Released);
+        for pool in pools.into_iter().rev() {
+            self.pool_delete_commit(who, pool);
+        }
+        Ok(())
+    }
+
+    /// Checks that no range claim holds the pool.
+    pub(crate) fn unheld_range_check(&self, pool: PoolId) -> Result<(), Rejection> {
+        let range = self.index.classes.range(pool);
+        match range.and_then(|id| self.tables.allocation(id).claim()) {
+            None => Ok(()),
+            Some(claim) => Err(Rejection::from(ClassRefusal::RangeHeld {
+                pool: self.tables.pool(pool).spec.name.clone(),
+                claim: claim.name.clone(),
+            })),
+        }
+    }
+
+    /// The child pools of a pool that has nothing but carved pools in it.
+    fn carved_children(&self, id: PoolId) -> Result<Vec<PoolId>, Rejection> {
+        let (pool, held) = (self.tables.pool(id), &self.pool_index(id).held);
+        // The backup may lack blocks that are in use.
+        open_check(pool)?;
+        let children: Vec<PoolId> = held.child_pools.keys().copied().collect();
+        let is_carved = |child: &PoolId| {
+            let child = self.tables.pool(*child);
+            child.tenant == pool.tenant && child.spec.carved_for.is_some()
+        };
+        let claims = held.claims.allocated.saturating_add(held.claims.released);
+        if claims == 0 && children.iter().all(is_carved) {
+            return Ok(children);
+        }
+        Err(Rejection::PoolInUse {
+            pool: pool.spec.name.clone(),
+            claims,
+            children: count(children.len()),
+            holders: self.first_holders(id),
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! Checks that classes find the same addresses after a change of the plan.
+//!
+//! A class finds a carved pool by its scope, so the pool may be renamed, resized and moved, but must stay one child pool.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::record::PoolId;
+use crate::state::State;
+use crate::state::validation::number_check;
+use crate::types::name::same_names;
+use crate::types::{OFFERING_POOLS_MAX, Rejection, count};
+
+use super::draft::{Redraft, blocked};
+
+impl State {
+    pub(super) fn plan_classes_check(&self, redraft: &Redraft) -> Result<(), Rejection> {
+        for (id, heirs) in &redraft.gone {
+            self.heirs_check(redraft, *id, heirs)?;
+        }
+        for (id, draft) in &redraft.pools {
+            let (Some(class), Some(pool)) = (&draft.spec.carved_for, self.tables.pools.get(*id))
+            else {
+                continue;
+            };
+            let name = &pool.spec.name;
+            if draft.parent.is_none() {
+                return Err(blocked(format!(
+                    "The pool {name} was carved for the class {class}, and needs a parent."
+                )));
+            }
+            let cidrs: Vec<_> = draft.blocks.iter().map(|block| block.cidr).collect();
+            let range = self
+                .index
+                .classes
+                .range(*id)
+                .filter(|_| cidrs != pool.cidrs());
+            if let Some(claim) = range.and_then(|id| self.tables.allocation(id).claim()) {
+                return Err(blocked(format!(
+                    "The claim {} holds the pool {name} as a range, so its CIDR cannot change.",
+                    claim.name
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the pools that replace one serve the same claims of classes.
+    fn heirs_check(
+        &self,
+        redraft: &Redraft,
+        id: PoolId,
+        heirs: &[PoolId],
+    ) -> Result<(), Rejection> {
+        let spec = &self.tables.pool(id).spec;
+        let name = &spec.name;
+        if let Some(class) = &spec.carved_for {
+            return Err(blocked(format!(
+                "The pool {name} is the only pool of the class {class} for its scope, so it cannot be split or merged into another."
+            )));
+        }
+        let mut specs = heirs
+            .iter()
+            .filter_map(|id| Some(&redraft.pools.get(id)?.spec));
+        if let Some(heir) =
+            specs.find(|it| it.scope != spec.scope || !same_names(&it.classes, &spec.classes))
+        {
+            return Err(blocked(format!(
+                "The pools {} and {name} have different classes or scopes. Edit one of them first.",
+                heir.name
+            )));
+        }
+        for class in &spec.classes {
+            let offering = self.index.classes.offering(redraft.tenant, class);
+            let others = offering.filter(|other| *other != id && !heirs.contains(other));
+            let pools = count(others.count().saturating_add(heirs.len()));
+            number_check("pools that offer the class", pools, OFFERING_POOLS_MAX)?;
+        }
+        Ok(())
+    }
+}

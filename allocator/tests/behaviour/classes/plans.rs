@@ -1,0 +1,92 @@
+//! Tests of classes under changes of the plan.
+
+use super::*;
+use crate::plans::{PlanAction, PoolPlace, change};
+
+fn split(length: u8) -> PlanAction {
+    PlanAction::Split {
+        length,
+        routed: false,
+        names: Vec::new(),
+    }
+}
+
+fn resize(cidr: &str) -> PlanAction {
+    PlanAction::Resize(vec![block(cidr)])
+}
+
+#[test]
+fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
+    let mut harness = chain();
+    let first = harness.claim(of_class("a", "nic", RED_AMS));
+    harness.ok(change(first.pool.as_str(), PlanAction::Rename(name("ams"))));
+    harness.ok(change("all", split(22)));
+    harness.ok(change("ams", resize("10.0.0.0/23")));
+    harness.repeats(of_class("a", "nic", RED_AMS));
+    assert_eq!(
+        harness.claim(of_class("b", "nic", RED_AMS)).pool,
+        name("ams")
+    );
+    assert_eq!(harness.gets(of_class("c", "nic", RED_FRA)), "10.0.2.2/32");
+    assert_eq!(
+        harness.gets(range_of("blue", "net", "network=blue")),
+        "10.0.4.0/22"
+    );
+    State::verify_snapshot(&harness.state.snapshot()).unwrap();
+}
+
+#[test]
+fn a_change_that_would_confuse_a_class_is_refused() {
+    let mut harness = chain();
+    let red = harness.claim(range_of("red", "net", "network=red"));
+    let ams = harness.claim(of_class("a", "nic", RED_AMS));
+    let fra = harness.claim(of_class("b", "nic", RED_FRA));
+    harness.pool(root("plain", "10.0.8.0/21"));
+    let to_the_top = PlanAction::Move {
+        to: PoolPlace::Top(Some(name("other"))),
+        resize_parents: false,
+    };
+    for (pool, action) in [
+        (ams.pool.as_str(), split(25)),
+        (ams.pool.as_str(), PlanAction::Merge(vec![fra.pool])),
+        (ams.pool.as_str(), to_the_top),
+        (red.pool.as_str(), resize("10.0.0.0/23")),
+        ("plain", PlanAction::Merge(names("all"))),
+    ] {
+        harness.refuses(change(pool, action), "plan_blocked");
+    }
+    let grow = |claim: &ClaimView, prefix_length| {
+        Command::ClaimGrow(ClaimGrow {
+            tenant: name(TENANT),
+            name: claim.spec.name.clone(),
+            generation: claim.generation,
+            prefix_length,
+        })
+    };
+    harness.refuses(grow(&red, 21), "invalid_field prefixLength");
+    harness.refuses(grow(&ams, 31), "Length");
+    let handover = ClaimHandover {
+        tenant: name(TENANT),
+        name: name("red"),
+        generation: red.generation,
+        owner: owner("other"),
+    };
+    harness.refuses(Command::ClaimHandover(handover), "invalid_field owner");
+    harness.ok(change(red.pool.as_str(), PlanAction::Rename(name("red"))));
+    harness.repeats(range_of("red", "net", "network=red"));
+}
+
+#[test]
+fn a_reserved_end_stays_reserved_when_its_pool_grows() {
+    let mut harness = Harness::newest();
+    harness.pool(PoolSpec {
+        reservations: Some(EndReservations {
+            leading: 1,
+            ..EndReservations::default()
+        }),
+        ..root("lan", "10.0.0.2/31")
+    });
+    harness.ok(change("lan", resize("10.0.0.0/30")));
+    assert_eq!(harness.gets(claim("a", "lan", "")), "10.0.0.1/32");
+    assert_eq!(harness.gets(claim("b", "lan", "")), "10.0.0.3/32");
+}

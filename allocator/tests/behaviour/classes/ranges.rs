@@ -1,0 +1,110 @@
+//! Tests of range claims, which hold a carved pool.
+
+use super::*;
+
+#[test]
+fn a_range_claim_holds_the_pool_that_block_claims_use_in_either_order() {
+    let mut harness = chain();
+    assert_eq!(
+        harness.gets(range_of("red", "net", "network=red")),
+        "10.0.0.0/22"
+    );
+    let nic = harness.claim(of_class("a", "nic", RED_AMS));
+    let subnet = harness.claim(range_of("red-ams", "subnet", RED_AMS));
+    assert_eq!(
+        (subnet.block, &subnet.pool),
+        (block("10.0.0.0/24"), &nic.pool)
+    );
+    harness.repeats(range_of("red-ams", "subnet", RED_AMS));
+    harness.refuses(range_of("other", "subnet", RED_AMS), "RangeHeld");
+    harness.refuses(
+        of_class("red-ams", "subnet", RED_AMS),
+        "claim_mismatch red-ams target",
+    );
+    harness.refuses(
+        claim("red-ams", nic.pool.as_str(), ""),
+        "claim_mismatch red-ams target",
+    );
+    harness.ok(claim_edit(
+        "red",
+        vec![ClaimChange::Description("vpc".into())],
+    ));
+    harness.ok(confirm("red", None, None));
+    assert_eq!(harness.view(nic.pool.as_str()).claims.allocated, 1);
+    State::verify_snapshot(&harness.state.snapshot()).unwrap();
+}
+
+#[test]
+fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
+    let mut harness = chain();
+    let red = harness.claim(range_of("red", "net", "network=red"));
+    harness.claim(range_of("red-fra", "subnet", RED_FRA));
+    harness.edit(red.pool.as_str(), vec![PoolChange::GraceSeconds(Some(60))]);
+    harness.claim(of_class("a", "nic", RED_AMS));
+    harness.refuses(
+        pool_delete(harness.held("red-fra").pool.as_str()),
+        "RangeHeld",
+    );
+    harness.refuses(release("red", None), "RangeHeld");
+    harness.release("red-fra");
+    harness.refuses(release("red", None), "pool_in_use");
+    harness.release("a");
+    harness.refuses(release("red", None), "pool_in_use");
+    harness.later(61_000);
+    harness.expire();
+    harness.pool(child("by-hand", red.pool.as_str(), "28"));
+    harness.refuses(release("red", None), "pool_in_use");
+    harness.ok(pool_delete("by-hand"));
+    assert_eq!(harness.release("red").phase, Phase::Released);
+    assert_eq!(harness.pool_count(), 1);
+    let again = harness.ok(release("red", Some(red.generation)));
+    assert!(matches!(again, Outcome::ClaimAlreadyReleased(_)));
+    let history = harness.state.history(&HistoryFilter::default(), None, 100);
+    let of_claims = history
+        .items
+        .iter()
+        .filter(|it| it.purpose == Purpose::Claim);
+    assert_eq!(
+        of_claims.map(|it| it.holder.1.as_str()).collect::<Vec<_>>(),
+        ["a"]
+    );
+}
+
+#[test]
+fn a_range_has_no_lease_even_in_a_pool_that_requires_one() {
+    let mut harness = chain();
+    harness.edit("all", vec![PoolChange::MaxTtlSeconds(Some(10))]);
+    assert_eq!(
+        harness
+            .claim(range_of("red", "net", "network=red"))
+            .expires_at_ms,
+        None
+    );
+    harness.refuses(
+        renew("red", None, None, Some(5)),
+        "invalid_field ttlSeconds",
+    );
+    let leased = claim_edit("red", vec![ClaimChange::TtlSeconds(Some(5))]);
+    harness.refuses(leased, "invalid_field ttlSeconds");
+}
+
+#[test]
+fn a_cascade_ends_range_claims_unless_they_are_newer() {
+    let mut harness = chain();
+    harness.claim(of_class("a", "nic", RED_AMS));
+    let before = harness.state.revision();
+    harness.claim(range_of("red", "net", "network=red"));
+    let cascade = |as_of_revision| {
+        Command::PoolCascade(PoolCascade {
+            tenant: name(TENANT),
+            pool: name("all"),
+            as_of_revision,
+            limit: None,
+            if_revision: None,
+        })
+    };
+    harness.ok(cascade(before));
+    assert_eq!((harness.state.claims_total(), harness.pool_count()), (1, 2));
+    harness.ok(cascade(harness.state.revision()));
+    assert_eq!((harness.state.claims_total(), harness.pool_count()), (0, 0));
+}

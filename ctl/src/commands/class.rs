@@ -1,0 +1,40 @@
+//! `ipamctl class`: creates, lists, shows and deletes classes.
+
+use client::Filter;
+
+use crate::args::{ClassCommand, filter};
+use crate::confirm::confirm;
+use crate::context::Context;
+use crate::failure::Failure;
+
+pub(super) async fn run(context: &Context, command: ClassCommand) -> Result<(), Failure> {
+    let (client, tenant) = (&context.client, context.tenant()?);
+    match command {
+        ClassCommand::Create(create) => {
+            let writer = context.writer(create.dry_run);
+            let answer = writer.class_create(tenant, &create.request()).await?;
+            context.created("class", &answer, create.dry_run)
+        }
+        ClassCommand::List(asked) => {
+            let filter = filter([("labelSelector", asked.selector)]);
+            let page = |filter: Filter| async move { client.class_list(tenant, &filter).await };
+            context.list(filter, &asked.paging, page).await
+        }
+        ClassCommand::Show { name } => {
+            let answer = client.class_show(tenant, &name).await?;
+            context.output.one(&answer.body)
+        }
+        ClassCommand::Edit(edit) => super::edit::class(context, &edit).await,
+        ClassCommand::Delete {
+            name,
+            if_revision,
+            destroy,
+        } => {
+            let what = format!("class {name} will be deleted");
+            confirm(&what, name.as_str(), destroy.is_confirmed()).await?;
+            let writer = context.writer(destroy.dry_run);
+            let answer = writer.class_delete(tenant, &name, if_revision).await?;
+            context.changed("class", &answer, "deleted", destroy.dry_run)
+        }
+    }
+}

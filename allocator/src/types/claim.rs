@@ -204,6 +204,11 @@ impl ClaimSpec {
         }
     }
 
+    /// Whether it holds a carved pool instead of a block.
+    pub fn is_range(&self) -> bool {
+        self.class().is_some_and(|class| class.range)
+    }
+
     /// A claim with defaults for everything but its pool.
     pub fn new(tenant: Name, name: Name, pool: PoolRef) -> Self {
         Self {

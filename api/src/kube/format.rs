@@ -163,11 +163,23 @@ fn cell(column: &Column, object: &Value, now_ms: u64) -> String {
     let text = plain(value);
     match column.cell {
         Cell::Plain => text,
+        Cell::PrefixLengths => prefix_lengths(value),
         Cell::Percent => format!("{text}%"),
         Cell::Age => text.parse().map_or_else(
             |_| "<unknown>".to_owned(),
             |Time(ms)| age(now_ms.saturating_sub(ms) / 1_000),
         ),
+    }
+}
+
+fn prefix_lengths(spec: &Value) -> String {
+    let allowed = &spec["allowedPrefixLengths"];
+    let bounds = allowed["min"].as_u64().zip(allowed["max"].as_u64());
+    match (spec["defaultPrefixLength"].as_u64(), bounds) {
+        (Some(length), _) => format!("/{length}"),
+        (None, Some((min, max))) if min == max => format!("/{min}"),
+        (None, Some((min, max))) => format!("/{min}-/{max}"),
+        (None, None) => "<none>".to_owned(),
     }
 }
 

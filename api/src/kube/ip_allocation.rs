@@ -3,6 +3,7 @@
 use allocator::view::{ClaimView, Phase};
 use serde_json::{Value, json};
 
+use super::class_fields::{SCOPE, show_class};
 use super::kind::{AGE, CONDITIONS, Column, Field, Kind, MILO, NAMED, POOL_REF, Shape};
 use super::metadata::{self, ClaimIdentity, Source, timestamp};
 
@@ -18,6 +19,8 @@ pub static KIND: Kind = Kind {
     spec: &[
         Field("ipFamily", Shape::Text, "IPv4 or IPv6."),
         Field("poolRef", POOL_REF, "The pool that the block is from."),
+        Field("className", Shape::Text, "The IPClass of its claim."),
+        Field("scope", SCOPE, "The scope of its claim."),
         Field("purpose", Shape::Text, "Claim or Reservation."),
         Field(
             "claimRef",
@@ -27,7 +30,7 @@ pub static KIND: Kind = Kind {
         Field(
             "reclaimPolicy",
             Shape::Text,
-            "The reclaim policy that the claim set.",
+            "The reclaim policy that the claim or its class set.",
         ),
     ],
     status: &[
@@ -53,7 +56,12 @@ pub static KIND: Kind = Kind {
         Column::wide("Reclaim", "/spec/reclaimPolicy"),
         Column::wide("Scope", "/spec/scope"),
     ],
-    selectable: &["spec.ipFamily", "spec.poolRef.name", "spec.claimRef.name"],
+    selectable: &[
+        "spec.className",
+        "spec.ipFamily",
+        "spec.poolRef.name",
+        "spec.claimRef.name",
+    ],
 };
 
 /// The name of a claim's allocation, as Milo derives it.
@@ -73,6 +81,7 @@ pub fn object(view: &ClaimView) -> Value {
         "poolRef": metadata::pool_ref(tenant, view.pool_tenant.as_str(), view.pool.as_str()),
         "purpose": if view.spec.reservation { "Reservation" } else { "Claim" },
     });
+    show_class(&mut spec, &view.spec);
     if view.phase != Phase::Released {
         spec["claimRef"]["name"] = claim.name.into();
     }

@@ -4,6 +4,7 @@ use allocator::command::ClaimFrom;
 use allocator::view::ClaimView;
 use serde_json::{Value, json};
 
+use super::class_fields::{SCOPE, show_class};
 use super::ip_allocation;
 use super::kind::{
     AGE, ALL_VERBS, CONDITIONS, Column, Field, Kind, MILO, NAMED, POOL_REF, PROJECT_REF, Shape,
@@ -22,6 +23,21 @@ pub static KIND: Kind = Kind {
     description: "IPClaim is a request for a block of addresses. The response to its creation contains the block.",
     spec: &[
         Field(
+            "className",
+            Shape::Text,
+            "The IPClass that chooses the pool. A claim with only ipFamily gets the default class of that family. Immutable.",
+        ),
+        Field(
+            "scope",
+            SCOPE,
+            "For a claim of a class: an object for each role, such as network. The objects are only compared. Immutable.",
+        ),
+        Field(
+            "target",
+            Shape::Text,
+            "Block (the default), or ScopeRange to hold the class's whole pool for the scope. Immutable.",
+        ),
+        Field(
             "ipFamily",
             Shape::Text,
             "IPv4 or IPv6. It must be the pool's family. Immutable.",
@@ -29,12 +45,12 @@ pub static KIND: Kind = Kind {
         Field(
             "prefixLength",
             Shape::Integer,
-            "The prefix length of the block. Defaults to the pool's default length. Immutable.",
+            "The prefix length of the block. Defaults to the default length of the class or the pool. Immutable.",
         ),
         Field(
             "poolRef",
             POOL_REF,
-            "The pool to allocate from. Set either this or poolSelector. Immutable.",
+            "The pool to allocate from. Set one of this, poolSelector and className. Immutable.",
         ),
         Field(
             "poolSelector",
@@ -99,7 +115,11 @@ pub static KIND: Kind = Kind {
             "The address, if the block is a single one.",
         ),
         Field("poolRef", POOL_REF, "The pool that the block is from."),
-        Field("boundAllocationRef", NAMED, "Its IPAllocation."),
+        Field(
+            "boundAllocationRef",
+            NAMED,
+            "Its IPAllocation. A ScopeRange claim has none.",
+        ),
         CONDITIONS,
     ],
     columns: &[
@@ -112,7 +132,12 @@ pub static KIND: Kind = Kind {
         Column::wide("Scope", "/spec/scope"),
         Column::wide("Allocation", "/status/boundAllocationRef/name"),
     ],
-    selectable: &["spec.ipFamily", "spec.poolRef.name", "status.poolRef.name"],
+    selectable: &[
+        "spec.className",
+        "spec.ipFamily",
+        "spec.poolRef.name",
+        "status.poolRef.name",
+    ],
 };
 
 /// A claim as an `IPClaim`.
@@ -122,7 +147,10 @@ pub fn object(view: &ClaimView) -> Value {
     let pool = metadata::pool_ref(tenant, view.pool_tenant.as_str(), view.pool.as_str());
     let mut spec = metadata::echoed(&KIND, &view.spec.annotations);
     spec["ipFamily"] = json!(view.block.family());
-    spec["prefixLength"] = view.block.length().into();
+    show_class(&mut spec, &view.spec);
+    if !view.spec.is_range() {
+        spec["prefixLength"] = view.block.length().into();
+    }
     match &view.spec.from {
         ClaimFrom::Selector(selector) if spec.get("poolSelector").is_none() => {
             let PoolSelector {
@@ -141,6 +169,9 @@ pub fn object(view: &ClaimView) -> Value {
             }
         }
         ClaimFrom::Pool(_) if spec.get("poolRef").is_none() => spec["poolRef"] = pool.clone(),
+        ClaimFrom::Class(class) => {
+            spec["target"] = if class.range { "ScopeRange" } else { "Block" }.into()
+        }
         ClaimFrom::Selector(_) | ClaimFrom::Pool(_) => {}
     }
     if let Some(policy) = view.spec.lifecycle.reclaim_policy {
@@ -152,8 +183,10 @@ pub fn object(view: &ClaimView) -> Value {
     let mut status = json!({ "phase": "Bound" });
     status["allocatedCIDR"] = block.into();
     status["poolRef"] = pool;
-    status["boundAllocationRef"]["name"] =
-        ip_allocation::name(identity.namespace, identity.name).into();
+    if !view.spec.is_range() {
+        status["boundAllocationRef"]["name"] =
+            ip_allocation::name(identity.namespace, identity.name).into();
+    }
     status["conditions"] = metadata::allocated(&message, view.allocated_at_ms);
     if view.block.is_single() {
         status["address"] = view.block.first().to_string().into();

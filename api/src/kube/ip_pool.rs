@@ -1,11 +1,15 @@
 //! Milo's `IPPool`: a pool.
 
-use allocator::command::{PoolSource, Sharing};
+use allocator::command::{PoolSource, PoolSpec, Sharing};
 use allocator::view::{PoolPhase, PoolView};
 use serde_json::{Value, json};
 
-use super::kind::{AGE, ALL_VERBS, CONDITIONS, Cell, Column, Field, Kind, MILO, POOL_REF, Shape};
+use super::class_fields::{RESERVATIONS, SCOPE, duration, show_scope};
+use super::kind::{
+    AGE, ALL_VERBS, CONDITIONS, Cell, Column, Field, Kind, MILO, NAMED, POOL_REF, Shape,
+};
 use super::metadata::{self, Source};
+use crate::fields::Reservations;
 
 /// The kind.
 pub static KIND: Kind = Kind {
@@ -59,6 +63,31 @@ pub static KIND: Kind = Kind {
             Shape::Text,
             "With shared, all other projects may allocate from the pool. With platform or consumer, none may.",
         ),
+        Field(
+            "classNames",
+            Shape::List(&Shape::Text),
+            "The IPClasses that it offers.",
+        ),
+        Field(
+            "scope",
+            SCOPE,
+            "An object for each role. It serves only claims of a class whose scope has all of them.",
+        ),
+        Field(
+            "classRef",
+            NAMED,
+            "The IPClass for which it was carved. Immutable.",
+        ),
+        Field(
+            "reservations",
+            RESERVATIONS,
+            "Blocks at its ends that are never allocated.",
+        ),
+        Field(
+            "maxRetentionLease",
+            Shape::Text,
+            "The longest time for which a retained block is kept, such as 24h.",
+        ),
     ],
     status: &[
         Field("phase", Shape::Text, "Ready, Exhausted or Draining."),
@@ -106,7 +135,11 @@ pub static KIND: Kind = Kind {
         Column::wide("Scope", "/spec/scope"),
         Column::wide("Phase", "/status/phase"),
     ],
-    selectable: &["spec.ipFamily", "spec.parentPoolRef.name"],
+    selectable: &[
+        "spec.classRef.name",
+        "spec.ipFamily",
+        "spec.parentPoolRef.name",
+    ],
 };
 
 /// A pool as an `IPPool`.
@@ -140,6 +173,7 @@ pub fn object(view: &PoolView) -> Value {
             spec["allocation"][field] = length.into();
         }
     }
+    show_classes(&mut spec, &view.spec);
     let echoed = metadata::echoed(&KIND, &view.spec.annotations);
     if view.spec.shared_with != Sharing::Private {
         spec["visibility"] = "shared".into();
@@ -170,6 +204,23 @@ pub fn object(view: &PoolView) -> Value {
     let mut object = metadata::object(&KIND, source, &view.spec.labels, spec, status);
     metadata::annotate(&KIND, &mut object, &view.spec.annotations);
     object
+}
+
+/// Adds the fields of the class form.
+fn show_classes(spec: &mut Value, pool: &PoolSpec) {
+    if !pool.classes.is_empty() {
+        spec["classNames"] = json!(pool.classes);
+    }
+    show_scope(spec, &pool.scope);
+    if let Some(class) = &pool.carved_for {
+        spec["classRef"]["name"] = class.as_str().into();
+    }
+    if let Some(ends) = pool.reservations {
+        spec["reservations"] = json!(Reservations::from(ends));
+    }
+    if let Some(seconds) = pool.max_retention_seconds {
+        spec["maxRetentionLease"] = duration(seconds).into();
+    }
 }
 
 pub(super) fn source(view: &PoolView) -> Source<'_> {

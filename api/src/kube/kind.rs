@@ -81,6 +81,8 @@ pub(super) struct Column {
 pub(super) enum Cell {
     Plain,
     Percent,
+    /// The default or the allowed prefix lengths in a class's `spec`.
+    PrefixLengths,
     /// The time since a timestamp.
     Age,
 }
@@ -125,7 +127,7 @@ pub(super) const CONDITIONS: Field = Field(
             "When the status last changed.",
         ),
     ])),
-    "Its conditions. Allocated is True from its creation on.",
+    "Its conditions, which are True from its creation on.",
 );
 
 pub(super) const AGE: Column = Column {

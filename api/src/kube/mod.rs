@@ -8,10 +8,12 @@
 //! 2. Whatever has no field in ipamd is kept in the annotations that [`metadata`] reserves.
 //! 3. A claim without such an annotation is shown in the namespace `default`, and cannot be changed through this API.
 
+mod class_fields;
 pub mod discovery;
 pub mod format;
 pub mod ip_allocation;
 pub mod ip_claim;
+pub mod ip_class;
 pub mod ip_pool;
 mod kind;
 pub mod managed_fields;

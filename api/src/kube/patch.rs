@@ -47,11 +47,11 @@ fn has_directive(patch: &Value) -> bool {
     members.any(|(key, value)| key.starts_with('$') || has_directive(value))
 }
 
-/// The merge patch from one set of `/v1` fields to another. Labels and annotations are compared by key.
+/// The merge patch from one set of `/v1` fields to another. Labels, annotations and scopes are compared by key.
 pub fn difference(before: &Map<String, Value>, after: &Map<String, Value>) -> Map<String, Value> {
     let mut patch = changes(before, after);
     let none = Map::new();
-    for field in ["labels", "annotations"] {
+    for field in ["labels", "annotations", "scope"] {
         if let Some(change) = patch.get_mut(field) {
             let [before, after] = [before, after].map(|fields| {
                 fields

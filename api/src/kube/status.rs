@@ -4,6 +4,7 @@
 use allocator::answer::FieldProblem;
 use serde_json::{Map, Value, json};
 
+use super::ip_class::DEFAULT_ANNOTATION;
 use super::kind::Kind;
 use super::translate::Paths;
 use crate::problem::{Code, Problem, field_told};
@@ -159,6 +160,14 @@ impl Subject<'_> {
         }
     }
 
+    /// 409 `Conflict` for a claim of a class that exists, as in Milo.
+    pub fn class_claim_exists(self) -> Status {
+        Status {
+            reason: "Conflict",
+            ..self.already_exists()
+        }
+    }
+
     /// 409 `Conflict`.
     pub fn conflict(self, why: &str) -> Status {
         let (resource, name) = (self.kind.resource(), self.name);
@@ -226,6 +235,26 @@ impl Subject<'_> {
             Some(Code::NoPoolMatches) => {
                 self.status(400, format!("no IPPool matches spec.poolSelector. {detail} Check the labels and the family of the pools."))
             }
+            Some(Code::ClassNotFound) => {
+                let class = fact(&problem, "class");
+                let message = format!("IPClass {class:?} not found. Create it first; `kubectl get ipclasses` lists the classes.");
+                self.status(400, message).caused_by("ClassNotFound")
+            }
+            Some(Code::NoDefaultClass) => {
+                let message = format!("{detail} Set spec.className, or annotate an IPClass with {DEFAULT_ANNOTATION}=true.");
+                self.status(400, message).caused_by("NoDefaultClass")
+            }
+            Some(Code::NoOfferingPool) => {
+                let message = format!("{detail} Check spec.scope, or add the class to spec.classNames of an IPPool.");
+                self.status(400, message).caused_by("NoOfferingPool")
+            }
+            Some(Code::ScopeRolesMissing) => {
+                let status = self.status(400, format!("{detail} Add them to spec.scope."));
+                let roles = problem.facts.get("roles").and_then(Value::as_array);
+                roles.into_iter().flatten().filter_map(Value::as_str).fold(status, |status, role| {
+                    status.with_cause("ScopeRolesMissing", role, Some(&format!("spec.scope.{role}")))
+                })
+            }
             _ => self.refused(problem, paths),
         }
     }
@@ -241,12 +270,13 @@ impl Subject<'_> {
                 }
                 self.invalid(&fields)
             }
-            Some(Code::ClaimNotFound | Code::PoolNotFound | Code::AllocationNotFound) => self.not_found(),
+            Some(Code::ClaimNotFound | Code::ClassNotFound | Code::PoolNotFound | Code::AllocationNotFound) => self.not_found(),
             Some(Code::RevisionMismatch | Code::GenerationStale) => self.modified(),
             Some(Code::FamilyMismatch) => {
                 let (asked, family) = (fact(&problem, "asked"), fact(&problem, "family"));
                 let field = paths.of(fact(&problem, "field"));
-                let message = format!("the address family {asked} of {field} does not match the pool's, {family}. Ask for {family}, or use another pool.");
+                let source = if problem.facts.contains_key("class") { "class" } else { "pool" };
+                let message = format!("the address family {asked} of {field} does not match the {source}'s, {family}. Ask for {family}, or use another {source}.");
                 self.status(400, message).caused_by("FamilyMismatch")
             }
             Some(Code::PrefixLengthOutOfBounds) => {
@@ -257,6 +287,10 @@ impl Subject<'_> {
                 let message = format!("{detail} Choose another spec.address, or leave it out.");
                 self.status(409, message).caused_by("AddressInUse")
             }
+            Some(Code::PoolInUse) if self.kind.name == "IPClaim" => {
+                self.conflict(&format!("its range is in use. {detail} Delete the claims, retained allocations and pools in it first."))
+            }
+            Some(Code::RangeHeld | Code::ClassInUse) => self.conflict(detail),
             Some(Code::PoolInUse) => self.status(
                 409,
                 format!("cannot delete an IPPool with active allocations. {detail} Delete its claims, retained allocations and child pools first."),

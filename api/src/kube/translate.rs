@@ -1,5 +1,5 @@
 //! Translates Milo's objects into the fields of `/v1` requests, for the Kubernetes API and for `ipamctl`: an `IPPool` becomes a
-//! pool, an `IPClaim` a claim.
+//! pool, an `IPClaim` a claim, an `IPClass` a class.
 //!
 //! | Milo | ipamd |
 //! |---|---|
@@ -11,8 +11,10 @@
 //! | `spec.visibility: shared` | `sharedWith: ["*"]`; any other is private |
 //! | `spec.ownerRef` | `owner`, as `namespace/kind/name` |
 //! | `spec.address` | `cidr`, a single address, or the block of `prefixLength` at it |
-//! | `spec.scope`, within which an address is unique | `space` of a pool, named after what the scope refers to |
-//! | `spec.className` | nothing: the pool and the block come from `status` |
+//! | `spec.className`, `spec.classNames`, `spec.classRef` | `class`, `classes`, `carvedFor` |
+//! | `spec.scope` | `scope`, with each reference as `Kind.group/name` |
+
+mod classes;
 
 use allocator::answer::FieldProblem;
 use allocator::prefix::Prefix;
@@ -75,6 +77,14 @@ pub fn claim(object: &Value) -> Result<Translation, Vec<FieldProblem>> {
     Conversion::new(object).claim()
 }
 
+/// Translates an `IPClass`.
+///
+/// # Errors
+/// As for [`pool`].
+pub fn class(object: &Value) -> Result<Translation, Vec<FieldProblem>> {
+    Conversion::new(object).class()
+}
+
 /// The space for a scope: the names that the scope refers to, ordered by role.
 pub fn space_of(scope: &Value) -> Option<String> {
     let names = scope
@@ -85,10 +95,9 @@ pub fn space_of(scope: &Value) -> Option<String> {
     (!names.is_empty()).then(|| names.join("."))
 }
 
-struct Conversion<'a> {
+struct Conversion {
     metadata: Map<String, Value>,
     spec: Map<String, Value>,
-    status: &'a Value,
     fields: Map<String, Value>,
     defaults: Map<String, Value>,
     /// The fields of `spec` that cannot be rendered from the record as they were written.
@@ -98,13 +107,12 @@ struct Conversion<'a> {
     remarks: Vec<String>,
 }
 
-impl<'a> Conversion<'a> {
-    fn new(object: &'a Value) -> Self {
+impl Conversion {
+    fn new(object: &Value) -> Self {
         let part = |field: &str| object[field].as_object().cloned().unwrap_or_default();
         let mut conversion = Self {
             metadata: part("metadata"),
             spec: part("spec"),
-            status: &object["status"],
             fields: Map::new(),
             defaults: Map::new(),
             echoed: Map::new(),
@@ -127,8 +135,7 @@ impl<'a> Conversion<'a> {
         self.paths.add("cidrs", "spec.cidr");
         self.moved("ipFamily", "family");
         self.moved("prefixLength", "prefixLength");
-        let space = self.spec.remove("scope").and_then(|scope| space_of(&scope));
-        self.set("space", "spec.scope", space.map(Value::from));
+        self.pool_classes();
         let parent = self.reference("parentPoolRef");
         self.set("parent", "spec.parentPoolRef.name", parent);
         let mut allocation = self.object("allocation");
@@ -166,7 +173,7 @@ impl<'a> Conversion<'a> {
         }
         self.finish(
             None,
-            "cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, scope",
+            "cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease",
         )
     }
 
@@ -205,11 +212,11 @@ impl<'a> Conversion<'a> {
         self.selector();
         self.owner();
         self.address();
-        self.class();
+        self.claim_class();
         self.paths.add("poolSelector", "spec.poolSelector");
         self.finish(
             Some(&namespace),
-            "ipFamily, prefixLength, poolRef, poolSelector, className, scope, address, reclaimPolicy, ownerRef",
+            "ipFamily, prefixLength, poolRef, poolSelector, className, scope, target, address, reclaimPolicy, ownerRef",
         )
     }
 
@@ -336,41 +343,6 @@ impl<'a> Conversion<'a> {
         });
         // Field validation reports text that is not an address.
         self.set("cidr", "spec.address", Some(cidr.unwrap_or(address)));
-    }
-
-    /// Milo finds the pool by class. ipamd uses the pool in which the claim has its block.
-    fn class(&mut self) {
-        if let Some(space) = self.spec.remove("scope").and_then(|scope| space_of(&scope)) {
-            self.remarks
-                .push(format!(
-                "scope {space} is ignored, because a claim is in the space of its pool: 'ipamctl import --from milo' finds the pool by its scope"
-            ));
-        }
-        let Some(class) = self
-            .spec
-            .remove("className")
-            .filter(|class| !class.is_null())
-        else {
-            return;
-        };
-        if self.fields.contains_key("pool") || self.fields.contains_key("poolSelector") {
-            return;
-        }
-        let (pool, cidr) = (
-            self.status["poolRef"]["name"].clone(),
-            self.status["allocatedCIDR"].clone(),
-        );
-        if pool.is_null() {
-            let allowed = "a poolRef or poolSelector, or a status that names the pool";
-            return self.refuse("spec.className", &format!("is {class}"), allowed);
-        }
-        self.remarks
-            .push(format!("class {class} became the pool {pool}"));
-        self.fields.insert("pool".to_owned(), pool);
-        if !cidr.is_null() {
-            self.fields.remove("prefixLength");
-            self.set("cidr", "status.allocatedCIDR", Some(cidr));
-        }
     }
 
     fn echo(&mut self, field: &str) {

@@ -147,7 +147,10 @@ impl<'a> Run<'a> {
 
     async fn one(&self, document: &Document) -> Result<Step, client::Error> {
         let client = &self.context.client;
-        let Some(before) = show(client, &document.key).await? else {
+        let before = show(client, &document.key).await?;
+        let plain = self.as_claim_of_pool(document, before.as_ref()).await?;
+        let document = plain.as_ref().unwrap_or(document);
+        let Some(before) = before else {
             return self.create(document).await;
         };
         manifest::milo::require_same_claim(&document.fields, &before)
@@ -168,6 +171,28 @@ impl<'a> Run<'a> {
         step.blocks = blocks(&after);
         step.changes = changes;
         Ok(step)
+    }
+
+    /// A block from a running Milo becomes a claim of its pool if its class was not migrated.
+    async fn as_claim_of_pool(
+        &self,
+        document: &Document,
+        before: Option<&Value>,
+    ) -> Result<Option<Document>, client::Error> {
+        let Some((class, plain)) = document.without_class() else {
+            return Ok(None);
+        };
+        if let Some(before) = before {
+            return Ok(before.get("class").is_none().then_some(plain));
+        }
+        if self.planned.makes(&class) || show(&self.context.client, &class).await?.is_some() {
+            return Ok(None);
+        }
+        output::note(&format!(
+            "{}: there is no {class}, so it becomes a claim of its pool",
+            document.key
+        ));
+        Ok(Some(plain))
     }
 
     /// In a plan, a request that depends on an object that is only planned is not sent to the node.
@@ -275,6 +300,8 @@ async fn show(client: &Client, key: &Key) -> Result<Option<Value>, client::Error
     let missing = [
         Code::TenantNotFound,
         Code::ClassNotFound,
+        // A node of 0.2.0 has no route for classes.
+        Code::NotFound,
         Code::PoolNotFound,
         Code::ClaimNotFound,
     ];

@@ -236,7 +236,8 @@ impl Planned {
         self.makes(pool) || self.edits(pool, fields)
     }
 
-    fn makes(&self, key: &Key) -> bool {
+    /// Whether the plan creates it.
+    pub(super) fn makes(&self, key: &Key) -> bool {
         matches!(self.0.get(key), Some(PlannedChange::Created))
     }
 

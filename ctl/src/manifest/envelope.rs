@@ -38,7 +38,7 @@ pub(super) fn open(place: DocumentLocation, value: Value) -> Result<Opened, Vec<
         let envelope = unpacked(&place, fields)?;
         return milo::open(place, &kind, envelope);
     }
-    let allowed = "Tenant, Class, Pool, Claim, or Milo's IPPool, IPClaim";
+    let allowed = "Tenant, Class, Pool, Claim, or Milo's IPClass, IPPool, IPClaim";
     let kind = match kind.as_str() {
         "Tenant" => Kind::Tenant,
         "Class" => Kind::Class,

@@ -2,7 +2,7 @@
 
 use api::Problem;
 use api::kube::metadata::NAMESPACE_ANNOTATION;
-use api::kube::translate;
+use api::kube::translate::{self, Translation};
 use api::problem::Code;
 use serde_json::{Map, Value, json};
 
@@ -16,7 +16,7 @@ pub(crate) const GROUP: &str = "ipam.miloapis.com/";
 pub(super) fn is_its(api_version: Option<&str>, kind: &str) -> bool {
     match api_version {
         Some(version) => version.starts_with(GROUP),
-        None => matches!(kind, "IPPool" | "IPClaim"),
+        None => matches!(kind, "IPClass" | "IPPool" | "IPClaim"),
     }
 }
 
@@ -46,25 +46,33 @@ pub(super) fn open(
             "annotations": metadata.annotations, "ownerReferences": metadata.owner_references,
         },
         "spec": spec,
-        "status": status,
     });
     let (kind, translation) = match kind {
-        "IPPool" => (Kind::Pool, translate::pool(&object)),
+        "IPClass" => (Kind::Class, translate::class(&object)),
+        "IPPool" => (
+            Kind::Pool,
+            translate::pool(&object).map(|pool| in_its_space(pool, &object)),
+        ),
         "IPClaim" => (Kind::Claim, translate::claim(&object)),
         other => {
             let problem = format!("is {other:?}");
-            let allowed = "IPPool, IPClaim: Milo's other kinds have no counterpart";
+            let allowed = "IPClass, IPPool, IPClaim: Milo's other kinds have no counterpart";
             return Err(vec![ValidationError::field(
                 &place, "kind", &problem, allowed,
             )]);
         }
     };
-    let translation = translation.map_err(|faults| {
+    let mut translation = translation.map_err(|faults| {
         let faults = faults.iter();
         faults
             .map(|one| ValidationError::field(&place, &one.field, &one.problem, &one.allowed))
             .collect::<Vec<_>>()
     })?;
+    // A claim of a class from a running Milo stays in its pool.
+    let (pool, block) = (&status["poolRef"]["name"], &status["allocatedCIDR"]);
+    if translation.fields.contains_key("class") && pool.is_string() && block.is_string() {
+        translation.defaults.insert("pool".to_owned(), pool.clone());
+    }
     if !translation.remarks.is_empty() {
         became = format!("{became} ({})", translation.remarks.join("; "));
     }
@@ -82,6 +90,19 @@ pub(super) fn open(
         paths: translation.paths,
         became: Some(became),
     })
+}
+
+/// A pool that has a scope but no classes gets a space of that name, in which `import --from milo` finds it.
+fn in_its_space(mut pool: Translation, object: &Value) -> Translation {
+    let has_classes = ["classes", "carvedFor"]
+        .iter()
+        .any(|field| pool.fields.contains_key(*field));
+    if let (Some(space), false) = (translate::space_of(&object["spec"]["scope"]), has_classes) {
+        pool.fields.remove("scope");
+        pool.fields.insert("space".to_owned(), space.into());
+        pool.paths.add("space", "spec.scope");
+    }
+    pool
 }
 
 /// Checks that an existing claim is the one that an `IPClaim` describes, and does not merely have its name in ipamd.

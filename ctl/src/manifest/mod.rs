@@ -177,6 +177,25 @@ impl Document {
         patch
     }
 
+    /// For a block of a class from a running Milo: its class, and the document as a claim of its pool.
+    pub(crate) fn without_class(&self) -> Option<(Key, Self)> {
+        let pool = self
+            .defaults
+            .get("pool")
+            .filter(|_| !self.fields.contains_key("target"))?;
+        let mut plain = self.clone();
+        let class = Key {
+            kind: Kind::Class,
+            ..Key::pool(
+                self.key.tenant.as_str(),
+                plain.fields.remove("class")?.as_str()?,
+            )?
+        };
+        plain.fields.remove("scope");
+        plain.fields.insert("pool".to_owned(), pool.clone());
+        Some((class, plain))
+    }
+
     /// The document of a drained pool, without the drain.
     pub(crate) fn undrained(&self) -> Option<Self> {
         let is_drained = self.fields.get("drain") == Some(&Value::Bool(true));

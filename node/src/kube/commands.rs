@@ -7,7 +7,9 @@ use allocator::view::{ClaimView, Phase};
 use api::kube::metadata::ClaimIdentity;
 use api::kube::translate::{self, Paths, Translation};
 use api::kube::{Status, Subject, patch};
-use api::requests::{ClaimCreate, ClaimPatch, Naming, PoolCreate, PoolPatch};
+use api::requests::{
+    ClaimCreate, ClaimPatch, ClassCreate, ClassPatch, Naming, PoolCreate, PoolPatch,
+};
 use serde_json::{Map, Value};
 
 use super::resource::{Record, Resource};
@@ -27,10 +29,13 @@ pub(super) fn create(
     } = translated(resource, subject, object)?;
     fields.extend(defaults);
     let command = match resource {
+        Resource::Classes => ClassCreate::parse(&body(&fields), tenant),
         Resource::Pools => PoolCreate::parse(&body(&fields), tenant),
         Resource::Claims => {
-            if fields.contains_key("pool") == fields.contains_key("poolSelector") {
-                return Err(subject.status(400, "set exactly one of spec.poolRef and spec.poolSelector: they are mutually exclusive"));
+            let sources = ["class", "pool", "poolSelector"].into_iter();
+            let sources = sources.filter(|field| fields.contains_key(*field)).count();
+            if sources > 1 || (sources == 0 && !fields.contains_key("family")) {
+                return Err(subject.status(400, "set exactly one of spec.className, spec.poolRef and spec.poolSelector, which are mutually exclusive, or only spec.ipFamily for its default class"));
             }
             ClaimCreate::parse(
                 &body(&fields),
@@ -75,11 +80,17 @@ pub(super) fn update(
             &view.spec.name,
             Some(view.revision),
         ),
+        Record::Class(view) => ClassPatch::parse(
+            &body(&changes),
+            &view.spec.tenant,
+            &view.spec.name,
+            Some(view.revision),
+        ),
         Record::Claim(view) => {
             require_managed(subject, view)?;
-            // The object shows these even if its manifest leaves them to the pool.
+            // The object shows these even if its manifest leaves them to the pool or to the default class.
             changes.retain(|field, value| {
-                !value.is_null() || !matches!(field.as_str(), "family" | "prefixLength")
+                !value.is_null() || !matches!(field.as_str(), "class" | "family" | "prefixLength")
             });
             let edit = ClaimPatch::parse(&body(&changes), &view.spec.tenant, &view.spec.name);
             edit.map(|edit| edit.if_revision(Some(view.revision)))
@@ -113,6 +124,11 @@ pub(super) fn delete(
             };
             Ok(Command::ClaimRelease(release).if_revision(Some(view.revision)))
         }
+        Record::Class(view) => Ok(Command::ClassDelete {
+            tenant: view.spec.tenant.clone(),
+            class: view.spec.name.clone(),
+            if_revision: Some(view.revision),
+        }),
         Record::Allocation(view) => {
             require_managed(subject, view)?;
             if view.phase != Phase::Released {
@@ -153,6 +169,7 @@ fn translated(
         ));
     }
     let translation = match resource {
+        Resource::Classes => translate::class(object),
         Resource::Pools => translate::pool(object),
         Resource::Claims => translate::claim(object),
         Resource::Allocations | Resource::Slices => return Err(read_only(subject)),

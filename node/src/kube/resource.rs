@@ -5,13 +5,14 @@
 use allocator::State;
 use allocator::access::Permission;
 use allocator::answer::{Outcome, Rejection};
-use allocator::filter::{AllocationFilter, PoolFilter};
+use allocator::class::ClassView;
+use allocator::filter::{AllocationFilter, LabelSelector, PoolFilter};
 use allocator::name::Name;
 use allocator::view::{AllocationView, ClaimView, EventKind, Page, Phase, PoolView, Purpose};
 use allocator::watch::{EventFilter, WatchedEvent, WatchedKind, WatchedObject};
 use api::kube::metadata::{self, DEFAULT_NAMESPACE};
 use api::kube::options::Selection;
-use api::kube::{Kind, ip_allocation, ip_claim, ip_pool, slice_ipam};
+use api::kube::{Kind, ip_allocation, ip_claim, ip_class, ip_pool, slice_ipam};
 use serde_json::{Value, json};
 
 use crate::http::read::{STEP_HOLDS, STEP_POOLS};
@@ -23,6 +24,7 @@ pub(super) enum Resource {
     Claims,
     Allocations,
     Slices,
+    Classes,
 }
 
 /// What the state has of one object.
@@ -32,6 +34,7 @@ pub(super) enum Record {
     Claim(Box<ClaimView>),
     Allocation(Box<ClaimView>),
     Slice(Box<PoolView>, Vec<AllocationView>),
+    Class(Box<ClassView>),
 }
 
 /// What an event means for one object.
@@ -45,7 +48,13 @@ pub(super) enum Change {
 }
 
 impl Resource {
-    pub(super) const ALL: &[Self] = &[Self::Pools, Self::Claims, Self::Allocations, Self::Slices];
+    pub(super) const ALL: &[Self] = &[
+        Self::Pools,
+        Self::Claims,
+        Self::Allocations,
+        Self::Classes,
+        Self::Slices,
+    ];
 
     pub(super) fn kind(self) -> &'static Kind {
         match self {
@@ -53,13 +62,14 @@ impl Resource {
             Self::Claims => &ip_claim::KIND,
             Self::Allocations => &ip_allocation::KIND,
             Self::Slices => &slice_ipam::KIND,
+            Self::Classes => &ip_class::KIND,
         }
     }
 
     /// The least that a write needs. The state machine checks each command again.
     pub(super) fn write_permission(self) -> Permission {
         match self {
-            Self::Pools | Self::Slices => Permission::Manage,
+            Self::Pools | Self::Slices | Self::Classes => Permission::Manage,
             Self::Claims | Self::Allocations => Permission::Claim,
         }
     }
@@ -100,6 +110,29 @@ impl Resource {
                     next,
                 })
             }
+            (Self::Classes, _, Some(name)) => {
+                let class = Name::new(name)
+                    .ok()
+                    .and_then(|name| state.class(tenant, &name).ok());
+                one(class.map(|class| Record::Class(Box::new(class))))
+            }
+            (Self::Classes, _, None) => {
+                let page = state.classes(
+                    tenant,
+                    &LabelSelector::default(),
+                    after,
+                    limit.min(STEP_POOLS),
+                )?;
+                Ok(Page {
+                    items: page
+                        .items
+                        .into_iter()
+                        .map(Box::new)
+                        .map(Record::Class)
+                        .collect(),
+                    next: page.next,
+                })
+            }
             (Self::Claims, Some(namespace), Some(name)) => {
                 let name = Name::new(&metadata::claim_name(namespace, name)).ok();
                 one(name
@@ -130,7 +163,9 @@ impl Resource {
                     .into_iter()
                     .map(Box::new)
                     .filter_map(|view| match self {
-                        Self::Allocations => Some(Record::Allocation(view)),
+                        Self::Allocations => {
+                            (!view.spec.is_range()).then_some(Record::Allocation(view))
+                        }
                         _ => (view.phase != Phase::Released).then_some(Record::Claim(view)),
                     });
                 let is_inside = |key: &Name| {
@@ -150,7 +185,11 @@ impl Resource {
     pub(super) fn events(self, tenant: &Name) -> EventFilter {
         EventFilter {
             tenant: Some(tenant.clone()),
-            kind: self.has_history().then_some(WatchedKind::Claim),
+            kind: match self {
+                Self::Claims | Self::Allocations => Some(WatchedKind::Claim),
+                Self::Classes => Some(WatchedKind::Class),
+                Self::Pools | Self::Slices => None,
+            },
             ..EventFilter::default()
         }
     }
@@ -159,7 +198,7 @@ impl Resource {
     pub(super) fn has_history(self) -> bool {
         match self {
             Self::Claims | Self::Allocations => true,
-            Self::Pools | Self::Slices => false,
+            Self::Pools | Self::Slices | Self::Classes => false,
         }
     }
 
@@ -182,7 +221,18 @@ impl Resource {
                 EventKind::Reclaimed => None,
                 _ => Some(Change::Modified(Record::Claim(view))),
             },
-            (Self::Allocations, WatchedObject::Claim(view)) => {
+            (Self::Classes, WatchedObject::Class(view))
+                if event.kind == EventKind::ClassCreated =>
+            {
+                Some(Change::Added(Record::Class(view)))
+            }
+            (Self::Classes, WatchedObject::Class(view)) => {
+                Some(Change::Modified(Record::Class(view)))
+            }
+            (Self::Classes, WatchedObject::Gone) if event.kind == EventKind::ClassDeleted => {
+                event.pool.map(Change::Vanished)
+            }
+            (Self::Allocations, WatchedObject::Claim(view)) if !view.spec.is_range() => {
                 let is_freed_at_once = view.reclaim_at_ms == view.released_at_ms;
                 // A later claim of the same name has taken over the object's name.
                 let successor = state.claim(&event.tenant, &view.spec.name).ok();
@@ -263,6 +313,7 @@ impl Record {
     pub(super) fn written(outcome: Outcome) -> Option<Self> {
         match outcome {
             Outcome::PoolCreated(view) | Outcome::PoolEdited(view) => Some(Self::Pool(view)),
+            Outcome::ClassCreated(view) | Outcome::ClassEdited(view) => Some(Self::Class(view)),
             Outcome::ClaimCreated(view) | Outcome::ClaimEdited(view) => Some(Self::Claim(view)),
             _ => None,
         }
@@ -271,6 +322,7 @@ impl Record {
     pub(super) fn object(&self) -> Value {
         match self {
             Self::Pool(view) => ip_pool::object(view),
+            Self::Class(view) => ip_class::object(view),
             Self::Claim(view) => ip_claim::object(view),
             Self::Allocation(view) => ip_allocation::object(view),
             Self::Slice(view, allocations) => slice_ipam::object(view, allocations),
@@ -281,6 +333,7 @@ impl Record {
     pub(super) fn revision(&self) -> u64 {
         match self {
             Self::Pool(view) | Self::Slice(view, _) => view.revision,
+            Self::Class(view) => view.revision,
             Self::Claim(view) | Self::Allocation(view) => view.revision,
         }
     }
@@ -288,7 +341,7 @@ impl Record {
     /// Whether it is known to have been created after the state had issued this generation.
     pub(super) fn is_newer_than(&self, generation: u64) -> bool {
         match self {
-            Self::Pool(_) | Self::Slice(..) => false,
+            Self::Pool(_) | Self::Slice(..) | Self::Class(_) => false,
             Self::Claim(view) | Self::Allocation(view) => view.generation > generation,
         }
     }

@@ -14,8 +14,8 @@ use api::problem::{Code, Problem, Viewer};
 use api::requests::query::Consistency;
 use axum::response::Response;
 use futures::future::join_all;
-use hyper::StatusCode;
 use hyper::header::{HeaderValue, WARNING};
+use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::commands;
@@ -189,14 +189,17 @@ async fn created(request: &Request<'_>, object: &Value) -> Result<Record, Status
     }
     let (command, paths) =
         commands::create(request.target.resource, subject, &request.tenant, object)?;
-    let mut claim = None;
+    let (mut claim, mut is_of_class) = (None, false);
     if let Command::ClaimCreate(spec) = &command {
         require_not_retained(request, subject, spec).await?;
         claim = Some(spec.name.clone());
+        is_of_class = spec.class().is_some();
     }
     let outcome = send(request, command, request.query.is_dry_run()?).await;
-    let outcome = outcome
-        .map_err(|problem| subject.creation_refused(problem, &paths, request.tenant.as_str()));
+    let outcome = outcome.map_err(|problem| match problem.known_code() {
+        Some(Code::BlockRetained) => retained(request, subject, &problem.detail),
+        _ => subject.creation_refused(problem, &paths, request.tenant.as_str()),
+    });
     let result = outcome
         .and_then(|outcome| Record::written(outcome).ok_or_else(|| subject.already_exists()));
     if let (Err(Status { code: 409, .. }), Some(name)) = (&result, claim)
@@ -208,7 +211,23 @@ async fn created(request: &Request<'_>, object: &Value) -> Result<Record, Status
     {
         require_same_namespace(request, subject, &other)?;
     }
-    result
+    result.map_err(|status| match status.reason {
+        // Server-side apply tells this reason from a conflict, and edits the claim instead.
+        "AlreadyExists" if is_of_class && request.call.parts.method == Method::POST => {
+            subject.class_claim_exists()
+        }
+        _ => status,
+    })
+}
+
+/// The refusal of a claim whose name retains a block on other terms.
+fn retained(request: &Request<'_>, subject: Subject<'_>, detail: &str) -> Status {
+    let namespace = request.target.namespace.as_deref().unwrap_or_default();
+    let name = ip_allocation::name(namespace, subject.name);
+    let message = format!("{detail} To reclaim it, delete the IPAllocation {name}.");
+    subject
+        .status(409, message)
+        .with_cause("AllocationRetained", &name, None)
 }
 
 /// A retained `IPAllocation` has the name that a new claim's would have. So the claim must get that block back.
@@ -381,6 +400,7 @@ async fn send(
             Ok((
                 Outcome::ClaimRepeated(_)
                 | Outcome::PoolRepeated(_)
+                | Outcome::ClassRepeated(_)
                 | Outcome::ClaimAlreadyReleased(_),
                 _,
             )),

@@ -17,6 +17,10 @@ pub(super) fn claims(item: &Value) -> Vec<ParsedRow> {
         ("IPClaim", "Releasing") => {
             return vec![ParsedRow::Skipped("it is being released".to_owned())];
         }
+        ("IPClaim", _) if text(item, &["spec", "target"]) == "ScopeRange" => {
+            let why = "it holds a range, which needs its class: use 'ipamctl apply'";
+            return vec![ParsedRow::Wrong(why.to_owned())];
+        }
         ("IPClaim", _) => {}
         _ => return vec![other_kind(item)],
     }

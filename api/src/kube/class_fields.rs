@@ -1,0 +1,139 @@
+//! The values that the kinds of Milo's class form have in common: scopes, reservations and durations.
+
+use std::time::Duration;
+
+use allocator::command::ClaimSpec;
+use allocator::name::Labels;
+use serde_json::{Value, json};
+
+use super::kind::{Field, Shape};
+
+/// A reference to an object for each role.
+pub(super) const SCOPE: Shape = Shape::Map(&Shape::Object(&[
+    Field("apiGroup", Shape::Text, "Its API group."),
+    Field("kind", Shape::Text, "Its kind."),
+    Field("name", Shape::Text, "Its name."),
+]));
+
+pub(super) const RESERVATIONS: Shape = Shape::Object(&[
+    Field(
+        "leading",
+        Shape::Integer,
+        "The number of blocks at the start.",
+    ),
+    Field(
+        "trailing",
+        Shape::Integer,
+        "The number of blocks at the end.",
+    ),
+    Field(
+        "unitPrefixLength",
+        Shape::Integer,
+        "The prefix length of each block. Defaults to a single address.",
+    ),
+]);
+
+/// The value of a role in ipamd, as kubectl names an object: `Kind.group/name`. `None` if that would be ambiguous.
+pub(super) fn scope_value(group: &str, kind: &str, name: &str) -> Option<String> {
+    if name.is_empty() || kind.contains(['.', '/']) || group.contains('/') {
+        return None;
+    }
+    match (kind, group) {
+        ("", "") => Some(name.to_owned()),
+        ("", _) => None,
+        (kind, "") => Some(format!("{kind}/{name}")),
+        (kind, group) => Some(format!("{kind}.{group}/{name}")),
+    }
+}
+
+/// The reference that has this value.
+fn reference(value: &str) -> Value {
+    let parts = value.split_once('/').and_then(|(resource, name)| {
+        let (kind, group) = resource.split_once('.').unwrap_or((resource, ""));
+        (scope_value(group, kind, name)? == value).then_some((group, kind, name))
+    });
+    match parts {
+        None => json!({ "name": value }),
+        Some(("", kind, name)) => json!({ "kind": kind, "name": name }),
+        Some((group, kind, name)) => json!({ "apiGroup": group, "kind": kind, "name": name }),
+    }
+}
+
+/// Sets `scope` in an object's `spec`, unless it is empty.
+pub(super) fn show_scope(spec: &mut Value, scope: &Labels) {
+    for (role, value) in scope {
+        spec["scope"][&**role] = reference(value);
+    }
+}
+
+/// Sets `className` and `scope` in the `spec` of a claim or its allocation.
+pub(super) fn show_class(spec: &mut Value, claim: &ClaimSpec) {
+    if let Some(class) = claim.class() {
+        spec["className"] = json!(class.name);
+        show_scope(spec, &class.scope);
+    }
+}
+
+/// Parses a duration as Go writes it, such as `1h30m`. `None` unless it is a whole number of seconds.
+pub(super) fn seconds(text: &str) -> Option<u32> {
+    let mut total = Duration::ZERO;
+    for part in text.split_inclusive(['h', 'm', 's']) {
+        let units = [('h', 3_600), ('m', 60), ('s', 1)].into_iter();
+        let mut numbers =
+            units.filter_map(|(unit, length)| Some((part.strip_suffix(unit)?, length)));
+        let (number, length) = numbers.next()?;
+        let number = Duration::try_from_secs_f64(number.parse().ok()?).ok()?;
+        total = total.checked_add(number.checked_mul(length)?)?;
+    }
+    let seconds = u32::try_from(total.as_secs()).ok()?;
+    (seconds > 0 && total.subsec_nanos() == 0).then_some(seconds)
+}
+
+/// A duration as Go writes it.
+pub(super) fn duration(seconds: u32) -> String {
+    match (seconds / 3_600, seconds / 60 % 60, seconds % 60) {
+        (0, 0, seconds) => format!("{seconds}s"),
+        (0, minutes, seconds) => format!("{minutes}m{seconds}s"),
+        (hours, minutes, seconds) => format!("{hours}h{minutes}m{seconds}s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_value_of_a_role_comes_back_from_its_reference() {
+        for value in [
+            "fra",
+            "Location/fra",
+            "Location.example.com/a/b",
+            "/x",
+            "a./b",
+            ".a/b",
+            "a/",
+        ] {
+            let shown = reference(value);
+            let part = |field: &str| shown[field].as_str().unwrap_or_default();
+            let again = scope_value(part("apiGroup"), part("kind"), part("name"));
+            assert_eq!(again.as_deref(), Some(value));
+        }
+    }
+
+    #[test]
+    fn durations_are_whole_seconds_in_the_notation_of_go() {
+        for (text, shown) in [
+            ("30s", "30s"),
+            ("90s", "1m30s"),
+            ("1.5h", "1h30m0s"),
+            ("720h0m0s", "720h0m0s"),
+        ] {
+            assert_eq!(seconds(text).map(duration).as_deref(), Some(shown));
+        }
+        for text in [
+            "", "0s", "5", "7d", "-1h", "500ms", "0.5s", "infh", "9999999h",
+        ] {
+            assert_eq!(seconds(text), None, "{text}");
+        }
+    }
+}

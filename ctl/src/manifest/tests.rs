@@ -169,7 +169,7 @@ name: twice
 apiVersion: ipam.miloapis.com/v1alpha1
 kind: IPPool
 metadata: {name: h}
-spec: {cidr: 10.0.0.0/99, ipFamily: IPv4, reservations: {leading: 1}, allocation: {minPrefixLength: 200}}
+spec: {cidr: 10.0.0.0/99, ipFamily: IPv4, colour: red, allocation: {minPrefixLength: 200}}
 ---
 apiVersion: ipam.miloapis.com/v1alpha1
 kind: IPPool
@@ -177,7 +177,7 @@ metadata: {name: h}
 spec: {cidr: 10.0.0.0/99, ipFamily: IPv5, allocation: {minPrefixLength: 200}}
 ---
 apiVersion: ipam.miloapis.com/v1alpha1
-kind: IPClass
+kind: IPAllocation
 metadata: {name: i}
 "#,
         &expect![[r#"

@@ -46,7 +46,8 @@ SUITES = {
         ["--control-plane-only"],
         KubernetesApi,
         ["installing"],
-        ["using_verbs", "replacing_milo", "following_the_documents", "refusing_strangers", "collecting_garbage", "informing"],
+        ["using_verbs", "replacing_milo", "following_the_documents", "claiming_by_class", "refusing_strangers",
+         "collecting_garbage", "informing"],
     ),
     "kubectl-scale": (["--control-plane-only"], KubernetesApi, ["installing"], ["listing"]),
     "pod-network": (

@@ -10,6 +10,7 @@ use crate::harness::{JSON, TestNode};
 pub(crate) fn concrete(path: &str) -> String {
     path.replace("{tenant}", "acme")
         .replace("{pool}", "p")
+        .replace("{class}", "k")
         .replace("{claim}", "c")
         .replace("{cidr}", "10.0.0.0/32")
         .replace("{id}", "9")

@@ -59,7 +59,6 @@ impl State {
         let mut spec = self.claim_view_of(id).spec;
         let allocation = self.tables.allocation(id);
         let pool = self.tables.pool(allocation.pool);
-        let held_in = &pool.spec;
         let mut problems = Problems::default();
         for change in changes {
             match change {

@@ -181,7 +181,7 @@ fn a_chain_carves_one_pool_per_scope_on_first_use_and_keeps_it() {
     assert_eq!(harness.pool_count(), 6);
     // Replicas must derive the same name, so it cannot change without a new rule.
     let pool = harness.held("c").pool;
-    assert_eq!(pool.as_str(), "subnet-fra-red-HASH");
+    assert_eq!(pool.as_str(), "subnet-fra-red-06b0d039");
     harness.release("c");
     assert_eq!(harness.claim(of_class("e", "nic", RED_FRA)).pool, pool);
     let full = harness.refused(of_class("f", "nic", "network=green location=ams"));

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from kube import CHECKOUT, NAMESPACE, Object, Word, apply, attempt, get, kubectl, run
 
-from . import kubectl_milo, kubectl_verbs
+from . import kubectl_classes, kubectl_milo, kubectl_verbs
 from .cases import wait
 from .control_plane import ipam_kube, render, running
 from .installation import PATIENCE, Context, endpoint, expect, secret
@@ -100,6 +100,17 @@ class KubernetesApi:
         columns = "get ippools,ipclaims -A -o custom-columns=:.metadata.namespace,:.metadata.name,:.status.allocatedCIDR"
         expect(moved(columns), self._admin(columns), "the objects after the move")
         moved("label ipclaim leaf moved=yes")
+
+    def claiming_by_class(self) -> None:
+        """The situations of Milo's end-to-end tests for classes, directly and through the API server"""
+        for way in (self._tenant("classes"), self._aggregated):
+            for situation in kubectl_classes.ALL:
+                situation(way)
+        reader, known = self._context.reader, f"export KUBECONFIG={self._tenant('reader').kubeconfig}"
+        manifests = run(CHECKOUT / ".ci/commands", "docs/kubectl-classes.md", "Claim from a class", "yaml")
+        (reader.folder / "classes.yaml").write_text(manifests)
+        output = reader.follow("docs/kubectl-classes.md", "Claim from a class", 1, known)
+        expect("fd42:aa::/64" in output, True, "the block in the output")
 
     def refusing_strangers(self) -> None:
         """A user without RBAC rights gets 403, and forged proxy headers get 401"""

@@ -49,8 +49,9 @@ def _allocation(kubectl: Kubectl, name: str) -> str:
 
 def _refused_with(kubectl: Kubectl, parts: list[str], refused: Object) -> None:
     """The `Status` of a refused creation contains every part. kubectl shows it only in its log."""
-    for part in parts:
-        kubectl.with_flags("-v=8").refused(part, "create --validate=false -f -", refused)
+    done = attempt(*kubectl.command("create -v=6 -f -"), stdin=compact(refused))
+    _, _, status = done.stderr.partition("server response object")
+    expect([part for part in parts if part not in status], [], f"what is missing from {done.stdout}{done.stderr}")
 
 
 def ten_clients_claim_into_one_new_scope(kubectl: Kubectl) -> None:
@@ -71,13 +72,13 @@ def a_class_runs_out(kubectl: Kubectl) -> None:
     *fitting, extra = [claim_of(f"scarce-{number}", "scarce") for number in range(5)]
     kubectl("create -f -", ip_class("scarce", "IPv4", 32), pool("scarce-pool", "100.64.0.0/30", classNames=["scarce"]))
     expect(kubectl.blocks(*fitting), [f"{address}/32" for address in ip_network("100.64.0.0/30")], "the addresses")
-    _refused_with(kubectl, ['"code":507', '"name":"scarce-pool"', '"reason":"Exhausted"'], extra)
+    _refused_with(kubectl, ['"code": 507', '"name": "scarce-pool"', '"reason": "Exhausted"'], extra)
     kubectl.refused("(NotFound)", "get ipclaim scarce-4")
     kubectl("delete ipclaim scarce-1")
     expect(kubectl.blocks(extra), ["100.64.0.1/32"], "the freed address")
 
     kubectl("create -f -", *chain("tight", "fd42:2::/48"), claim_of("tight-1", "tight", scope=scope(network="a", location="x")))
-    _refused_with(kubectl, ['"code":507', '"name":"tight"'], claim_of("tight-2", "tight", scope=scope(network="b", location="x")))
+    _refused_with(kubectl, ['"code": 507', '"name": "tight"'], claim_of("tight-2", "tight", scope=scope(network="b", location="x")))
     expect(len(_carved(kubectl, "tight-subnet")), 1, "the subnets after a refusal")
 
 
@@ -144,10 +145,10 @@ def a_replacement_gets_the_retained_block(kubectl: Kubectl) -> None:
     kubectl("create -f -", *classes, pool("stable", "100.64.5.0/31", classNames=["stable", "unlike"]))
     replaced = claim_of("replaced", "stable")
     [_, block] = kubectl.blocks(claim_of("neighbor", "stable"), replaced)
-    _refused_with(kubectl, ['"reason":"Conflict"', '"reason":"ClaimExists"'], replaced)
+    _refused_with(kubectl, ['"reason": "Conflict"', '"reason": "ClaimExists"'], replaced)
     kubectl("delete ipclaim replaced")
     kubectl.refused("(InsufficientStorage)", "create -f -", claim_of("stranger", "stable"))
-    _refused_with(kubectl, ['"code":409', '"reason":"AllocationRetained"'], claim_of("replaced", "unlike"))
+    _refused_with(kubectl, ['"code": 409', '"reason": "AllocationRetained"'], claim_of("replaced", "unlike"))
     expect(kubectl.blocks(replaced), [block], "the block of the replacement")
 
 
@@ -155,8 +156,8 @@ def scopes_are_validated(kubectl: Kubectl) -> None:
     kubectl("create -f -", *chain("strict", "fd42:4::/32"))
     where = scope(network="red", location="ams")
     for parts, invalid in [
-        (["ScopeRolesMissing", '"field":"spec.scope.location"'], claim_of("odd", "strict", scope=scope(network="red"))),
-        (['"field":"spec.scope.network"'], claim_of("odd", "strict", scope=scope(vpc="red", location="ams"))),
+        (["ScopeRolesMissing", '"field": "spec.scope.location"'], claim_of("odd", "strict", scope=scope(network="red"))),
+        (['"field": "spec.scope.network"'], claim_of("odd", "strict", scope=scope(vpc="red", location="ams"))),
         (["PrefixLengthRejected"], claim_of("odd", "strict", scope=where, prefixLength=80)),
         (["PrefixLengthRejected"], claim_of("odd", "strict", scope=where, prefixLength=0)),
         (["FamilyMismatch"], claim_of("odd", "strict", scope=where, ipFamily="IPv4")),

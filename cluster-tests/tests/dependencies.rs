@@ -24,6 +24,10 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("ipam-cni", &["ipam-allocator", "ipam-api", "ipam-client"]),
     ("ipam-kube", &["ipam-allocator", "ipam-api", "ipam-client"]),
     (
+        "terraform-provider-ipamd",
+        &["ipam-allocator", "ipam-api", "ipam-client"],
+    ),
+    (
         "ipamd",
         &["ipam-allocator", "ipam-heap", "ipam-raft-store", "ipam-api"],
     ),
@@ -272,6 +276,7 @@ fn what_talks_to_a_server_has_no_server_below_it() {
         "ipamctl",
         "ipam-cni",
         "ipam-kube",
+        "terraform-provider-ipamd",
     ] {
         let below = graph.below(program, None);
         let found: Vec<_> = SERVER

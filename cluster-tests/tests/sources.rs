@@ -19,6 +19,7 @@ fn no_source_file_is_longer_than_six_hundred_lines() {
             }
         }
     }
+    rust_files(&root.join("integrations/terraform"), &mut files);
     assert!(files.len() > 20, "the walk found the sources: {files:?}");
     let long: Vec<String> = files
         .iter()

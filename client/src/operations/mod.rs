@@ -11,6 +11,7 @@ mod allocations;
 mod claims;
 mod classes;
 mod cluster;
+mod conditional;
 mod events;
 mod health;
 mod owners;

@@ -1,0 +1,61 @@
+//! Client methods that change a tenant or claim only if it still has a revision. Otherwise they fail with `revision_mismatch`.
+//!
+//! None is retried after an unknown outcome, because the retry would be refused even if the first attempt succeeded.
+
+use allocator::name::Name;
+use api::headers::IF_REVISION;
+use api::views::{Claim, Tenant};
+use serde::Serialize;
+
+use crate::request::{Request, Safety};
+use crate::{Answer, Client, Error};
+
+impl Client {
+    /// Like [`Client::tenant_edit`], if the tenant has that revision.
+    pub async fn tenant_edit_if(
+        &self,
+        tenant: &Name,
+        patch: &impl Serialize,
+        revision: u64,
+    ) -> Result<Answer<Tenant>, Error> {
+        let request = Request::patch(format!("/v1/tenants/{tenant}")).json(patch)?;
+        self.mutate(request.header(IF_REVISION, Some(revision)))
+            .await
+    }
+
+    /// Like [`Client::tenant_delete`], if the tenant has that revision.
+    pub async fn tenant_delete_if(
+        &self,
+        tenant: &Name,
+        revision: u64,
+    ) -> Result<Answer<Tenant>, Error> {
+        let request = Request::delete(format!("/v1/tenants/{tenant}"), Safety::Once);
+        self.mutate(request.header(IF_REVISION, Some(revision)))
+            .await
+    }
+
+    /// Like [`Client::claim_edit`], if the claim has that revision.
+    pub async fn claim_edit_if(
+        &self,
+        tenant: &Name,
+        claim: &Name,
+        patch: &impl Serialize,
+        revision: u64,
+    ) -> Result<Answer<Claim>, Error> {
+        let request = Request::patch(format!("/v1/tenants/{tenant}/claims/{claim}")).json(patch)?;
+        self.mutate(request.header(IF_REVISION, Some(revision)))
+            .await
+    }
+
+    /// Releases a claim if it has that revision.
+    pub async fn claim_release_if(
+        &self,
+        tenant: &Name,
+        claim: &Name,
+        revision: u64,
+    ) -> Result<Answer<Claim>, Error> {
+        let request = Request::delete(format!("/v1/tenants/{tenant}/claims/{claim}"), Safety::Once);
+        self.mutate(request.header(IF_REVISION, Some(revision)))
+            .await
+    }
+}

@@ -1,0 +1,135 @@
+"""What the modules share: options as API fields, check mode, and the result with its diff.
+
+The modules do not compare values themselves. They send the edit, as a dry run in check mode, and compare ipamd's responses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from ansible.module_utils.basic import AnsibleModule
+from ansible_collections.ipamd.ipam.plugins.module_utils.api import Client, IpamdError, checked_name
+
+Document = dict[str, Any]
+
+COMMON_OPTIONS: Document = {
+    "endpoints": {"type": "list", "elements": "str"},
+    "tenant": {"type": "str"},
+    "token": {"type": "str", "no_log": True},
+    "token_file": {"type": "path"},
+    "ca_file": {"type": "path"},
+    "cert": {"type": "path"},
+    "timeout": {"type": "int", "default": 30},
+    "name": {"type": "str", "required": True},
+    "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
+}
+# Maps with the user's own keys and string values.
+STRING_MAPS = ("labels", "annotations", "parameters", "match_labels", "scope")
+ATTEMPTS_MAX = 10
+
+
+class Task:
+    """One run of a module, for one pool or claim."""
+
+    def __init__(self, module: AnsibleModule, kind: str) -> None:
+        self.module = module
+        self.client = Client(module.params)
+        self.name: str = checked_name("name", module.params["name"])
+        self.collection = f"{kind}s"
+        self.path = f"{kind}s/{self.name}"
+        # The options that are set, as the API's fields.
+        self.fields = to_api({name: value for name, value in module.params.items() if name not in COMMON_OPTIONS})
+
+    def write(self, method: str, path: str, body: Document | None = None, seen: Document | None = None) -> Document:
+        """A write, or its dry run in check mode. With `seen`, only if the object has not changed since it was read."""
+        query = {"dryRun": "true"} if self.module.check_mode else {}
+        answer: Document = self.client.request(method, path, body, query, seen["status"]["revision"] if seen else None)
+        return answer
+
+    def create_request(self) -> Document:
+        """In an edit, a null value removes a key. A new object just lacks it."""
+        fields = {
+            field: {key: one for key, one in value.items() if one is not None} if field in STRING_MAPS else value
+            for field, value in self.fields.items()
+        }
+        return {"name": self.name, **fields}
+
+    def create(self) -> Document:
+        try:
+            return self.write("POST", self.collection, self.create_request())
+        except IpamdError as error:
+            if not self.module.check_mode or error.code not in ("pool_not_found", "no_pool_matches"):
+                raise
+            self.module.warn(f"{error} Check mode assumes that an earlier task creates the pool.")
+            return self.create_request()
+
+
+def to_api(options: Document) -> Document:
+    """Options as API fields, whose names are in camel case."""
+    fields = {}
+    for name, value in options.items():
+        if name in STRING_MAPS and isinstance(value, dict):
+            # YAML reads `vlan: 12` as a number. It does not keep the spelling of floats and booleans, so ipamd refuses those.
+            value = {key: str(one) if isinstance(one, int) and not isinstance(one, bool) else one for key, one in value.items()}
+        elif name in ("pool", "parent") and isinstance(value, str) and "/" in value:
+            tenant, _, pool = value.partition("/")
+            value = {"tenant": tenant, "name": pool}
+        elif name in ("pool_selector", "node_block", "reservations") and value is not None:
+            value = to_api(value)
+        first, *rest = name.split("_")
+        if value is not None:
+            fields[first + "".join(word.title() for word in rest)] = value
+    return fields
+
+
+def run(
+    kind: str,
+    options: Document,
+    edit: Callable[[Task, Document], Document],
+    delete: Callable[[Task, Document], None],
+    results: Callable[[Document], Document],
+) -> None:
+    """Runs a module. `results` gives the return values for an object's status, which may be empty."""
+    module = AnsibleModule(argument_spec={**COMMON_OPTIONS, **options}, supports_check_mode=True)
+    try:
+        before, after = _converge(Task(module, kind), edit, delete)
+    except IpamdError as error:
+        module.fail_json(msg=str(error), problem=error.problem)
+    diff = {"before": _shown(before, results), "after": _shown(after, results)}
+    status = (after or {}).get("status", {})
+    module.exit_json(changed=diff["before"] != diff["after"], diff=diff, **{kind: after}, **results(status))
+
+
+def _converge(
+    task: Task, edit: Callable[[Task, Document], Document], delete: Callable[[Task, Document], None]
+) -> tuple[Document | None, Document | None]:
+    """Returns the object before and after. A write that meets a concurrent change, or its own lost attempt, starts over."""
+    before = current = task.client.find(task.path)
+    for attempt in range(1, ATTEMPTS_MAX + 1):
+        try:
+            if task.module.params["state"] == "present":
+                return before, task.create() if current is None else edit(task, current)
+            # A later object of that name is not the one that this task was asked to delete.
+            if current is not None and _identity(current) == _identity(before or {}):
+                delete(task, current)
+            break
+        except IpamdError as error:
+            is_gone = current is not None and error.code == f"{task.collection[:-1]}_not_found"
+            if attempt == ATTEMPTS_MAX or not (is_gone or error.code in ("revision_mismatch", "already_exists")):
+                raise
+        current = task.client.find(task.path)
+    return before, None
+
+
+def _identity(document: Document) -> Any:
+    status = document.get("status", {})
+    return status.get("generation", status.get("createdAt"))
+
+
+def _shown(document: Document | None, results: Callable[[Document], Document]) -> Document:
+    """An object's configuration and addresses, without the counters that other clients change."""
+    if document is None:
+        return {}
+    addresses = {name: value for name, value in results(document.get("status", {})).items() if value is not None}
+    return {**document, "status": addresses}

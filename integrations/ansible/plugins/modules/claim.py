@@ -1,0 +1,120 @@
+"""The module ipamd.ipam.claim."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ansible_collections.ipamd.ipam.plugins.module_utils.api import IpamdError
+from ansible_collections.ipamd.ipam.plugins.module_utils.task import Task, run
+
+DOCUMENTATION = r"""
+module: claim
+short_description: Claim or release an address or subnet in ipamd
+description:
+  - Claims a block. The name is the idempotency key, so every run returns the same block.
+  - The module never renumbers. It fails if the claim's block does not satisfy the options.
+  - An option that is not set leaves its field unchanged.
+author: The ipamd maintainers
+extends_documentation_fragment: ipamd.ipam.connection
+attributes:
+  check_mode: {support: full, description: Sends each write as a dry run.}
+  diff_mode: {support: full, description: Shows the claim before and after.}
+options:
+  name: {type: str, required: true, description: "The claim's name, unique in its tenant."}
+  state: {type: str, choices: [present, absent], default: present, description: Whether the claim should exist.}
+  pool: {type: str, description: "The pool, as C(NAME) or C(TENANT/NAME). Set this, O(pool_selector) or O(class)."}
+  pool_selector: {type: dict, description: "Selects the pool by C(match_labels), C(match_expressions), C(family) and C(tenant)."}
+  node_block: {type: dict, description: "Allocates from a host's own child pools, by C(parent), C(owner) and C(prefix_length)."}
+  class: {type: str, description: The class that chooses the pool.}
+  scope: {type: dict, description: "For a class, a value for each role, such as C(location)."}
+  target: {type: str, description: "For a class, V(Block) or V(ScopeRange)."}
+  prefix_length: {type: int, description: The prefix length of the block. Defaults to the pool's.}
+  cidr: {type: str, description: The exact block or address.}
+  within: {type: list, elements: str, description: Restricts the block to these CIDRs or ranges.}
+  preferred: {type: str, description: "The address or block to take if it is free, and otherwise the next free one."}
+  family: {type: str, description: "The expected address family, V(IPv4) or V(IPv6)."}
+  purpose: {type: str, description: "V(Claim), or V(Reservation) to take the block out of use."}
+  owner: {type: str, description: "The owner. It must match that of an existing claim, also for a release."}
+  ttl_seconds: {type: int, description: The duration of a lease. Running the task again does not renew it.}
+  grace_seconds: {type: int, description: How long the block is kept for its holder after a release.}
+  reclaim_policy: {type: str, description: "What happens after the grace period, V(Delete) or V(Retain)."}
+  labels: {type: dict, description: "Labels to set. Other labels stay, and a null value removes one."}
+  annotations: {type: dict, description: "Annotations to set, like O(labels)."}
+  description: {type: str, description: A description.}
+"""
+
+EXAMPLES = r"""
+- name: Claim an address for each host
+  ipamd.ipam.claim:
+    name: "{{ inventory_hostname }}"
+    pool: servers
+  delegate_to: localhost
+  register: claimed
+"""
+
+RETURN = r"""
+cidr: {type: str, returned: success, description: The block., sample: 10.0.0.5/32}
+ip: {type: str, returned: success, description: The first address of the block., sample: 10.0.0.5}
+address: {type: str, returned: success, description: A single address with its subnet's prefix length., sample: 10.0.0.5/24}
+gateway: {type: str, returned: success, description: "The gateway, if the pool has one.", sample: 10.0.0.1}
+claim: {type: dict, returned: success, description: "The claim as the API shows it, or null if it is absent."}
+problem: {type: dict, returned: failure, description: "The error response of ipamd, with its C(code)."}
+"""
+
+Document = dict[str, Any]
+
+OPTIONS = {
+    "pool": {"type": "str"},
+    "pool_selector": {"type": "dict"},
+    "node_block": {"type": "dict"},
+    "class": {"type": "str"},
+    "scope": {"type": "dict"},
+    "target": {"type": "str"},
+    "prefix_length": {"type": "int"},
+    "cidr": {"type": "str"},
+    "within": {"type": "list", "elements": "str"},
+    "preferred": {"type": "str"},
+    "family": {"type": "str"},
+    "purpose": {"type": "str"},
+    "owner": {"type": "str"},
+    "ttl_seconds": {"type": "int"},
+    "grace_seconds": {"type": "int"},
+    "reclaim_policy": {"type": "str"},
+    "labels": {"type": "dict"},
+    "annotations": {"type": "dict"},
+    "description": {"type": "str"},
+}
+EDITABLE = ("ttlSeconds", "graceSeconds", "reclaimPolicy", "labels", "annotations", "description")
+
+
+def edit(task: Task, claim: Document) -> Document:
+    check_match(task, claim)
+    # A repeated claim ignores these fields, so they need an edit.
+    patch = {field: value for field, value in task.fields.items() if field in EDITABLE}
+    edited: Document = task.write("PATCH", task.path, patch, seen=claim) if patch else claim
+    return edited
+
+
+def delete(task: Task, claim: Document) -> None:
+    check_match(task, claim)
+    task.write("DELETE", task.path, seen=claim)
+
+
+def check_match(task: Task, claim: Document) -> None:
+    """Fails unless the existing claim is the one that the options describe."""
+    if task.fields.get("owner") != claim.get("owner"):
+        owner = f"the owner {claim['owner']}" if "owner" in claim else "no owner"
+        raise IpamdError(f"The claim {task.name} has {owner}, and the option owner must match that.")
+    request = {field: value for field, value in task.create_request().items() if field not in EDITABLE}
+    if not request.keys() & {"pool", "poolSelector", "nodeBlock", "class", "scope", "target"}:
+        request["pool"] = claim["status"]["pool"]
+    task.client.request("POST", task.collection, request, {"dryRun": "true"})
+
+
+def results(status: Document) -> Document:
+    cidr = status.get("allocatedCIDR")
+    return {"cidr": cidr, "ip": cidr and cidr.split("/")[0], "address": status.get("address"), "gateway": status.get("gateway")}
+
+
+if __name__ == "__main__":
+    run("claim", OPTIONS, edit, delete, results)

@@ -1,0 +1,186 @@
+"""The module ipamd.ipam.pool."""
+
+from __future__ import annotations
+
+from ipaddress import ip_network
+from typing import Any
+
+from ansible_collections.ipamd.ipam.plugins.module_utils.api import IpamdError
+from ansible_collections.ipamd.ipam.plugins.module_utils.task import Task, run
+
+DOCUMENTATION = r"""
+module: pool
+short_description: Create, edit, resize or delete a pool in ipamd
+description:
+  - Manages a root pool with O(cidrs), or a child pool of O(parent) with O(prefix_length) or O(cidr).
+  - Changing O(cidrs), O(cidr) or O(prefix_length) resizes the pool. Its claims keep their blocks, or the task fails.
+  - An option that is not set leaves its field unchanged. Only an empty pool can be deleted.
+author: The ipamd maintainers
+extends_documentation_fragment: ipamd.ipam.connection
+attributes:
+  check_mode: {support: full, description: Sends each write as a dry run.}
+  diff_mode: {support: full, description: Shows the pool before and after.}
+options:
+  name: {type: str, required: true, description: "The pool's name, unique in its tenant."}
+  state: {type: str, choices: [present, absent], default: present, description: Whether the pool should exist.}
+  cidrs:
+    description: All CIDRs of the pool. An entry may be a dictionary with C(cidr), C(subnet) and C(gateway).
+    type: list
+    elements: raw
+  space: {type: str, description: The address space of a root pool.}
+  family: {type: str, description: "The expected address family, V(IPv4) or V(IPv6)."}
+  parent: {type: str, description: "The parent of a child pool, as C(NAME) or C(TENANT/NAME)."}
+  prefix_length: {type: int, description: The prefix length of a child pool.}
+  cidr: {type: str, description: The exact block of a child pool.}
+  owner: {type: str, description: The owner of a child pool.}
+  min_prefix_length: {type: int, description: The smallest prefix length that a claim may ask for.}
+  max_prefix_length: {type: int, description: The largest prefix length that a claim may ask for.}
+  default_prefix_length: {type: int, description: The prefix length of a claim that specifies none.}
+  strategy: {type: str, description: "V(FirstFit), V(BestFit), V(NextFit) or V(LeastUtilized)."}
+  sparse: {type: bool, description: Spread the blocks so that each can grow in place.}
+  usable_only: {type: bool, description: Reserve the network and broadcast addresses.}
+  private_only: {type: bool, description: Refuse CIDRs that are not private.}
+  drain: {type: bool, description: Accept no new claims.}
+  classes: {type: list, elements: str, description: The classes that the pool offers.}
+  scope: {type: dict, description: "The scope that the pool serves for its classes, merged like O(labels)."}
+  reservations: {type: dict, description: Reserved blocks at the ends of each CIDR.}
+  shared_with: {type: list, elements: str, description: "Other tenants that may use the pool, or V(*)."}
+  priority: {type: int, description: Its rank among the pools that match a selector.}
+  exclude:
+    description: Addresses that are never allocated. An entry may be a dictionary with C(addresses) and C(reason).
+    type: list
+    elements: raw
+  subnet: {type: str, description: The on-link prefix that holders configure.}
+  gateway: {type: str, description: "V(first), V(last) or an address."}
+  routes: {type: list, elements: dict, description: "Routes for holders, each with C(dst) and optionally C(gw)."}
+  dns: {type: dict, description: "C(nameservers), C(domain), C(search) and C(options) for holders."}
+  mtu: {type: int, description: The MTU for holders.}
+  parameters: {type: dict, description: "Key-value pairs for holders, like O(labels)."}
+  grace_seconds: {type: int, description: How long a released block is kept for its holder.}
+  reclaim_policy: {type: str, description: "What happens after the grace period, V(Delete) or V(Retain)."}
+  max_grace_seconds: {type: int, description: The longest grace period that a claim may set.}
+  allow_retain: {type: bool, description: Whether a claim may set the policy V(Retain).}
+  max_ttl_seconds: {type: int, description: "The longest lease, and the default one."}
+  keep_empty_seconds: {type: int, description: Delete a child pool once it has been empty for this long.}
+  labels: {type: dict, description: "Labels to set. Other labels stay, and a null value removes one."}
+  annotations: {type: dict, description: "Annotations to set, like O(labels)."}
+  description: {type: str, description: A description.}
+"""
+
+EXAMPLES = r"""
+- name: Create a pool of single addresses
+  ipamd.ipam.pool:
+    name: servers
+    cidrs: [10.0.0.0/24]
+    gateway: first
+    usable_only: true
+"""
+
+RETURN = r"""
+cidrs: {type: list, elements: str, returned: success, description: The pool's blocks., sample: [10.0.0.0/24]}
+pool: {type: dict, returned: success, description: "The pool as the API shows it, or null if it is absent."}
+problem: {type: dict, returned: failure, description: "The error response of ipamd, with its C(code)."}
+"""
+
+Document = dict[str, Any]
+
+OPTIONS = {
+    "cidrs": {"type": "list", "elements": "raw"},
+    "space": {"type": "str"},
+    "family": {"type": "str"},
+    "parent": {"type": "str"},
+    "prefix_length": {"type": "int"},
+    "cidr": {"type": "str"},
+    "owner": {"type": "str"},
+    "min_prefix_length": {"type": "int"},
+    "max_prefix_length": {"type": "int"},
+    "default_prefix_length": {"type": "int"},
+    "strategy": {"type": "str"},
+    "sparse": {"type": "bool"},
+    "usable_only": {"type": "bool"},
+    "private_only": {"type": "bool"},
+    "drain": {"type": "bool"},
+    "classes": {"type": "list", "elements": "str"},
+    "scope": {"type": "dict"},
+    "reservations": {"type": "dict"},
+    "shared_with": {"type": "list", "elements": "str"},
+    "priority": {"type": "int"},
+    "exclude": {"type": "list", "elements": "raw"},
+    "subnet": {"type": "str"},
+    "gateway": {"type": "str"},
+    "routes": {"type": "list", "elements": "dict"},
+    "dns": {"type": "dict"},
+    "mtu": {"type": "int"},
+    "parameters": {"type": "dict"},
+    "grace_seconds": {"type": "int"},
+    "reclaim_policy": {"type": "str"},
+    "max_grace_seconds": {"type": "int"},
+    "allow_retain": {"type": "bool"},
+    "max_ttl_seconds": {"type": "int"},
+    "keep_empty_seconds": {"type": "int"},
+    "labels": {"type": "dict"},
+    "annotations": {"type": "dict"},
+    "description": {"type": "str"},
+}
+SIZE_FIELDS = ("cidrs", "cidr", "prefixLength")
+
+
+def edit(task: Task, pool: Document) -> Document:
+    patch = dict(task.fields)
+    # Even an unchanged `drain: false` would open a pool that is closed after a restore.
+    if patch.get("drain") is False and not pool.get("drain"):
+        del patch["drain"]
+    resize = resize_request(patch, pool)
+    if "parent" in pool:
+        # Only a resize changes a child's blocks. The edit would refuse even another way to describe them.
+        patch = {field: value for field, value in patch.items() if field not in SIZE_FIELDS or has_details(value)}
+    if resize is not None:
+        # The options must describe this pool before it is resized.
+        identity = {field: value for field, value in patch.items() if field in ("parent", "space", "family", "owner")}
+        task.client.request("PATCH", task.path, identity, {"dryRun": "true"})
+        after = task.write("POST", f"{task.path}/resize", resize)["after"]
+        if task.module.check_mode:
+            # The edit may be valid only after the resize, so it has no dry run.
+            cidrs = [one["cidr"] for shown in after if shown["name"] == task.name for one in shown["cidrs"]]
+            return {**pool, **task.create_request(), "status": {**pool["status"], "allocatedCIDRs": cidrs}}
+        pool = task.client.request("GET", task.path)
+    edited: Document = task.write("PATCH", task.path, patch, seen=pool)
+    return edited
+
+
+def has_details(cidrs: Any) -> bool:
+    """Whether a list of CIDRs also sets subnets or gateways."""
+    return isinstance(cidrs, list) and any(isinstance(one, dict) for one in cidrs)
+
+
+def resize_request(fields: Document, pool: Document) -> Document | None:
+    """The resize to the wanted size, or None if the pool has that size or an edit can change it."""
+    if len(fields.keys() & set(SIZE_FIELDS)) > 1:
+        raise IpamdError("set only one of cidrs, cidr and prefix_length")
+    held = {ip_network(cidr) for cidr in pool["status"]["allocatedCIDRs"]}
+    if "prefixLength" in fields:
+        length = fields["prefixLength"]
+        return {"prefixLength": length} if "parent" in pool and [one.prefixlen for one in held] != [length] else None
+    entries = [fields["cidr"]] if "cidr" in fields else fields.get("cidrs", [])
+    cidrs = [str(one.get("cidr") if isinstance(one, dict) else one) for one in entries]
+    try:
+        wanted = {ip_network(cidr) for cidr in cidrs}
+    except ValueError as error:
+        raise IpamdError(f"invalid CIDR: {error}") from error
+    if "parent" in pool:
+        return {"cidrs": cidrs} if cidrs and wanted != held else None
+    # An edit adds and removes whole CIDRs of a root pool.
+    changes_size = any(new != old and new.overlaps(old) for new in wanted for old in held)
+    return {"cidrs": cidrs} if "cidrs" in fields and changes_size else None
+
+
+def delete(task: Task, pool: Document) -> None:
+    task.write("DELETE", task.path, seen=pool)
+
+
+def results(status: Document) -> Document:
+    return {"cidrs": status.get("allocatedCIDRs")}
+
+
+if __name__ == "__main__":
+    run("pool", OPTIONS, edit, delete, results)

@@ -1,0 +1,327 @@
+//! Converts between a resource's attributes and the API's documents, and compares values as ipamd does.
+
+use allocator::command::Command;
+use allocator::name::Name;
+use api::Problem;
+use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
+use serde_json::{Value, json};
+
+use crate::attributes::Kind;
+use crate::marker;
+use crate::schema::{Attribute, Role, Type};
+use crate::value::{Object, entries, is_known, items};
+
+/// The create request for these attributes. It omits the unknown ones.
+pub(crate) fn request(kind: Kind, resource: &Value) -> Value {
+    let mut document = json!({});
+    for attribute in kind.attributes().iter().filter(|one| is_sent(one)) {
+        let value = &resource[&attribute.name];
+        if !value.is_null() && is_known(value) {
+            document[&attribute.field] = to_api(&attribute.kind, &attribute.field, value);
+        }
+    }
+    for entry in items_mut(&mut document, "cidrs") {
+        let settings = &resource["cidr_settings"][entry.as_str().unwrap_or_default()];
+        if settings.is_object() && is_known(settings) {
+            *entry = json!({ "cidr": entry, "subnet": settings["subnet"], "gateway": settings["gateway"] });
+        }
+    }
+    for entry in items_mut(&mut document, "exclude") {
+        if let Some(reason) =
+            resource["exclude_reasons"][entry.as_str().unwrap_or_default()].as_str()
+        {
+            *entry = json!({ "addresses": entry, "reason": reason });
+        }
+    }
+    document
+}
+
+fn is_sent(attribute: &Attribute) -> bool {
+    !matches!(attribute.role, Role::Local | Role::Output)
+        && !["tenant", "cidr_settings", "exclude_reasons"].contains(&attribute.name.as_str())
+}
+
+/// The elements of a list in a document, if it has that field.
+pub(crate) fn items_mut<'a>(
+    document: &'a mut Value,
+    field: &str,
+) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    document
+        .get_mut(field)
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+}
+
+fn to_api(kind: &Type, field: &str, value: &Value) -> Value {
+    match (kind, value) {
+        (Type::String, Value::String(text)) if ["pool", "parent"].contains(&field) => {
+            match text.split_once('/') {
+                Some((tenant, name)) => json!({ "tenant": tenant, "name": name }),
+                None => value.clone(),
+            }
+        }
+        (Type::List(item), Value::Array(all)) => {
+            all.iter().map(|one| to_api(item, field, one)).collect()
+        }
+        (Type::Map(item), Value::Object(all)) => {
+            let present = all.iter().filter(|(_, one)| !one.is_null());
+            present
+                .map(|(key, one)| (key.clone(), to_api(item, "", one)))
+                .collect()
+        }
+        (Type::Object(attributes), Value::Object(_)) => {
+            let present = attributes.iter().filter(|one| !value[&one.name].is_null());
+            present
+                .map(|one| {
+                    (
+                        one.field.clone(),
+                        to_api(&one.kind, &one.field, &value[&one.name]),
+                    )
+                })
+                .collect()
+        }
+        _ => value.clone(),
+    }
+}
+
+/// The attributes of an object as the API shows it.
+pub(crate) fn flatten(kind: Kind, tenant: &Name, object: &Value) -> Value {
+    let status = &object["status"];
+    let mut resource = json!({});
+    for attribute in kind.attributes() {
+        let value = match attribute.role {
+            Role::Output => &status[&attribute.field],
+            _ if is_sent(attribute) => &object[&attribute.field],
+            _ => &Value::Null,
+        };
+        let value = if value.is_null() {
+            &attribute.default
+        } else {
+            value
+        };
+        resource[&attribute.name] = from_api(&attribute.kind, value);
+    }
+    let annotations = resource["annotations"].as_object_mut();
+    resource["marker"] = annotations
+        .and_then(|all| all.remove(marker::ANNOTATION))
+        .into();
+    if kind == Kind::Tenant {
+        resource["id"] = object["name"].clone();
+        if object["quota"] == json!({}) {
+            resource["quota"] = Value::Null;
+        }
+        return resource;
+    }
+    resource["id"] = qualified(tenant.as_str(), &object["name"]).into();
+    resource["tenant"] = tenant.as_str().into();
+    if kind == Kind::Claim {
+        set_block(&mut resource, &status["allocatedCIDR"]);
+        let ip = resource["cidr"]
+            .as_str()
+            .and_then(|cidr| cidr.split('/').next());
+        resource["ip"] = ip.map(str::to_owned).into();
+        resource["pool"] = from_api(&Type::String, &status["pool"]);
+        resource["purpose"] = object["purpose"].as_str().unwrap_or("Claim").into();
+        return resource;
+    }
+    if !object["parent"].is_null() && status["allocatedCIDRs"][1].is_null() {
+        set_block(&mut resource, &status["allocatedCIDRs"][0]);
+    }
+    resource["space"] = status["space"].clone();
+    resource["family"] = status["family"].clone();
+    resource["cidr_settings"] = long_forms(
+        &object["cidrs"],
+        "cidr",
+        |one| json!({ "subnet": one["subnet"], "gateway": one["gateway"] }),
+    );
+    resource["exclude_reasons"] =
+        long_forms(&object["exclude"], "addresses", |one| one["reason"].clone());
+    resource
+}
+
+fn set_block(resource: &mut Value, cidr: &Value) {
+    let (address, length) = cidr
+        .as_str()
+        .and_then(|text| text.split_once('/'))
+        .unwrap_or_default();
+    resource["cidr"] = cidr.clone();
+    resource["prefix_length"] = length.parse::<u8>().ok().into();
+    resource["family"] = if address.contains(':') {
+        "IPv6"
+    } else {
+        "IPv4"
+    }
+    .into();
+}
+
+/// The details of a list's entries that are objects, by their `key`. Null if there are none.
+fn long_forms(list: &Value, key: &str, details: impl Fn(&Value) -> Value) -> Value {
+    let long = items(list).filter_map(|one| Some((one[key].as_str()?.to_owned(), details(one))));
+    Some(long.collect::<Object>())
+        .filter(|all| !all.is_empty())
+        .into()
+}
+
+/// A field's value as an attribute of that type.
+pub(crate) fn from_api(kind: &Type, value: &Value) -> Value {
+    match (kind, value) {
+        // The long form of a CIDR, an exclusion or a pool reference.
+        (Type::String, Value::Object(long)) => match long.get("cidr").or(long.get("addresses")) {
+            Some(short) => short.clone(),
+            None => match value["tenant"].as_str() {
+                Some(tenant) => qualified(tenant, &value["name"]).into(),
+                None => value["name"].clone(),
+            },
+        },
+        (Type::List(item), Value::Array(all)) => {
+            all.iter().map(|one| from_api(item, one)).collect()
+        }
+        (Type::Object(attributes), Value::Object(_)) => attributes
+            .iter()
+            .map(|one| (one.name.clone(), from_api(&one.kind, &value[&one.field])))
+            .collect(),
+        _ => value.clone(),
+    }
+}
+
+/// A name as `TENANT/NAME`, unless it has that form already.
+pub(crate) fn qualified(tenant: &str, name: &Value) -> Option<String> {
+    let name = name.as_str()?;
+    Some(if name.contains('/') {
+        name.to_owned()
+    } else {
+        format!("{tenant}/{name}")
+    })
+}
+
+/// Checks a create request with the server's own parser.
+pub(crate) fn parse(kind: Kind, document: &Value) -> Result<Command, Problem> {
+    let body = document.to_string().into_bytes();
+    let tenant = Name::new("any").expect("a valid name");
+    match kind {
+        Kind::Tenant => TenantCreate::parse(&body),
+        Kind::Pool => PoolCreate::parse(&body, &tenant),
+        Kind::Claim => {
+            let naming = Naming {
+                idempotency_key: None,
+                random: &|| 0,
+            };
+            ClaimCreate::parse(&body, &tenant, naming)
+        }
+    }
+}
+
+/// The attributes whose values differ in meaning. Another spelling of an address, or an explicit default, is no difference.
+pub(crate) fn differing(kind: Kind, one: &Value, other: &Value) -> Vec<&'static Attribute> {
+    let documents = [request(kind, one), request(kind, other)];
+    let differs = |attribute: &&Attribute| {
+        let (name, field) = (attribute.name.as_str(), attribute.field.as_str());
+        match attribute.role {
+            _ if !is_known(&one[name]) || !is_known(&other[name]) => true,
+            Role::Local | Role::Output => one[name] != other[name],
+            _ if name == "tenant" => one[name] != other[name],
+            _ if ["pool", "parent"].contains(&name) => {
+                let tenant = one["tenant"].as_str().unwrap_or_default();
+                qualified(tenant, &one[name]) != qualified(tenant, &other[name])
+            }
+            _ => !is_same_field(kind, field, &documents[0][field], &documents[1][field]),
+        }
+    };
+    kind.attributes().iter().filter(differs).collect()
+}
+
+/// Whether two values of a field parse to the same command, in the smallest request that can have the field.
+fn is_same_field(kind: Kind, field: &str, one: &Value, other: &Value) -> bool {
+    if one == other {
+        return true;
+    }
+    let requests = [
+        json!({ "name": "n" }),
+        json!({ "name": "n", "pool": "p" }),
+        json!({ "name": "n", "parent": "p" }),
+        json!({ "name": "n", "parent": "p", "prefixLength": 0 }),
+    ];
+    let compare = |mut request: Value| {
+        request[field] = one.clone();
+        let first = parse(kind, &request).ok()?;
+        request[field] = other.clone();
+        Some(first == parse(kind, &request).ok()?)
+    };
+    requests.into_iter().find_map(compare).unwrap_or(false)
+}
+
+/// The merge patch (RFC 7396) that changes the settings of `before` to those of `after`.
+pub(crate) fn patch(kind: Kind, before: &Value, after: &Value) -> Value {
+    let documents = [request(kind, before), request(kind, after)];
+    let settings = differing(kind, before, after)
+        .into_iter()
+        .filter(|one| one.role == Role::Setting);
+    settings
+        .map(|one| {
+            (
+                one.field.clone(),
+                merge_patch(&documents[0][&one.field], &documents[1][&one.field]),
+            )
+        })
+        .collect()
+}
+
+fn merge_patch(before: &Value, after: &Value) -> Value {
+    let mut patch = after.clone();
+    if let Some(patch) = patch.as_object_mut() {
+        for (key, _) in entries(before) {
+            patch.entry(key).or_insert(Value::Null);
+        }
+    }
+    patch
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_different_meaning_is_a_difference() {
+        for (name, one, other, differs) in [
+            (
+                "cidrs",
+                json!(["2001:DB8:0::/48"]),
+                json!(["2001:db8::/48"]),
+                false,
+            ),
+            (
+                "cidrs",
+                json!(["10.0.0.0/24"]),
+                json!(["10.0.0.0/23"]),
+                true,
+            ),
+            ("shared_with", json!(["b", "a"]), json!(["a", "b"]), false),
+            ("labels", json!({ "a": null }), json!({}), false),
+            (
+                "labels",
+                json!({ "a": "FE80::1" }),
+                json!({ "a": "fe80::1" }),
+                true,
+            ),
+            ("parent", json!("acme/site"), json!("site"), false),
+            ("parent", json!("other/site"), json!("site"), true),
+            // An empty list overrides the parent's routes, and no list inherits them.
+            ("routes", json!([]), Value::Null, true),
+        ] {
+            let [first, second] =
+                [&one, &other].map(|value| json!({ "tenant": "acme", name: value }));
+            let found = differing(Kind::Pool, &first, &second);
+            assert_eq!(!found.is_empty(), differs, "{name}: {one} and {other}");
+        }
+    }
+
+    #[test]
+    fn a_patch_removes_keys_one_by_one_and_so_keeps_the_marker() {
+        let before =
+            json!({ "annotations": { "a": "1" }, "description": "same", "grace_seconds": 5 });
+        let after = json!({ "annotations": {}, "description": "same" });
+        let expected = json!({ "annotations": { "a": null }, "graceSeconds": null });
+        assert_eq!(patch(Kind::Claim, &before, &after), expected);
+    }
+}

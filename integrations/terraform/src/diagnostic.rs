@@ -1,0 +1,141 @@
+//! Errors and warnings for the user, each at the attribute that it concerns.
+
+use std::error::Error as _;
+
+use api::Problem;
+use api::problem::{Code, field_told};
+use serde_json::Value;
+
+use crate::schema::snake_case;
+
+/// One error or warning.
+#[derive(Debug, Clone)]
+pub(crate) struct Diagnostic {
+    pub(crate) summary: String,
+    pub(crate) detail: String,
+    pub(crate) attribute: Option<String>,
+}
+
+/// Why a call failed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The provider refused it.
+    Provider(Vec<Diagnostic>),
+    /// A request to ipamd failed.
+    Request(Box<client::Error>),
+}
+
+impl Diagnostic {
+    pub(crate) fn new(summary: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self {
+            summary: summary.into(),
+            detail: detail.into(),
+            attribute: None,
+        }
+    }
+
+    pub(crate) fn at(mut self, attribute: &str) -> Self {
+        self.attribute = Some(attribute.to_owned());
+        self
+    }
+}
+
+impl From<Diagnostic> for Failure {
+    fn from(diagnostic: Diagnostic) -> Self {
+        Self::Provider(vec![diagnostic])
+    }
+}
+
+impl From<client::Error> for Failure {
+    fn from(error: client::Error) -> Self {
+        Self::Request(Box::new(error))
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        client::Error::Refused(Box::new(problem)).into()
+    }
+}
+
+impl Failure {
+    /// The code of ipamd's refusal.
+    pub(crate) fn code(&self) -> Option<Code> {
+        match self {
+            Self::Request(error) => error.problem()?.known_code(),
+            Self::Provider(_) => None,
+        }
+    }
+
+    /// Whether a write may have been applied.
+    pub(crate) fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Request(error) if matches!(**error, client::Error::OutcomeUnknown { .. }))
+    }
+
+    /// The errors to show for a block with this configuration.
+    pub(crate) fn diagnostics(self, config: &Value) -> Vec<Diagnostic> {
+        match self {
+            Self::Provider(diagnostics) => diagnostics,
+            Self::Request(error) => {
+                if let client::Error::Refused(problem) = &*error {
+                    return of_problem(problem, config);
+                }
+                let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
+                let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                vec![Diagnostic::new(
+                    "The request to ipamd failed",
+                    format!("{error}{cause}"),
+                )]
+            }
+        }
+    }
+}
+
+fn of_problem(problem: &Problem, config: &Value) -> Vec<Diagnostic> {
+    let at_field = |detail: String, field: &str| {
+        let attribute = field.split(['.', '[']).next().unwrap_or_default();
+        Diagnostic::new(&problem.title, detail).at(&snake_case(attribute))
+    };
+    let fields = problem.fields();
+    if !fields.is_empty() {
+        let each = fields.iter().map(|one| {
+            let sentence = field_told(&snake_case(&one.field), &one.problem);
+            at_field(format!("{sentence}; allowed: {}.", one.allowed), &one.field)
+        });
+        return each.collect();
+    }
+    if let Some(field) = problem.facts.get("field").and_then(Value::as_str) {
+        return vec![at_field(problem.to_string(), field)];
+    }
+    let candidates: &[&str] = match problem.known_code() {
+        Some(Code::TenantNotFound | Code::QuotaExceeded) => &["tenant"],
+        Some(Code::ClaimNotFound | Code::AlreadyExists) => &["name"],
+        Some(Code::AddressTaken | Code::CidrOverlap | Code::PoolInUse | Code::PlanBlocked) => {
+            &["cidr", "cidrs", "prefix_length"]
+        }
+        Some(
+            Code::PoolNotFound
+            | Code::NoPoolMatches
+            | Code::PoolExhausted
+            | Code::PoolDraining
+            | Code::PoolClosed,
+        ) => &[
+            "pool",
+            "pool_selector",
+            "node_block",
+            "class",
+            "parent",
+            "name",
+        ],
+        Some(Code::ClassNotFound | Code::NoDefaultClass | Code::RangeHeld) => {
+            &["class", "family", "name"]
+        }
+        Some(Code::NoOfferingPool | Code::ScopeRolesMissing) => &["scope", "class"],
+        _ => &[],
+    };
+    let attribute = candidates.iter().find(|name| !config[**name].is_null());
+    vec![Diagnostic {
+        attribute: attribute.map(|name| (*name).to_owned()),
+        ..Diagnostic::new(&problem.title, problem.to_string())
+    }]
+}

@@ -1,0 +1,26 @@
+//! The ipamd provider for `OpenTofu` and Terraform. `docs/terraform.md` is its manual.
+//!
+//! [`plugin`] speaks the plugin protocol and passes each call to [`provider`]. [`plan`], [`apply`] and [`refresh`] implement the
+//! lifecycle once for all resources, from the tables in [`attributes`]. [`marker`] explains how a resource recognizes its object.
+
+mod apply;
+mod attributes;
+mod convert;
+mod data_sources;
+mod diagnostic;
+mod in_place;
+mod marker;
+mod plan;
+mod plugin;
+mod provider;
+mod refresh;
+mod remote;
+mod reshape;
+mod schema;
+mod session;
+mod value;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    plugin::serve().await
+}

@@ -1,0 +1,66 @@
+//! Decides whether an object in ipamd belongs to a resource.
+//!
+//! A name is not enough, because ipamd answers a repeated create with the existing object. So each create writes a new marker,
+//! `WORKSPACE/RANDOM`, to an annotation and to the state.
+//!
+//! 1. A resource changes an object only if it has the resource's marker. Edits and deletions are fenced with `If-Revision`.
+//! 2. A create takes over an existing object only from its own workspace: one left by an interrupted apply, or the one that
+//!    `create_before_destroy` is replacing. The old resource's destroy then finds another marker, and leaves the block alone.
+//! 3. A plan refuses two resources with one name, and a resource whose object was taken over.
+
+use allocator::name::Name;
+use serde_json::Value;
+
+/// The annotation that holds the marker.
+pub(crate) const ANNOTATION: &str = "terraform.ipamd/marker";
+
+/// The length of the random part of a marker or a generated name.
+pub(crate) const SUFFIX_DIGITS: usize = 16;
+
+/// How the object of a resource's name relates to that resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Relation {
+    /// It is the resource's object.
+    Own,
+    /// Another resource of the same workspace has taken it over.
+    TakenOver,
+    /// The resource's object is gone, and this one only has its name.
+    Foreign,
+}
+
+/// A new marker.
+pub(crate) fn generate(workspace: &Name) -> String {
+    format!("{workspace}/{}", random_suffix())
+}
+
+/// [`SUFFIX_DIGITS`] random hexadecimal digits.
+pub(crate) fn random_suffix() -> String {
+    format!("{:0SUFFIX_DIGITS$x}", rand::random::<u64>())
+}
+
+/// The workspace that created a resource's object, if any did.
+pub(crate) fn workspace_of(resource: &Value) -> Option<&str> {
+    Some(resource["marker"].as_str()?.split_once('/')?.0)
+}
+
+/// The owner of a claim with a generated name. Each claim has its own, because `reconcile` keeps all claims of a live owner.
+pub(crate) fn generated_owner(workspace: &str, name: &str) -> String {
+    format!("terraform/{workspace}/{name}")
+}
+
+/// Compares the state of a resource with the attributes of the current object.
+pub(crate) fn relation(state: &Value, current: &Value) -> Relation {
+    let same = |name: &str| state[name] == current[name];
+    let is_own = match workspace_of(current) {
+        Some(_) => same("marker"),
+        // It was imported, or an edit has removed the annotation.
+        None => same("generation") && same("created_at"),
+    };
+    if is_own {
+        Relation::Own
+    } else if workspace_of(current).is_some() && workspace_of(current) == workspace_of(state) {
+        Relation::TakenOver
+    } else {
+        Relation::Foreign
+    }
+}

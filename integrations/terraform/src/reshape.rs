@@ -1,0 +1,179 @@
+//! The changes in place that are not edits: renaming, moving and resizing a pool, and growing and handing over a claim.
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use api::requests::{ClaimGrow, ClaimHandover, PoolMove, PoolRename, PoolResize};
+use client::Client;
+use serde_json::Value;
+
+use crate::attributes::Kind;
+use crate::convert::qualified;
+use crate::value::{is_known, items};
+
+/// One request that reshapes an object. Repeating it changes nothing.
+#[derive(Debug, Clone)]
+pub(crate) enum Step {
+    Rename(PoolRename),
+    Move(PoolMove),
+    Resize(PoolResize),
+    Grow(u8),
+    Handover(String),
+}
+
+impl Step {
+    /// Sends the request, and returns a claim's generation after it.
+    pub(crate) async fn send(
+        &self,
+        client: &Client,
+        tenant: &Name,
+        name: &Name,
+        generation: u64,
+    ) -> Result<Option<u64>, client::Error> {
+        let claim = match self {
+            Self::Rename(request) => {
+                return client
+                    .pool_rename(tenant, name, request)
+                    .await
+                    .map(|_| None);
+            }
+            Self::Move(request) => {
+                return client.pool_move(tenant, name, request).await.map(|_| None);
+            }
+            Self::Resize(request) => {
+                return client
+                    .pool_resize(tenant, name, request)
+                    .await
+                    .map(|_| None);
+            }
+            Self::Grow(length) => {
+                let request = ClaimGrow {
+                    prefix_length: *length,
+                    generation,
+                };
+                client.claim_grow(tenant, name, &request).await?
+            }
+            Self::Handover(owner) => {
+                let request = ClaimHandover {
+                    owner: owner.clone(),
+                    generation,
+                };
+                client.claim_handover(tenant, name, &request).await?
+            }
+        };
+        Ok(Some(claim.body.status.generation))
+    }
+}
+
+/// The steps from the prior to the planned state.
+pub(crate) fn steps(kind: Kind, prior: &Value, planned: &Value) -> Vec<Step> {
+    let changed = |name: &str| {
+        planned[name]
+            .as_str()
+            .filter(|new| prior[name] != *new)
+            .map(str::to_owned)
+    };
+    let steps = match kind {
+        Kind::Tenant => Vec::new(),
+        Kind::Pool => vec![
+            changed("name").map(|name| {
+                Step::Rename(PoolRename {
+                    name,
+                    at_revision: None,
+                })
+            }),
+            relocation(prior, planned).map(Step::Move),
+            resize(prior, planned).map(Step::Resize),
+        ],
+        Kind::Claim => vec![
+            grown(prior, planned).map(|block| Step::Grow(block.length())),
+            changed("owner").map(Step::Handover),
+        ],
+    };
+    steps.into_iter().flatten().collect()
+}
+
+/// The move to another parent of the same tenant, or to another space.
+pub(crate) fn relocation(prior: &Value, planned: &Value) -> Option<PoolMove> {
+    let tenant = prior["tenant"].as_str()?;
+    let (before, after) = (
+        qualified(tenant, &prior["parent"]),
+        qualified(tenant, &planned["parent"]),
+    );
+    let space = planned["space"].as_str().map(str::to_owned);
+    if planned["parent"].is_null() {
+        let moves =
+            before.is_some() || space.as_ref().is_some_and(|space| prior["space"] != *space);
+        return moves.then(|| PoolMove {
+            space,
+            ..PoolMove::default()
+        });
+    }
+    let after = after.filter(|after| before.as_ref() != Some(after))?;
+    let parent = after.strip_prefix(tenant)?.strip_prefix('/')?;
+    Some(PoolMove {
+        parent: Some(parent.to_owned()),
+        ..PoolMove::default()
+    })
+}
+
+/// The resize of a pool, unless its blocks stay or an edit can change them.
+fn resize(prior: &Value, planned: &Value) -> Option<PoolResize> {
+    let held = blocks(&prior["allocated_cidrs"]);
+    let Some(wanted) = wanted_blocks(prior, planned) else {
+        let length = length_of(planned)
+            .filter(|length| !matches!(*held, [only] if only.length() == *length))?;
+        return Some(PoolResize {
+            prefix_length: Some(length),
+            ..PoolResize::default()
+        });
+    };
+    // An edit adds and removes whole CIDRs of a root pool, in any state version.
+    let changes_size = |new: &Prefix| held.iter().any(|old| old != new && old.overlaps(*new));
+    let is_resize = if planned["parent"].is_null() {
+        wanted.iter().any(changes_size)
+    } else {
+        wanted != held
+    };
+    is_resize.then(|| PoolResize {
+        cidrs: wanted.iter().map(Prefix::to_string).collect(),
+        ..PoolResize::default()
+    })
+}
+
+/// The blocks that a pool is to have, if its configuration lists them.
+pub(crate) fn wanted_blocks(prior: &Value, planned: &Value) -> Option<Vec<Prefix>> {
+    if !planned["cidrs"].is_null() {
+        return is_known(&planned["cidrs"]).then(|| blocks(&planned["cidrs"]));
+    }
+    block(&planned["cidr"])
+        .filter(|cidr| Some(*cidr) != block(&prior["cidr"]))
+        .map(|cidr| vec![cidr])
+}
+
+/// The planned block, if it is a wider one around the prior `cidr`.
+pub(crate) fn grown(prior: &Value, planned: &Value) -> Option<Prefix> {
+    let held = block(&prior["cidr"])?;
+    let exact = block(&planned["cidr"]).filter(|cidr| *cidr != held);
+    let wanted = exact.or_else(|| Prefix::around(held.first(), length_of(planned)?))?;
+    (wanted != held && wanted.contains(held)).then_some(wanted)
+}
+
+fn length_of(resource: &Value) -> Option<u8> {
+    u8::try_from(resource["prefix_length"].as_u64()?).ok()
+}
+
+/// A list of CIDRs, sorted.
+pub(crate) fn blocks(list: &Value) -> Vec<Prefix> {
+    let mut blocks: Vec<Prefix> = items(list).filter_map(block).collect();
+    blocks.sort();
+    blocks
+}
+
+/// A CIDR, or an address as its own block.
+pub(crate) fn block(text: &Value) -> Option<Prefix> {
+    let text = text.as_str()?;
+    text.parse()
+        .map(Prefix::single)
+        .or_else(|_| text.parse::<Prefix>())
+        .ok()
+}

@@ -1,0 +1,176 @@
+//! Attribute types, which are read from the API's `OpenAPI` document so that they cannot differ from it.
+
+use std::sync::LazyLock;
+
+use serde_json::Value;
+
+use crate::value::{entries, items};
+
+/// The schemas of the `OpenAPI` document, by name.
+pub(crate) static API: LazyLock<Value> = LazyLock::new(|| {
+    let mut document: Value =
+        serde_json::from_str(api::openapi::DOCUMENT).expect("the document is JSON");
+    document["components"]["schemas"].take()
+});
+
+/// The type of an attribute.
+#[derive(Debug, Clone)]
+pub(crate) enum Type {
+    String,
+    Number,
+    Bool,
+    List(Box<Type>),
+    Map(Box<Type>),
+    Object(Vec<Attribute>),
+}
+
+/// Who sets an attribute, and what a change of it means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It can be edited in place.
+    Setting,
+    /// It places the object. If it is not configured, it shows what ipamd has chosen.
+    Resolved,
+    /// It places the object, and is null if it is not configured.
+    Fixed,
+    /// It guided the choice of a block. A refresh leaves it as configured.
+    Request,
+    /// It is not sent to ipamd.
+    Local,
+    /// It cannot be configured.
+    Output,
+}
+
+/// An attribute of a resource, a data source, the provider, or a nested object.
+#[derive(Debug, Clone)]
+pub(crate) struct Attribute {
+    pub(crate) name: String,
+    /// The API's field that holds it.
+    pub(crate) field: String,
+    pub(crate) kind: Type,
+    pub(crate) description: String,
+    pub(crate) role: Role,
+    pub(crate) required: bool,
+    pub(crate) sensitive: bool,
+    /// The value of a setting that is not configured.
+    pub(crate) default: Value,
+}
+
+impl Attribute {
+    /// An attribute that is not a field of the API.
+    pub(crate) fn new(name: &str, kind: Type, role: Role, description: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            field: name.to_owned(),
+            kind,
+            description: description.to_owned(),
+            role,
+            required: false,
+            sensitive: false,
+            default: Value::Null,
+        }
+    }
+
+    /// The attribute for a field of the API's schema of that name.
+    pub(crate) fn of_field(schema: &str, field: &str, role: Role) -> Self {
+        Self::of_property(&API[schema], field, role)
+    }
+
+    fn of_property(object: &Value, field: &str, role: Role) -> Self {
+        let property = &object["properties"][field];
+        assert!(property.is_object(), "the API has the field {field}");
+        let mut forms = [property].into_iter().chain(items(&property["oneOf"]));
+        let description = forms.find_map(|form| form["description"].as_str());
+        // What is immutable in a PATCH may still be changed by another operation.
+        let description = description
+            .unwrap_or_default()
+            .replace(" Immutable.", "")
+            .replace('\n', " ");
+        Self {
+            field: field.to_owned(),
+            required: role != Role::Output && items(&object["required"]).any(|name| name == field),
+            ..Self::new(
+                &snake_case(field),
+                Type::of(property, role),
+                role,
+                &description,
+            )
+        }
+    }
+
+    /// Whether the provider may give it a value that is not configured.
+    pub(crate) fn is_computed(&self) -> bool {
+        !self.required
+            && (matches!(self.role, Role::Resolved | Role::Output) || !self.default.is_null())
+    }
+}
+
+impl Type {
+    /// The type for a JSON schema. Of a field with a short and a long form, it is that of the short one.
+    pub(crate) fn of(schema: &Value, role: Role) -> Self {
+        if let Some(reference) = schema["$ref"].as_str() {
+            return Self::of(
+                &API[reference.trim_start_matches("#/components/schemas/")],
+                role,
+            );
+        }
+        if let Some(form) = items(&schema["oneOf"]).find(|form| form["type"] != "null") {
+            return Self::of(form, role);
+        }
+        // An optional field has `[TYPE, "null"]`.
+        match schema["type"].get(0).unwrap_or(&schema["type"]).as_str() {
+            Some("string") => Self::String,
+            Some("integer" | "number") => Self::Number,
+            Some("boolean") => Self::Bool,
+            Some("array") => Self::List(Box::new(Self::of(&schema["items"], role))),
+            _ if schema["additionalProperties"].is_object() => {
+                Self::Map(Box::new(Self::of(&schema["additionalProperties"], role)))
+            }
+            _ => {
+                let role = if role == Role::Output {
+                    role
+                } else {
+                    Role::Setting
+                };
+                let fields = entries(&schema["properties"]);
+                Self::Object(
+                    fields
+                        .map(|(field, _)| Attribute::of_property(schema, field, role))
+                        .collect(),
+                )
+            }
+        }
+    }
+
+    /// The value with exactly the attributes of this type, for a state that another version of the provider wrote.
+    pub(crate) fn conform(&self, value: &Value) -> Value {
+        match (self, value) {
+            (Self::List(item), Value::Array(all)) => {
+                all.iter().map(|one| item.conform(one)).collect()
+            }
+            (Self::Map(item), Value::Object(all)) => all
+                .iter()
+                .map(|(key, one)| (key.clone(), item.conform(one)))
+                .collect(),
+            (Self::Object(attributes), Value::Object(_)) => attributes
+                .iter()
+                .map(|one| (one.name.clone(), one.kind.conform(&value[&one.name])))
+                .collect(),
+            _ => value.clone(),
+        }
+    }
+}
+
+/// `prefixLength` as `prefix_length`, and `allocatedCIDRs` as `allocated_cidrs`.
+pub(crate) fn snake_case(field: &str) -> String {
+    let mut name = String::new();
+    let mut previous = '_';
+    for letter in field.chars() {
+        if letter.is_ascii_uppercase() && !previous.is_ascii_uppercase() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_lowercase());
+        previous = letter;
+    }
+    name
+}

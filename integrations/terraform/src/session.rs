@@ -1,0 +1,289 @@
+//! The provider's own configuration, with the environment variables of `ipamctl` as defaults.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{env, fs};
+
+use allocator::name::{NAME_ALLOWED, Name};
+use client::{Client, Consistency, InvalidOptions, Options, Trust};
+use serde_json::Value;
+
+use crate::diagnostic::{Diagnostic, Failure};
+use crate::schema::{Attribute, Role, Type};
+use crate::value::{is_known, items};
+
+const TIMEOUT_DEFAULT_SECONDS: u64 = 30;
+const TIMEOUT_MAX_SECONDS: u64 = 3_600;
+/// The timeout once the cluster was unreachable. Terraform still tries every resource, which would otherwise take hours.
+const TIMEOUT_UNREACHABLE: Duration = Duration::from_secs(1);
+/// Leaves room for the rest of a marker in an annotation.
+const WORKSPACE_BYTES_MAX: usize = 200;
+
+/// A configured provider. It has no `Debug`, so that nothing can print the token.
+pub(crate) struct Session {
+    /// Absent while the configuration depends on values that are known only after apply.
+    client: Option<Client>,
+    unreachable: AtomicBool,
+    /// The default tenant: a string, null or unknown.
+    pub(crate) tenant: Value,
+    /// A string, null or unknown.
+    pub(crate) workspace: Value,
+}
+
+/// The attributes of the provider block.
+pub(crate) fn attributes() -> Vec<Attribute> {
+    let text = |name, description| Attribute::new(name, Type::String, Role::Setting, description);
+    let urls = Type::List(Box::new(Type::String));
+    vec![
+        Attribute::new(
+            "endpoints",
+            urls,
+            Role::Setting,
+            "The URLs of the nodes. Defaults to `IPAMCTL_ENDPOINTS`.",
+        ),
+        text(
+            "tenant",
+            "The default tenant. Defaults to `IPAMCTL_TENANT`.",
+        ),
+        text(
+            "workspace",
+            "A name for this Terraform state, which no other state uses. Resources require it.",
+        ),
+        Attribute {
+            sensitive: true,
+            ..text("token", "A bearer token.")
+        },
+        text(
+            "token_file",
+            "A file with a bearer token. Defaults to `IPAMCTL_TOKEN_FILE`.",
+        ),
+        text(
+            "ca_certificate",
+            "The CA certificates of the nodes, in PEM format.",
+        ),
+        text(
+            "ca_file",
+            "A file with the CA certificates. Defaults to `IPAMCTL_CA_FILE`.",
+        ),
+        text(
+            "cert",
+            "A client certificate: a directory with tls.crt and tls.key, or a file with both. Defaults to `IPAMCTL_CERT`.",
+        ),
+        Attribute::new(
+            "timeout_seconds",
+            Type::Number,
+            Role::Setting,
+            "The time limit of a request with its retries. Defaults to 30.",
+        ),
+    ]
+}
+
+impl Session {
+    /// Reads the configuration and the files that it names, without connecting.
+    pub(crate) fn new(config: &Value) -> Result<Self, Diagnostic> {
+        let tenant = match &config["tenant"] {
+            Value::Null => variable("IPAMCTL_TENANT").into(),
+            tenant => tenant.clone(),
+        };
+        if tenant.is_string() {
+            name_at("tenant", &tenant)?;
+        }
+        let workspace = config["workspace"].clone();
+        if workspace.is_string()
+            && name_at("workspace", &workspace)?.as_str().len() > WORKSPACE_BYTES_MAX
+        {
+            return Err(invalid(
+                "workspace",
+                format!("It is longer than {WORKSPACE_BYTES_MAX} bytes."),
+            ));
+        }
+        let mut connection = config.clone();
+        connection["tenant"] = Value::Null;
+        connection["workspace"] = Value::Null;
+        Ok(Self {
+            client: is_known(&connection).then(|| connect(config)).transpose()?,
+            unreachable: AtomicBool::new(false),
+            tenant,
+            workspace,
+        })
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.client.is_some()
+    }
+
+    pub(crate) fn client(&self) -> Result<Client, Diagnostic> {
+        match &self.client {
+            Some(client) if self.unreachable.load(Ordering::Relaxed) => {
+                Ok(client.with_deadline(TIMEOUT_UNREACHABLE))
+            }
+            Some(client) => Ok(client.clone()),
+            None => Err(Diagnostic::new(
+                "The provider's configuration is not known yet",
+                "It depends on values that are known only after apply, so ipamd cannot be read. Apply those first, with -target.",
+            )),
+        }
+    }
+
+    /// Notes whether a request reached the cluster.
+    pub(crate) fn observe<T>(&self, result: Result<T, client::Error>) -> Result<T, Failure> {
+        let unreachable = matches!(result, Err(client::Error::Unreachable { .. }));
+        self.unreachable.store(unreachable, Ordering::Relaxed);
+        Ok(result?)
+    }
+
+    /// The tenant of a block: its own, or else the provider's.
+    pub(crate) fn tenant_of(&self, config: &Value) -> Result<Value, Diagnostic> {
+        let tenant = [&config["tenant"], &self.tenant]
+            .into_iter()
+            .find(|one| !one.is_null());
+        let detail = "Set tenant here or in the provider block, or set IPAMCTL_TENANT.";
+        tenant
+            .cloned()
+            .ok_or_else(|| Diagnostic::new("No tenant", detail).at("tenant"))
+    }
+}
+
+/// The value of an attribute as a name.
+pub(crate) fn name_at(attribute: &str, value: &Value) -> Result<Name, Diagnostic> {
+    Name::new(value.as_str().unwrap_or_default()).map_err(|_| {
+        invalid(
+            attribute,
+            format!("{attribute} is {value}; allowed: {NAME_ALLOWED}."),
+        )
+    })
+}
+
+/// An error at an attribute.
+pub(crate) fn invalid(attribute: &str, detail: impl Into<String>) -> Diagnostic {
+    Diagnostic::new(format!("Invalid {attribute}"), detail).at(attribute)
+}
+
+fn connect(config: &Value) -> Result<Client, Diagnostic> {
+    let endpoints: Vec<String> = if config["endpoints"].is_null() {
+        let all = variable("IPAMCTL_ENDPOINTS").unwrap_or_default();
+        all.split(',')
+            .map(str::trim)
+            .filter(|one| !one.is_empty())
+            .map(str::to_owned)
+            .collect()
+    } else {
+        items(&config["endpoints"])
+            .map(|one| one.as_str().unwrap_or_default().to_owned())
+            .collect()
+    };
+    let seconds = match &config["timeout_seconds"] {
+        Value::Null => Some(TIMEOUT_DEFAULT_SECONDS),
+        seconds => seconds
+            .as_u64()
+            .filter(|seconds| (1..=TIMEOUT_MAX_SECONDS).contains(seconds)),
+    };
+    let allowed = format!("It must be a whole number from 1 to {TIMEOUT_MAX_SECONDS}.");
+    let options = Options {
+        token: token(config)?,
+        deadline: Duration::from_secs(seconds.ok_or_else(|| invalid("timeout_seconds", allowed))?),
+        // A stale node could report an existing claim as missing.
+        consistency: Consistency::Linearizable,
+        ..Options::new(endpoints)
+    };
+    let ca = inline_or_file(config, "ca_certificate", "ca_file", "IPAMCTL_CA_FILE")?;
+    let ca_attribute = ca.as_ref().map_or("ca_file", |(attribute, _)| *attribute);
+    let mut trust = ca.map_or_else(Trust::of_the_machine, |(_, pem)| Trust::only(pem));
+    if let Some(path) = path_of(config, "cert", "IPAMCTL_CERT") {
+        let path = Path::new(&path);
+        trust = trust.showing(if path.is_dir() {
+            [
+                read("cert", &path.join("tls.crt"))?,
+                read("cert", &path.join("tls.key"))?,
+            ]
+            .concat()
+        } else {
+            read("cert", path)?
+        });
+        if let Some(problem) = trust.certificate_problem() {
+            return Err(invalid(
+                "cert",
+                format!("{} cannot be used: {problem}.", path.display()),
+            ));
+        }
+    }
+    Client::trusting(&options, &trust).map_err(|error| match error {
+        InvalidOptions::NoEndpoint => invalid(
+            "endpoints",
+            "Set endpoints in the provider block, or set IPAMCTL_ENDPOINTS.",
+        ),
+        InvalidOptions::Endpoint { .. } => invalid("endpoints", error.to_string()),
+        InvalidOptions::Authorities => invalid(ca_attribute, error.to_string()),
+        InvalidOptions::Token | InvalidOptions::Http(_) => {
+            Diagnostic::new("Invalid provider configuration", error.to_string())
+        }
+    })
+}
+
+fn token(config: &Value) -> Result<Option<String>, Diagnostic> {
+    let Some((attribute, bytes)) =
+        inline_or_file(config, "token", "token_file", "IPAMCTL_TOKEN_FILE")?
+    else {
+        return Ok(None);
+    };
+    // A token is ASCII, so dropping a byte order mark and zero bytes also decodes UTF-16.
+    let marks: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+    let bytes = marks
+        .iter()
+        .find_map(|mark| bytes.strip_prefix(*mark))
+        .unwrap_or(&bytes);
+    let text: String = bytes
+        .iter()
+        .filter(|byte| **byte != 0)
+        .map(|byte| char::from(*byte))
+        .collect();
+    let token = text.trim();
+    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(invalid(
+            attribute,
+            "The token must be one word of printable ASCII.",
+        ));
+    }
+    Ok(Some(token.to_owned()))
+}
+
+/// A value that is given directly or in a file, and the attribute that gave it.
+fn inline_or_file(
+    config: &Value,
+    inline: &'static str,
+    file: &'static str,
+    default: &str,
+) -> Result<Option<(&'static str, Vec<u8>)>, Diagnostic> {
+    match config[inline].as_str() {
+        Some(_) if !config[file].is_null() => {
+            Err(invalid(file, format!("Set either {inline} or {file}.")))
+        }
+        Some(text) => Ok(Some((inline, text.as_bytes().to_vec()))),
+        None => path_of(config, file, default)
+            .map(|path| Ok((file, read(file, Path::new(&path))?)))
+            .transpose(),
+    }
+}
+
+fn path_of(config: &Value, attribute: &str, default: &str) -> Option<String> {
+    config[attribute]
+        .as_str()
+        .map(str::to_owned)
+        .or_else(|| variable(default))
+}
+
+fn read(attribute: &str, path: &Path) -> Result<Vec<u8>, Diagnostic> {
+    fs::read(path).map_err(|error| {
+        invalid(
+            attribute,
+            format!("Cannot read {}: {error}.", path.display()),
+        )
+    })
+}
+
+/// An empty variable counts as unset.
+fn variable(name: &str) -> Option<String> {
+    let value = env::var_os(name).filter(|value| !value.is_empty())?;
+    Some(value.to_string_lossy().into_owned())
+}

@@ -1,0 +1,156 @@
+"""The collection's modules and inventory, with ansible-playbook."""
+
+import json
+import re
+import runpy
+import socket
+import subprocess
+
+import pytest
+import yaml
+from conftest import ROOT
+
+
+class Ansible:
+    def __init__(self, tenant, directory):
+        self.directory = directory
+        (directory / "ansible_collections/ipamd").mkdir(parents=True)
+        (directory / "ansible_collections/ipamd/ipam").symlink_to(ROOT / "integrations/ansible")
+        settings = {"ANSIBLE_COLLECTIONS_PATH": str(directory), "ANSIBLE_PIPELINING": "1"}
+        self.environment = tenant.environment | settings
+
+    def run(self, *command):
+        done = subprocess.run(
+            command, cwd=self.directory, env=self.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def play(self, tasks, *flags):
+        """Runs `(module, options)` pairs, and returns their results."""
+        steps = [
+            {f"ipamd.ipam.{module}": options, "register": f"r{index}", "ignore_errors": True}
+            for index, (module, options) in enumerate(tasks)
+        ]
+        results = ", ".join(step["register"] for step in steps)
+        save = {"copy": {"content": f"{{{{ [{results}] | to_json }}}}", "dest": "results.json"}, "check_mode": False}
+        play = {"hosts": "localhost", "gather_facts": False, "tasks": [*steps, save | {"diff": False}]}
+        (self.directory / "play.yml").write_text(json.dumps([play]))
+        self.output = self.run("ansible-playbook", "play.yml", *flags)
+        return json.loads((self.directory / "results.json").read_text())
+
+    def changes(self, tasks, *flags):
+        results = self.play(tasks, *flags)
+        assert not any(result["failed"] for result in results), self.output
+        return [result["changed"] for result in results]
+
+
+@pytest.fixture
+def ansible(tenant, tmp_path):
+    return Ansible(tenant, tmp_path)
+
+
+def test_check_mode_changes_nothing_and_a_second_run_reports_no_change(ansible, tenant):
+    tenant.request("POST", "claims", {"name": "old", "pool": "lan"})
+    tenant.request("POST", "claims", {"name": "kept", "pool": "lan", "labels": {"a": "1", "b": "2"}})
+    tenant.request("POST", "pools", {"name": "unused", "cidrs": ["10.8.0.0/24"]})
+    tasks = [
+        ("pool", {"name": "v6", "cidrs": ["2001:DB8::/48"], "default_prefix_length": 64, "parameters": {"vlan": 12}}),
+        ("claim", {"name": "net", "pool": "v6"}),
+        ("claim", {"name": "kept", "pool": "lan", "labels": {"a": None, "c": "3"}, "description": "new text"}),
+        ("claim", {"name": "old", "state": "absent"}),
+        ("pool", {"name": "unused", "state": "absent"}),
+    ]
+    revision = tenant.revision()
+    assert all(ansible.changes(tasks, "--check", "--diff"))
+    assert re.search(r'^\+ +"description": "new text"', ansible.output, re.MULTILINE)
+    assert tenant.revision() == revision
+    assert all(ansible.changes(tasks))
+    assert tenant.claims() == {"kept": "10.0.0.3/32", "net": "2001:db8::/64"}
+    assert tenant.request("GET", "claims/kept")["labels"] == {"b": "2", "c": "3"}
+    revision = tenant.revision()
+    assert not any(ansible.changes(tasks))
+    assert tenant.revision() == revision
+
+
+@pytest.mark.long
+def test_pools_are_resized_under_their_claims(ansible, tenant):
+    tenant.request("POST", "pools", {"name": "child", "parent": "lan", "cidr": "10.0.4.0/24"})
+    tenant.request("POST", "claims", {"name": "web", "pool": "child"})
+    claims, revision = tenant.claims(), tenant.revision()
+    tasks = [
+        ("pool", {"name": "lan", "cidrs": ["10.0.0.0/15"], "exclude": ["10.1.0.0/24"]}),
+        ("pool", {"name": "child", "parent": "lan", "prefix_length": 23}),
+    ]
+    assert [result["cidrs"] for result in ansible.play(tasks, "--check")] == [["10.0.0.0/15"], ["10.0.4.0/23"]]
+    assert tenant.revision() == revision
+    assert ansible.changes(tasks * 2) == [True, True, False, False]
+    assert tenant.request("GET", "pools/child")["cidr"] == "10.0.4.0/23"
+    assert tenant.claims() == claims
+
+
+@pytest.mark.long
+def test_a_refusal_fails_the_task_and_changes_nothing(ansible, tenant):
+    tenant.request("POST", "claims", {"name": "web", "pool": "lan", "owner": "rack-1"})
+    cases = [
+        ("claim", {"name": "web", "owner": "rack-1", "cidr": "10.0.9.9", "description": "x"}, "claim_mismatch"),
+        ("claim", {"name": "web", "state": "absent"}, "has the owner rack-1"),
+        ("claim", {"name": "../pools/lan", "state": "absent"}, "allowed:"),
+        ("claim", {"name": "web", "state": "absent", "tenant": "demo"}, "tenant_not_found"),
+        ("pool", {"name": "lan", "state": "absent"}, "pool_in_use"),
+    ]
+    revision = tenant.revision()
+    for result, (_, _, words) in zip(ansible.play([case[:2] for case in cases]), cases, strict=True):
+        assert result["failed"] and words in result["msg"], result
+    assert tenant.revision() == revision
+
+
+@pytest.mark.long
+def test_a_dead_endpoint_is_skipped_and_the_token_is_not_logged(ansible, tenant):
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        dead = f"https://127.0.0.1:{closed.getsockname()[1]}"
+        options = {"name": "web", "pool": "lan", "token": tenant.token}
+        tasks = [
+            ("claim", options | {"endpoints": [dead, tenant.cluster.urls[2]]}),
+            ("claim", options | {"endpoints": [dead], "timeout": 1, "state": "absent"}),
+        ]
+        served, unserved = ansible.play(tasks, "-vvv")
+    assert served["address"] == "10.0.0.2/16"
+    assert unserved["failed"] and dead in unserved["msg"]
+    assert tenant.token not in ansible.output
+
+
+@pytest.mark.long
+def test_claims_succeed_while_a_leader_is_elected(ansible, tenant):
+    with tenant.without(tenant.cluster.request("GET", "cluster")["leader"]):
+        assert all(ansible.changes([("claim", {"name": f"vm-{index}", "pool": "lan"}) for index in range(3)]))
+    assert len(set(tenant.claims().values())) == 3
+
+
+@pytest.mark.long
+def test_the_inventory_has_every_single_address_and_keeps_text_as_text(ansible, tenant):
+    claims = [{"name": "web", "labels": {"role": "web", "note": "{{ 6 * 7 }}"}}, {"name": "net", "prefixLength": 24}]
+    claims += [{"name": "spare", "purpose": "Reservation"}, *({"name": f"vm-{index}"} for index in range(1000))]
+    for part in claims[:500], claims[500:]:
+        tenant.request("POST", "batch", {"atomic": True, "operations": [{"createClaim": one | {"pool": "lan"}} for one in part]})
+    inventory = {"plugin": "ipamd.ipam.claims", "keyed_groups": [{"key": "ipamd_labels.role", "prefix": "role"}]}
+    (ansible.directory / "ipamd.yml").write_text(json.dumps(inventory))
+    assert "hosts (1001)" in ansible.run("ansible", "-i", "ipamd.yml", "all", "--list-hosts")
+    shown = ansible.run("ansible", "-i", "ipamd.yml", "role_web", "-m", "debug", "-a", "msg={{ansible_host~ipamd_labels.note}}")
+    assert "10.0.0.2{{ 6 * 7 }}" in shown
+
+
+@pytest.mark.parametrize("kind", ["pool", "claim"])
+def test_a_module_has_a_documented_option_for_every_field_of_the_api(kind, ansible, monkeypatch):
+    monkeypatch.syspath_prepend(ansible.directory)
+    module = runpy.run_path(str(ROOT / f"integrations/ansible/plugins/modules/{kind}.py"))
+    schema = json.loads((ROOT / "api/openapi.json").read_text())["components"]["schemas"][f"{kind.title()}Create"]
+    fields = {re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", field) for field in schema["properties"]}
+    # Only `ipamctl` sets these, in a recovery or an import.
+    fields -= {"recovery", "aliases", "carved_for"}
+    assert fields == {"name", *module["OPTIONS"]}
+    documented = yaml.safe_load(module["DOCUMENTATION"])["options"]
+    assert documented.keys() == fields | {"state"}
+    for name, option in module["OPTIONS"].items():
+        assert option.items() <= documented[name].items(), name

@@ -1,0 +1,17 @@
+"""Runs the commands of the two manuals, from the installation of the archives on."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+from conftest import ROOT
+
+
+@pytest.mark.parametrize("page", ["docs/terraform.md", "docs/ansible.md"])
+def test_the_commands_of_a_page_print_what_it_shows(page, tenant, release, tmp_path):
+    (tmp_path / "release").symlink_to(release)
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/tofu").symlink_to(shutil.which(os.environ.get("TERRAFORM", "tofu")))
+    environment = tenant.environment | {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}
+    subprocess.run([ROOT / ".ci/commands", "--recipe", page], cwd=tmp_path, env=environment, check=True)

@@ -1,0 +1,259 @@
+"""The provider's resources, data sources and errors."""
+
+import json
+
+import pytest
+from workspace import Workspace, block
+
+BEFORE_DESTROY = "lifecycle { create_before_destroy = true }"
+
+
+def claim(label, extra="", **attributes):
+    return block("claim", label, extra, **({"name": label, "pool": "lan"} | attributes))
+
+
+def test_a_replacement_never_frees_the_block_in_the_state(tofu):
+    tofu.apply(claim("plain"), claim("early", BEFORE_DESTROY), claim("fresh", BEFORE_DESTROY, name=None, name_prefix="vm-"))
+    before = dict(tofu.instances("claim"))
+    output = tofu.run("apply", *(f"-replace=ipamd_claim.{label}" for label in before))
+    after = dict(tofu.instances("claim"))
+    tofu.assert_settled()
+    assert "taken over" in output
+    assert after["plain"]["generation"] != before["plain"]["generation"]
+    assert after["early"]["generation"] == before["early"]["generation"]
+    assert after["fresh"]["name"] != before["fresh"]["name"]
+    assert after["fresh"]["owner"] == f"terraform/main/{after['fresh']['name']}"
+
+    # Under the same name there can be no second block.
+    output = tofu.write(claim("early", BEFORE_DESTROY, cidr="10.0.9.9")).run("apply", status=1)
+    assert "use name_prefix" in output
+    assert tofu.claims()["early"] == tofu.tenant.claims()["early"] == before["early"]["cidr"]
+
+
+def test_two_resources_never_share_a_name(tofu, tenant, tmp_path):
+    both = claim("web"), claim("copy", name="web")
+    assert "Duplicate name" in tofu.write(*both).run("apply", status=1)
+    assert tenant.claims() == {}
+    tofu.apply(claim("web"))
+    assert "Duplicate name" in tofu.write(*both).run("apply", status=1)
+    other = Workspace(tenant, tmp_path / "other", "other")
+    assert 'created by the workspace "main"' in other.write(claim("web")).run("apply", status=1)
+    assert other.claims() == {}
+    tofu.write(claim("web")).assert_settled()
+
+
+@pytest.mark.long
+def test_two_states_with_one_workspace_are_reported(tofu, tenant, tmp_path):
+    tofu.apply(claim("web"))
+    copy = Workspace(tenant, tmp_path / "copy", "main")
+    assert "will be taken over" in copy.write(claim("web")).run("apply")
+    assert "belongs to another resource" in tofu.run("plan", status=1)
+    tofu.apply()
+    copy.assert_settled()
+
+
+def test_a_claim_released_outside_terraform_leaves_the_state(tofu, tenant):
+    tofu.apply(claim("gone"), claim("reused"))
+    for name in "gone", "reused":
+        tenant.request("DELETE", f"claims/{name}")
+    tenant.request("POST", "claims", {"name": "reused", "pool": "lan"})
+    assert "created outside Terraform" in tofu.run("apply", status=1)
+    assert tofu.claims() == {"gone": tenant.claims()["gone"]}
+    tofu.run("destroy")
+    assert list(tenant.claims()) == ["reused"]
+
+
+def test_an_import_is_followed_by_an_empty_plan(tofu, tenant):
+    tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
+    tenant.request("POST", "pools", {"name": "v6", "cidrs": ["2001:db8::/32"], "exclude": ["2001:db8::/64"]})
+    tenant.request("POST", "pools", {"name": "child", "parent": "v6", "cidr": "2001:db8:7::/48"})
+    tenant.request("POST", "claims", {"name": "exact", "pool": "lan", "cidr": "10.0.7.0/24", "owner": "rack-1"})
+    tofu.write(
+        block("tenant", "own", name=tenant.name),
+        block("pool", "v6", name="v6", cidrs=["2001:DB8:0::/32"], exclude=["2001:db8::/64"], strategy="FirstFit", labels={}),
+        block("pool", "child", name="child", parent="=ipamd_pool.v6.id", prefix_length=48),
+        claim("exact", prefix_length=24),
+    )
+    revision = tenant.revision()
+    ids = {"tenant.own": tenant.name, "pool.v6": "v6", "pool.child": "child", "claim.exact": f"{tenant.name}/exact"}
+    imports = "".join(f'import {{\nto = ipamd_{address}\nid = "{id}"\n}}\n' for address, id in ids.items())
+    (tofu.directory / "imports.tf").write_text(imports)
+    assert "4 imported, 0 added, 0 changed, 0 destroyed" in tofu.run("apply")
+    tofu.assert_settled()
+    assert tenant.revision() == revision
+
+
+def test_settings_are_set_repaired_and_removed_in_place(tofu, tenant):
+    tofu.provider |= {"token_file": str(tenant.cluster.secrets / "admin.token")}
+    name = f"{tenant.name}-made"
+    meta = {"labels": {"a": "1"}, "annotations": {"b": "é"}, "description": 'a "text"'}
+    pool = meta | {
+        "cidr_settings": {"10.2.0.0/24": {"gateway": "last"}},
+        "exclude": ["10.1.0.10-10.1.0.20", "10.1.0.128/25"],
+        "exclude_reasons": {"10.1.0.128/25": "DHCP"},
+        "gateway": "first",
+        "routes": [{"dst": "0.0.0.0/0"}],
+        "dns": {"nameservers": ["10.1.0.53"]},
+        "parameters": {"vlan": "7"},
+        "shared_with": ["b", "a"],
+        "strategy": "BestFit",
+        "priority": 5,
+        "usable_only": True,
+        "grace_seconds": 600,
+    }
+
+    def config(of_tenant, of_pool, of_claim):
+        inside = {"tenant": "=ipamd_tenant.made.id"}
+        cidrs = ["10.2.0.0/24", "10.1.0.0/24"]
+        return (
+            block("tenant", "made", name=name, **of_tenant),
+            block("pool", "net", name="net", cidrs=cidrs, skip_grace_on_destroy=True, **inside, **of_pool),
+            claim("host", pool="=ipamd_pool.net.id", **inside, **of_claim),
+        )
+
+    full = config(meta | {"quota": {"claims": 5}}, pool, meta | {"grace_seconds": 60})
+    tofu.apply(*full)
+    host = tofu["claim.host"]
+    assert (host["address"], host["ip"], host["gateway"]) == ("10.1.0.21/24", "10.1.0.21", "10.1.0.1")
+    assert host["dns"]["nameservers"] == ["10.1.0.53"]
+    path = f"tenants/{name}/pools/net"
+    shown = tenant.cluster.request("GET", path)
+    assert {"cidr": "10.2.0.0/24", "gateway": "last"} in shown["cidrs"]
+    assert {"addresses": "10.1.0.128/25", "reason": "DHCP"} in shown["exclude"]
+    assert tofu.apply(*full) == {}
+
+    tenant.cluster.request("PATCH", path, {"labels": {"extra": "1"}, "dns": {"domain": "example"}, "mtu": 1400})
+    assert tofu.apply(*full) == {"net": "update"}
+    assert tenant.cluster.request("GET", path) | {"status": None} == shown | {"status": None}
+
+    bare = config({}, {"grace_seconds": 600}, {})
+    assert tofu.apply(*bare) == dict.fromkeys(["made", "net", "host"], "update")
+    assert tofu.apply(*bare) == {}
+    assert tofu["claim.host"]["generation"] == host["generation"]
+    assert not tenant.cluster.request("GET", path).keys() & {"routes", "dns", "parameters", "sharedWith", "description"}
+    tofu.run("destroy")
+    assert name not in [one["name"] for one in tenant.cluster.request("GET", "tenants?limit=1000")["items"]]
+
+
+@pytest.mark.long
+def test_only_a_change_that_needs_another_block_replaces(tofu, tenant):
+    tenant.request("PATCH", "pools/lan", {"labels": {"site": "a"}})
+    tenant.request("POST", "pools", {"name": "dmz", "cidrs": ["10.9.0.0/24"]})
+    changes = {
+        "inside": ({"within": ["10.0.0.0/17"]}, "update"),
+        "outside": ({"within": ["10.0.128.0/17"]}, "replace"),
+        "selected": ({"pool": None, "pool_selector": {"match_labels": {"site": "a"}}}, "update"),
+        "moved": ({"pool": "dmz"}, "replace"),
+        "qualified": ({"pool": f"{tenant.name}/lan", "prefix_length": 32, "family": "IPv4"}, None),
+        "renamed": ({"name": "other"}, "replace"),
+    }
+    tofu.apply(*map(claim, changes))
+    actions = tofu.apply(*(claim(label, **attributes) for label, (attributes, _) in changes.items()))
+    assert actions == {label: action for label, (_, action) in changes.items() if action}
+    tofu.assert_settled()
+
+
+def test_pools_are_resized_renamed_and_moved_under_their_claims(tofu, tenant):
+    def config(name="site", cidr="10.1.0.0/24", length=26, space="blue", child="rack"):
+        hosts = {"gateway": "last", "usable_only": True}
+        return (
+            block("pool", "site", name=name, cidrs=[cidr], space=space, exclude=["10.1.0.200"], **hosts),
+            block("pool", "rack", name=child, parent="=ipamd_pool.site.id", prefix_length=length, usable_only=True),
+            claim("near", pool="=ipamd_pool.rack.name"),
+            claim("far", pool="=ipamd_pool.site.id", cidr="10.1.0.150"),
+        )
+
+    tofu.apply(*config())
+    before = tofu["claim.far"], tenant.claims()
+    assert tofu.apply(*config(cidr="10.1.0.0/23", length=25)) == {"site": "update", "rack": "update"}
+    assert tofu["pool.rack"]["cidr"] == "10.1.0.0/25"
+    assert tofu["pool.site"]["networks"] == [{"cidr": "10.1.0.0/23", "subnet": "10.1.0.0/23", "gateway": "10.1.0.254"}]
+    tofu.assert_settled()
+    assert "plan_blocked" in tofu.write(*config(cidr="10.1.0.0/23", length=24)).run("apply", status=1)
+
+    last = config("campus", "10.1.0.0/23", 25, "red", "row")
+    assert set(tofu.apply(*last).values()) == {"update"}
+    tofu.assert_settled()
+    assert tenant.request("GET", "pools/row")["status"]["space"] == "red"
+
+    tenant.request("POST", "pools/campus/rename", {"name": "elsewhere"})
+    assert set(tofu.apply(*last).values()) == {"update"}
+    tofu.assert_settled()
+    assert (tofu["claim.far"]["generation"], tenant.claims()) == (before[0]["generation"], before[1])
+    assert "must be replaced" in tofu.write(*config("campus", "10.2.0.0/23", 25, "red", "row")).run("plan")
+    tofu.write(*last).run("destroy")
+    assert [pool["name"] for pool in tenant.request("GET", "pools")["items"]] == ["lan"]
+
+
+@pytest.mark.long
+def test_a_claim_grows_in_place_if_it_can_and_keeps_its_block_under_a_new_owner_or_pool_name(tofu, tenant):
+    tofu.apply(claim("free", cidr="10.0.5.0/24"), claim("boxed", cidr="10.0.8.0/24"), claim("next", cidr="10.0.9.0/24"))
+    wider = claim("free", prefix_length=23, owner="b"), claim("boxed", prefix_length=23), claim("next", cidr="10.0.9.0/24")
+    assert tofu.apply(*wider) == {"free": "update", "boxed": "replace"}
+    assert (tofu.claims()["free"], tenant.request("GET", "claims/free")["owner"]) == ("10.0.4.0/23", "b")
+    tenant.request("POST", "pools/lan/rename", {"name": "office"})
+    tofu.assert_settled()
+
+
+def test_data_sources_show_pools_claims_and_holders(tofu, tenant):
+    tenant.request("POST", "claims", {"name": "web", "pool": "lan"})
+    tofu.apply(
+        block("pool", "lan", keyword="data", name="lan"),
+        block("claim", "web", keyword="data", name="web"),
+        block("lookup", "held", keyword="data", cidr="10.0.0.2"),
+        block("lookup", "free", keyword="data", cidr="10.0.5.0/24"),
+    )
+    assert tofu["pool.lan"]["status"]["claims"]["allocated"] == 1
+    assert tofu["claim.web"]["address"] == "10.0.0.2/16"
+    assert tofu["lookup.held"]["claim"]["name"] == "web"
+    assert (tofu["lookup.free"]["allocation"], tofu["lookup.free"]["pools"]) == (None, ["lan"])
+
+
+@pytest.mark.parametrize(
+    "command, cases",
+    [
+        (
+            "plan",
+            [
+                (claim("a", cidr="10.0.0.1/24"), "cidr", "host bits"),
+                (claim("b", prefix_length=1.5), "prefix_length", "prefix_length"),
+                (claim("c", name_prefix="x"), "name", "either name or name_prefix"),
+                (block("pool", "d", name="d", cidrs=["10.7.0.0/24"], strategy="Fast"), "strategy", "FirstFit"),
+                (block("pool", "e", name="e", cidrs=["10.7.0.0/24"], exclude_reasons={"x": "y"}), "exclude_reasons", "entry"),
+            ],
+        ),
+        (
+            "apply",
+            [
+                (claim("a", pool="none"), "pool", "pool_not_found"),
+                (claim("b", cidr="10.0.0.1"), "cidr", "address_taken"),
+                (claim("c", prefix_length=8), "prefix_length", "prefix_length_out_of_bounds"),
+                (block("pool", "d", name="d", cidrs=["10.0.0.0/24"]), "cidrs", "cidr_overlap"),
+            ],
+        ),
+    ],
+)
+def test_a_refusal_is_reported_at_its_attribute(tofu, tenant, command, cases):
+    output, _ = tofu.write(*(text for text, _, _ in cases)).start(command, "-json").communicate()
+    errors = [event["diagnostic"] for event in map(json.loads, output.splitlines()) if event["@level"] == "error"]
+    found = {error["snippet"]["context"]: (error["snippet"]["code"].split()[0], error["detail"]) for error in errors}
+    for text, attribute, words in cases:
+        at, detail = found[text.split(" {")[0]]
+        assert at == attribute and words in detail, text
+    assert tenant.claims() == {}
+
+
+def test_the_token_is_in_neither_the_state_nor_the_log(tofu, tenant):
+    del tofu.environment["IPAMCTL_TOKEN_FILE"]
+    tofu.provider["token"] = tenant.token
+    tofu.environment["TF_LOG"] = "trace"
+    log = tofu.write(claim("web")).run("apply")
+    assert "ConfigureProvider" in log and tenant.token not in log
+    assert tenant.token not in (tofu.directory / "terraform.tfstate").read_text()
+
+
+def test_a_token_of_another_tenant_removes_nothing_from_the_state(tofu, tenant):
+    tofu.apply(claim("web"))
+    tofu.provider["token"] = tenant.cluster.token(f"{tenant.name}-stranger", "operator", "demo")
+    assert "has no role in it" in tofu.write(claim("web")).run("apply", "-refresh-only", status=1)
+    assert tofu.claims() == tenant.claims() != {}

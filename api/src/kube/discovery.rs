@@ -45,9 +45,16 @@ pub fn documents(kinds: &[&Kind]) -> BTreeMap<String, String> {
     for (path, document) in [
         (
             "api",
-            json!({ "kind": "APIVersions", "versions": [], "serverAddressByClientCIDRs": [] }),
+            json!({ "kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": [] }),
         ),
-        ("api/v1", resources("v1", &[])),
+        // kubectl knows `List` only if there is a version v1, and ignores a version without resources.
+        (
+            "api/v1",
+            json!({
+                "apiVersion": "v1", "kind": "APIResourceList", "groupVersion": "v1",
+                "resources": [{ "name": "namespaces", "singularName": "namespace", "kind": "Namespace", "namespaced": false, "verbs": ["get"] }],
+            }),
+        ),
         (
             "apis",
             json!({ "apiVersion": "v1", "kind": "APIGroupList", "groups": groups }),

@@ -211,7 +211,7 @@ fn owner_path(owner: &Value) -> Path {
 fn remove(value: &mut Value, path: &[String]) {
     match (value, path) {
         (Value::Array(owners), [part]) => {
-            owners.retain(|owner| owner_path(owner).last() != Some(part))
+            owners.retain(|owner| owner_path(owner).last() != Some(part));
         }
         (Value::Object(fields), [part, rest @ ..]) => {
             let key = part.strip_prefix("f:").unwrap_or(part);

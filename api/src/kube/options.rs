@@ -182,7 +182,7 @@ impl Query {
             match (field, is_equal) {
                 ("metadata.name", true) if selection.name.is_none() => selection.name = Some(value),
                 ("metadata.namespace", true) if selection.namespace.is_none() => {
-                    selection.namespace = Some(value)
+                    selection.namespace = Some(value);
                 }
                 _ => selection.fields.push(FieldRequirement {
                     pointer: format!("/{}", field.replace('.', "/")),
@@ -221,10 +221,10 @@ impl Query {
                 (_, Value::Null) | ("apiVersion" | "gracePeriodSeconds", _) => {}
                 ("kind", kind) if kind == "DeleteOptions" => {}
                 ("dryRun", Value::Array(modes)) if modes.iter().all(|mode| mode == "All") => {
-                    deletion.is_dry_run |= !modes.is_empty()
+                    deletion.is_dry_run |= !modes.is_empty();
                 }
                 ("preconditions", Value::Object(fields)) if fields.iter().all(is_precondition) => {
-                    deletion.preconditions = value.clone()
+                    deletion.preconditions = value.clone();
                 }
                 ("propagationPolicy", policy)
                     if policy == "Background" || policy == "Foreground" => {}

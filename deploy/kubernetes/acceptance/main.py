@@ -66,7 +66,13 @@ SUITES = {
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
     "external": (["--no-pod-network"], External, [], ["installing"]),
 }
-QUICK = ["control-plane", "kubectl", "pod-network/installing"]
+QUICK = [
+    "control-plane",
+    "kubectl/using_verbs",
+    "kubectl/refusing_strangers",
+    "kubectl/collecting_garbage",
+    "pod-network/installing",
+]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 
@@ -181,7 +187,7 @@ def parse():
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("selected", nargs="*", metavar="SUITE[/CASE]", help="only these [default: all]")
-    parser.add_argument("--quick", action="store_true", help=f"only {' and '.join(QUICK)}")
+    parser.add_argument("--quick", action="store_true", help=f"only {', '.join(QUICK)}")
     parser.add_argument("--seed", type=int, default=secrets.randbits(32), help="repeats the random choices of a run")
     parser.add_argument(
         "--programs",

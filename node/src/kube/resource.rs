@@ -282,6 +282,10 @@ impl Resource {
     }
 
     fn of_pool(self, state: &State, pool: PoolView) -> Option<Record> {
+        // An alias is the name of a pool that was renamed, split or merged.
+        if !pool.alias_of.is_empty() {
+            return None;
+        }
         if self != Self::Slices {
             return Some(Record::Pool(Box::new(pool)));
         }

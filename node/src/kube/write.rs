@@ -120,7 +120,7 @@ pub(super) async fn delete_collection(
             match result {
                 Ok(true) | Err(Status { code: 404, .. }) => {}
                 Ok(false) => {
-                    refusal = refusal.or_else(|| Some(request.subject(name_of(object)).modified()))
+                    refusal = refusal.or_else(|| Some(request.subject(name_of(object)).modified()));
                 }
                 Err(status) if status.code >= 500 => return Err(status),
                 Err(status) => refusal = refusal.or(Some(status)),

@@ -287,7 +287,7 @@ impl Loaded {
             .map_err(of_pair)?;
         match port {
             Port::Http | Port::Aggregated => {
-                server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()]
+                server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             }
             // A resumed session would outlive the peer's certificate.
             Port::Peers => server.session_storage = Arc::new(NoServerSessionStorage {}),

@@ -178,9 +178,10 @@ class KubernetesApi:
         ipamd, many = endpoint(HOSTS[0]), self._tenant("many").with_flags("--namespace=default")
         many("create -f -", pool("p", "10.0.0.0/8"))
         for batch in range(100):
-            operations = [{"createClaim": {"name": f"c-{batch}-{number}", "pool": "p"}} for number in range(1000)]
-            status, _ = ipamd.ask("POST", "/v1/tenants/many/batch", {"operations": operations}, seconds=PATIENCE)
-            expect(status, 200, "a batch")
+            claims = [{"name": f"c-{batch}-{number}", "pool": "p", "prefixLength": 32} for number in range(1000)]
+            operations = {"atomic": True, "operations": [{"createClaim": one} for one in claims]}
+            status, answer = ipamd.ask("POST", "/v1/tenants/many/batch", operations, seconds=PATIENCE)
+            expect(status, 200, f"a batch with the answer {str(answer)[:500]}")
         process = Path(f"/proc/{self._nodes[0].pid}")
 
         def mebibytes(field: str) -> int:

@@ -48,7 +48,7 @@ def pools_nest(kubectl: Kubectl) -> None:
 
 
 def pools_run_out(kubectl: Kubectl) -> None:
-    for name, cidr in [("pair", "192.168.0.0/31"), ("hosts", "10.50.1.0/29"), ("hosts6", "2001:db8::/126")]:
+    for name, cidr in [("pair", "192.168.0.0/31"), ("hosts", "10.150.1.0/29"), ("hosts6", "2001:db8::/126")]:
         network = ip_network(cidr)
         family = f"IPv{network.version}"
         count = network.num_addresses

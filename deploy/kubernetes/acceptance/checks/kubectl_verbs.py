@@ -66,8 +66,8 @@ def applying(kubectl: Kubectl) -> None:
 def editing(kubectl: Kubectl) -> None:
     kubectl("create -f -", pool("edit", "10.3.0.0/16"), claim("edit", "edit", 24))
     old = kubectl.get("ipclaim edit")
-    kubectl("label ipclaim edit a=one b=2")
-    run("env", "KUBE_EDITOR=sed -i s/a:.one/a:\\x20two/", *kubectl.command("edit ipclaim edit"))
+    kubectl("label ipclaim edit a=unedited b=2")
+    run("env", "KUBE_EDITOR=sed -i s/unedited/two/", *kubectl.command("edit ipclaim edit"))
     kubectl(f"patch ipclaim edit --type merge -p {compact({'metadata': {'labels': {'b': None}}})}")
     kubectl(f"patch ipclaim edit --type json -p {compact([{'op': 'add', 'path': '/metadata/labels/c', 'value': '3'}])}")
     kubectl(f"patch ipclaim edit -p {compact({'spec': {'reclaimPolicy': 'Delete'}})}")

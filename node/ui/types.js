@@ -34,6 +34,8 @@
  * @property {string} phase
  * @property {string} space
  * @property {string[]} allocatedCIDRs
+ * @property {{name: string}[]} [aliases]
+ * @property {string[]} [aliasOf] The pools that the name stands for, if it is an alias.
  * @property {{cidr: string, gateway?: string}[]} cidrs
  * @property {Record<"total" | "allocated" | "released" | "reserved" | "available", string>} capacity
  * @property {{prefixLength: number, available: string}} [blocks]
@@ -128,6 +130,20 @@
  */
 
 /** @typedef {{cidr: string, prefixLength: number, items: Cell[], pools: {name: string, cidr: string}[]}} Grid */
+
+/** @typedef {{name: string, parent?: PoolRef, cidrs: {cidr: string}[]}} PlanPool */
+/** @typedef {{subnet: string, gateway?: string}} HolderNetwork */
+
+/**
+ * @typedef {object} PlanChange
+ * @property {number} atRevision
+ * @property {PlanPool[]} before
+ * @property {PlanPool[]} after Empty if nothing changes.
+ * @property {number} holdersTotal
+ * @property {{claim?: string, cidr: string, before: HolderNetwork, after: HolderNetwork, routesChange?: boolean}[]} holders
+ * @property {{pool: string, field: string, before: string, after: string}[]} [differences]
+ * @property {string[]} [access]
+ */
 
 /**
  * @typedef {object} SearchHit

@@ -35,6 +35,8 @@ import { button, toast } from "../widgets/parts.js";
  * @property {(values: Values, edited: Values) => Request & {command: string}} request The command is empty while there is
  *   nothing to do. May throw a `refusal`.
  * @property {(answer: any, status: number) => Content} [preview] Describes a dry run's result. May throw a `refusal`.
+ * @property {(answer: any) => Content} [details] Shown below the preview.
+ * @property {(answer: any) => object} [pin] Body fields that tie the write to the dry run that is on screen.
  * @property {(answer: any) => unknown} done
  */
 
@@ -48,6 +50,7 @@ const EXPLANATIONS = new Map([
   ],
   ["claim_mismatch", "A claim with this name already exists."],
 ]);
+const OUTDATED = "Something changed since the last preview, so nothing was saved. Check the new preview and try again.";
 let nextId = 0;
 
 /**
@@ -90,6 +93,8 @@ export function createForm(spec, close) {
   let isSending = false;
   /** The last write may have been applied. Its repeat then skips the dry run, which would report a conflict. */
   let isInDoubt = false;
+  /** @type {object | undefined} The result of `spec.pin` for the preview of the current input. */
+  let pinned;
 
   function buildRequest() {
     /** @param {typeof fields} some */
@@ -125,10 +130,13 @@ export function createForm(spec, close) {
     try {
       const request = buildRequest();
       const response = await open({ ...request, query: { ...request.query, dryRun: true } });
-      const preview = await decode(response).then((answer) => spec.preview?.(answer, response.status));
+      const answer = await decode(response);
+      const preview = spec.preview?.(answer, response.status);
       if (!isLatest()) return true;
       showProblem();
-      patch(outcome, preview && h("p", { class: `callout ${spec.danger ? "warning" : "good"}` }, preview));
+      const callout = preview && h("p", { class: `callout ${spec.danger ? "warning" : "good"}` }, preview);
+      patch(outcome, callout, spec.details?.(answer));
+      pinned = spec.pin?.(answer);
       return true;
     } catch (error) {
       const failed = problemOf(error);
@@ -158,14 +166,22 @@ export function createForm(spec, close) {
       begin();
       return showProblem(refusal(empty.field.name, "This field is required.").problem);
     }
-    if (!isInDoubt && !(await check())) return;
+    // A pinned write is only sent once its preview has been on screen.
+    if (spec.pin && !pinned) return void (await check());
+    if (!spec.pin && !isInDoubt && !(await check())) return;
     try {
-      const answer = await decode(await open(buildRequest()));
+      const request = buildRequest();
+      const answer = await decode(await open(pinned ? { ...request, body: { ...request.body, ...pinned } } : request));
       close?.();
       await spec.done(answer);
     } catch (error) {
       const problem = problemOf(error);
       isInDoubt = isTemporary(problem);
+      if (pinned && !isInDoubt) {
+        pinned = undefined;
+        if (await check()) outcome.prepend(h("p", { class: "callout warning" }, OUTDATED));
+        return changed();
+      }
       const advice = isInDoubt ? " The change may or may not have been made. It is safe to try again." : "";
       showProblem({ ...problem, detail: problem.detail + advice });
     }
@@ -186,6 +202,9 @@ export function createForm(spec, close) {
 
   element.addEventListener("input", () => {
     isInDoubt = false;
+    pinned = undefined;
+    // The answer to an earlier input must not be pinned.
+    if (spec.pin) begin();
     checkAfter(CHECK_DELAY_MS);
   });
   check();

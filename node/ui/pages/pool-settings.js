@@ -41,6 +41,7 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
       ["CIDRs", addresses(status.allocatedCIDRs)],
       ["Space", status.space],
       ["Parent", parent && poolLink(parent)],
+      ["Former names", status.aliases?.map(({ name }) => name).join(", ")],
       ["Note", description],
       ["Owner", owner],
       ["Labels", chips(labels)],

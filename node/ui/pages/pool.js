@@ -5,6 +5,7 @@
 /** @import {Pool} from "../types.js" */
 
 import { claimNext } from "../forms/claim.js";
+import { mergePools, resizePool, splitPool } from "../forms/plan.js";
 import { createPool, editPool } from "../forms/pool.js";
 import { h, patch } from "../lib/dom.js";
 import { count, percent } from "../lib/format.js";
@@ -69,12 +70,12 @@ export function poolPage({ tenant, name }, signal) {
  * @param {Pool} pool
  */
 function heading(tenant, pool) {
-  const { phase, space } = pool.status;
+  const { phase, space, aliasOf } = pool.status;
   const crumbs = [
     h("a", { href: href({}) }, space === "default" ? "Pools" : `Pools in ${space}`),
     ...ancestors(pool).map(({ name }) => poolLink(name)),
   ];
-  const canManage = hasRole("operator", tenant);
+  const canManage = hasRole("operator", tenant) && !aliasOf;
   return h(
     "div",
     { class: "page-head" },
@@ -91,12 +92,22 @@ function heading(tenant, pool) {
         " ",
         phase !== "Ready" && badge(phase, "warning"),
       ),
+      aliasOf &&
+        h(
+          "p",
+          { class: "muted" },
+          "A former name of",
+          aliasOf.map((name) => [" ", poolLink(name)]),
+        ),
       pool.description && h("p", { class: "muted" }, pool.description),
     ),
     h(
       "div",
       { class: "actions" },
       canManage && button("Edit pool", () => editPool(tenant, pool)),
+      canManage && button("Resize", () => resizePool(tenant, pool)),
+      canManage && button("Split", () => splitPool(tenant, pool)),
+      canManage && button("Merge", () => mergePools(tenant, pool)),
       canManage && button("New child pool", () => createPool(tenant, pool)),
       hasRole("user", tenant) && button("Claim", () => claimNext(tenant, pool), "primary"),
     ),

@@ -22,17 +22,25 @@ const CLAIM_EVENTS = {
   returned: "returned to",
   reclaimed: "reclaimed from",
   claimChanged: "edited for",
+  claimGrown: "grown for",
+  claimHandedOver: "handed over for",
 };
 
 /** @type {Record<string, string>} */
-const VERBS = { Created: "created", Changed: "edited", Deleted: "deleted" };
+const VERBS = { Changed: "edited", BlockAdded: "got a block", BlockRemoved: "gave up a block" };
 
 /** @param {Change} change */
 export function describeChange({ type, name, cidr, pool }) {
   const [, kind, verb = ""] = /^(pool|tenant)(\w+)$/.exec(type) ?? [];
   if (kind) {
     const subject = kind === "pool" && pools.byName.has(name) ? poolLink(name) : name;
-    return h("span", {}, kind === "pool" ? "Pool " : "Tenant ", h("strong", {}, subject), ` ${VERBS[verb] ?? verb}`);
+    return h(
+      "span",
+      {},
+      kind === "pool" ? "Pool " : "Tenant ",
+      h("strong", {}, subject),
+      ` ${VERBS[verb] ?? verb.toLowerCase()}`,
+    );
   }
   return h("span", {}, cidr ? blockLink(pool, cidr) : "Block", ` ${CLAIM_EVENTS[type] ?? type} `, h("strong", {}, name));
 }

@@ -23,6 +23,7 @@ fn a_world_keeps_every_promise_and_is_the_same_twice() -> Result<()> {
         first_difference(&first, &second)
     );
     ensure!(first == second, "one trace, and something else differs");
+    ensure!(first.figures.plan_changes > 0, "the plan changes in it");
     let other = run(&Plan::draw(SEED + 1, Duration::from_secs(20)))?;
     ensure!(first.trace != other.trace, "another seed is another world");
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use allocator::view::EventKind;
 use anyhow::{Context, Result, ensure};
 
 use super::{Change, Told};
@@ -17,8 +18,14 @@ impl OneHistory {
     pub(super) fn check(&mut self, told: &Told) -> Result<bool> {
         let last = self.changes.last_key_value().map(|(id, _)| *id);
         if last.is_none_or(|last| last < told.id) {
+            // The end of the replaced generation comes first, and only the audit log has it.
+            let hidden = matches!(
+                told.change.kind,
+                EventKind::ClaimGrown | EventKind::ClaimHandedOver
+            );
+            let first = (told.id.0, told.id.1.saturating_sub(hidden.into()));
             ensure!(
-                last.is_none_or(|last| follows(last, told.id)),
+                last.is_none_or(|last| follows(last, first)),
                 "{:?} is told after {last:?} (revision, place), so that something is missing",
                 told.id
             );
@@ -64,7 +71,6 @@ fn follows(last: (u64, u32), next: (u64, u32)) -> bool {
 mod tests {
     use super::super::reported_change::told;
     use super::*;
-    use allocator::view::EventKind;
 
     #[test]
     fn two_stories_and_a_missing_page_are_found() -> Result<()> {

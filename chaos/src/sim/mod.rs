@@ -332,6 +332,7 @@ impl Run<'_> {
             frames: (frames.lost, frames.twice, frames.late),
             acknowledged: oracle.acknowledged,
             claims: oracle.claims,
+            plan_changes: oracle.plan_changes,
             unanswered: (oracle.unknown, oracle.not_proposed),
             ..self.figures.clone()
         };

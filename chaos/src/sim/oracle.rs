@@ -34,6 +34,7 @@ pub(super) struct Pages {
     pub(super) order: Option<Order>,
     pub(super) acknowledged: u64,
     pub(super) claims: u64,
+    pub(super) plan_changes: u64,
     pub(super) unknown: u64,
     pub(super) not_proposed: u64,
 }
@@ -60,6 +61,7 @@ impl Oracle {
             order: None,
             acknowledged: 0,
             claims: 0,
+            plan_changes: 0,
             unknown: 0,
             not_proposed: 0,
         })))

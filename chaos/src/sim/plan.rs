@@ -9,6 +9,9 @@ use rand::{Rng, SeedableRng};
 
 use super::faults::kinds::Kind;
 
+/// Seeds up to this one keep their address plan, so that the seeds that are recorded for planted bugs stay valid.
+const FIXED_PLAN_SEED_MAX: u64 = 15;
+
 /// The parameters of a run.
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -32,6 +35,8 @@ pub struct Plan {
     pub(super) pause_ms: (u64, u64),
     /// Access control is on.
     pub(super) secured: bool,
+    /// The operator changes the address plan under the hosts.
+    pub(super) replans: bool,
     /// When a backup is taken. In such a run the cluster is lost at the end, and restored.
     pub(super) backup_at: Option<Duration>,
 }
@@ -74,6 +79,7 @@ impl Plan {
             think_ms: (10, random.random_range(60..300)),
             pause_ms: (50, random.random_range(500..4_000)),
             secured: random.random_bool(0.5),
+            replans: seed > FIXED_PLAN_SEED_MAX && seed.is_multiple_of(2),
             backup_at: random
                 .random_bool(0.3)
                 .then(|| duration.mul_f64(random.random())),

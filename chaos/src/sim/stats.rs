@@ -26,6 +26,8 @@ pub struct Stats {
     pub acknowledged: u64,
     /// Claims among them that got a block.
     pub claims: u64,
+    /// Changes of the address plan among them that were made.
+    pub plan_changes: u64,
     /// Operations with unknown outcome, and operations that were never proposed.
     pub unanswered: (u64, u64),
 }
@@ -53,6 +55,7 @@ impl Stats {
         );
         self.acknowledged += other.acknowledged;
         self.claims += other.claims;
+        self.plan_changes += other.plan_changes;
         self.unanswered.0 += other.unanswered.0;
         self.unanswered.1 += other.unanswered.1;
     }
@@ -69,8 +72,8 @@ impl fmt::Display for Stats {
         )?;
         writeln!(
             f,
-            "{} operations acknowledged ({} claims got a block), {} of unknown outcome, {} never proposed",
-            self.acknowledged, self.claims, self.unanswered.0, self.unanswered.1
+            "{} operations acknowledged ({} claims got a block, {} changes of the plan), {} of unknown outcome, {} never proposed",
+            self.acknowledged, self.claims, self.plan_changes, self.unanswered.0, self.unanswered.1
         )?;
         let faults: Vec<String> = self
             .faults

@@ -315,6 +315,7 @@ async fn run_node(machine: Machine, plan: Plan, oracle: Oracle, air: Air) -> Res
             seed: mix(plan.seed, id * 10 + number, start),
             think_ms: plan.think_ms,
             secured: plan.secured,
+            replans: plan.replans,
         };
         tasks.spawn(clients::run(seat, replica.clone(), oracle.clone()));
     }

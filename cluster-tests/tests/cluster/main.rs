@@ -25,6 +25,7 @@ mod issuers;
 mod members;
 mod memory;
 mod operations;
+mod plans;
 mod pools;
 mod released_data;
 mod round_trip;

@@ -121,6 +121,7 @@ impl Site<'_> {
                     has("maxPrefixLength"),
                     has("defaultPrefixLength"),
                     has("capacity"),
+                    has("aliases"),
                 ]);
                 state.push(item);
             }
@@ -146,6 +147,16 @@ async fn a_tenant_with_one_of_everything_comes_over_by_each_of_the_ways() -> Res
         home: home.path(),
     };
     site.run("from", &["pool", "drain", "closing"])?;
+    for change in [
+        "pool rename deep deeper",
+        "pool resize inner --add 10.4.8.0/24",
+        "pool split blue --length 25",
+        "pool edit blocks --sparse true",
+        "claim grow block --length 60",
+        "claim handover leased --to node-2/eth0",
+    ] {
+        site.run("from", &change.split(' ').collect::<Vec<_>>())?;
+    }
     let original = site.state("from")?;
     let ways = [
         ("csv", ["export pools", "export claims"], "import"),

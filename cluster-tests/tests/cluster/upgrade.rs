@@ -147,7 +147,7 @@ async fn a_mixed_cluster_shows_its_versions_and_stays_at_the_old_one(
     let problem = refused.expect(409)?;
     let detail = problem["detail"].as_str().unwrap_or_default();
     ensure!(detail.starts_with("Nodes 2, 3 "), "{problem}");
-    Ok(())
+    super::plans::changes_are_refused(&mut connection, "upgrade").await
 }
 
 /// The log, in which the version changed, applied again from its beginning by one node, and by one that joins late.

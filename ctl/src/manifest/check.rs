@@ -73,12 +73,17 @@ pub(super) fn check(
     }
 }
 
-/// The block in a document's status, as request fields, so that an object recreated from the document gets the same block.
+/// The block and aliases in a document's status, as request fields, so that an object recreated from it gets the same.
 fn assigned(kind: Kind, fields: &Map<String, Value>, status: &Value) -> Map<String, Value> {
     let mut assigned = Map::new();
     let is_child = fields.get("parent").is_some_and(|parent| !parent.is_null());
+    if kind == Kind::Pool && status["aliases"].is_array() {
+        assigned.insert("aliases".to_owned(), status["aliases"].clone());
+    }
+    // A child pool with several blocks lists them itself.
+    let has_cidrs = fields.get("cidrs").is_some_and(Value::is_array);
     let block = match kind {
-        Kind::Pool if is_child => &status["allocatedCIDRs"][0],
+        Kind::Pool if is_child && !has_cidrs => &status["allocatedCIDRs"][0],
         Kind::Claim => &status["allocatedCIDR"],
         Kind::Class | Kind::Pool | Kind::Tenant => &Value::Null,
     };

@@ -219,18 +219,10 @@ async fn pools_are_asked_for_as_said() {
         "pool create r --parent p --length 24 --route 10.9.0.0/16,gw=10.0.0.1,mtu=1400,advmss=1360,table=7,scope=0 \
          --nameserver 10.0.0.53 --dns-domain d --dns-option ndots:5 --mtu 1450 --parameter vlan=7",
         "pool create n --parent p --length 24 --no-routes",
+        "pool create c --parent p --cidr 10.0.1.0/24 --cidr 10.0.2.0/24 --sparse",
     ] {
         assert_eq!(acme(&node, line).await.code, 5);
     }
-    assert_eq!(
-        acme(
-            &node,
-            "pool create c --parent p --cidr 10.0.1.0/24 --cidr 10.0.2.0/24"
-        )
-        .await
-        .code,
-        2
-    );
     expect![[r#"
         POST /v1/tenants/acme/pools {"name":"p","space":"blue","cidrs":["10.0.0.0/16","10.1.0.0/16"],"minPrefixLength":24,"maxPrefixLength":32,"defaultPrefixLength":28,"exclude":["10.0.0.1-10.0.0.9"],"subnet":"10.0.0.0/15","gateway":"first","annotations":{"a":"b"}}
         POST /v1/tenants/acme/pools {"name":"c","parent":"p","prefixLength":24,"owner":"node-7"}

@@ -3,6 +3,7 @@
 mod call;
 pub(super) mod hosts;
 mod other_commands;
+mod plan_changes;
 pub(super) mod pools;
 mod work;
 
@@ -33,6 +34,8 @@ pub(super) struct Seat {
     pub(super) think_ms: (u64, u64),
     /// The cluster is to have access control.
     pub(super) secured: bool,
+    /// It also changes the address plan.
+    pub(super) replans: bool,
 }
 
 /// Runs one client until its node dies. The first client of node 1 creates the tenant and its pools.
@@ -70,6 +73,7 @@ pub(super) async fn run(seat: Seat, replica: Replica, oracle: Oracle) -> Result<
         match client.random.random_range(0..100) {
             _ if !open => {}
             0..7 => client.chore().await?,
+            7..17 if seat.replans => client.replan().await?,
             7..75 if !is_restored => client.work().await?,
             _ => client.host_work().await?,
         }

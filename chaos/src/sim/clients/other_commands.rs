@@ -19,7 +19,7 @@ use rand::Rng;
 use super::Client;
 use super::pools::{self, name};
 
-const TENANT: &str = "chores";
+pub(super) const TENANT: &str = "chores";
 
 /// The commands that create the tenant and its pool.
 pub(super) fn set_up() -> Result<Vec<Command>> {

@@ -1,0 +1,137 @@
+//! An operator who changes the address plan under the simulated hosts.
+//!
+//! A change may be refused. The hosts go on naming the original pools, and their ledger checks that no pod is refused,
+//! renumbered or given another pod's address.
+
+use allocator::answer::Outcome;
+use allocator::command::{ClaimGrow, ClaimHandover, Command};
+use allocator::filter::PoolFilter;
+use allocator::name::Owner;
+use allocator::plan::{PlanAction, PlanChange, PoolPlace};
+use allocator::prefix::Prefix;
+use allocator::view::PoolView;
+use anyhow::{Result, anyhow};
+use rand::Rng;
+use rand::seq::IndexedRandom;
+
+use super::pools::{name, prefix};
+use super::{Client, hosts, other_commands};
+
+/// The addresses of the pool that the hosts share, and of everything that it becomes.
+const SHARED: &str = "10.3.0.0/29";
+
+impl Client {
+    pub(super) async fn replan(&mut self) -> Result<()> {
+        let command = if self.random.random_ratio(1, 8) {
+            self.succession_draw()?
+        } else {
+            self.change_draw()?
+        };
+        let Some(command) = command else {
+            return Ok(());
+        };
+        let result = self.send(command).await?.map(|answer| answer.result);
+        if matches!(result, Some(Ok(Outcome::PlanChanged(changed))) if !changed.after.is_empty()) {
+            self.oracle.lock().plan_changes += 1;
+        }
+        Ok(())
+    }
+
+    fn change_draw(&mut self) -> Result<Option<Command>> {
+        let (tenant, shared) = (name(hosts::TENANT)?, prefix(SHARED)?);
+        let filter = PoolFilter::default();
+        let applied = self.replica.applied();
+        let page = applied.read(|state| state.pools(&tenant, &filter, None, 1_000));
+        let mut pools = page.map(|page| page.items).unwrap_or_default();
+        pools.retain(|pool| cidrs(pool).any(|cidr| cidr.overlaps(shared)));
+        let (Some(pool), Some(other)) = (
+            pools.choose(&mut self.random),
+            pools.choose(&mut self.random),
+        ) else {
+            return Ok(None);
+        };
+        let fresh = |part: u8| name(&format!("p{}-{}-{part}", self.seat.number, self.commands));
+        let mut target = pool.spec.name.clone();
+        let action = match self.random.random_range(0..12) {
+            0..2 => PlanAction::Split {
+                length: cidrs(pool).map(Prefix::length).min().unwrap_or(0) + 1,
+                routed: false,
+                names: vec![fresh(1)?, fresh(2)?],
+            },
+            2..5 => PlanAction::Merge(vec![other.spec.name.clone()]),
+            5 => PlanAction::Rename(fresh(0)?),
+            // Under its own name, hosts would get addresses that an earlier backup does not know.
+            6 if target.as_str() != "shared" => {
+                let extra = format!("10.3.{}.0/29", self.random.random_range(1..4));
+                let own = cidrs(pool).filter(|cidr| cidr.overlaps(shared));
+                let extra = self.random.random_bool(0.5).then_some(prefix(&extra)?);
+                PlanAction::Resize(own.chain(extra).collect())
+            }
+            7 => {
+                target = fresh(0)?;
+                PlanAction::Insert {
+                    at: PoolPlace::Top(Some(pool.space.clone())),
+                    cidrs: vec![prefix("10.3.0.0/22")?],
+                }
+            }
+            8 => PlanAction::Move {
+                to: PoolPlace::Below(other.spec.name.clone()),
+                resize_parents: true,
+            },
+            9 | 10 => {
+                let space = if self.random.random_ratio(1, 4) {
+                    "red"
+                } else {
+                    "default"
+                };
+                PlanAction::Move {
+                    to: PoolPlace::Top(Some(name(space)?)),
+                    resize_parents: true,
+                }
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(Command::PlanChange(Box::new(PlanChange {
+            tenant,
+            pool: target,
+            action,
+            at_revision: None,
+            preview: false,
+        }))))
+    }
+
+    /// Grows or hands over a claim that no ledger follows, since both start a new generation.
+    fn succession_draw(&mut self) -> Result<Option<Command>> {
+        let tenant = name(other_commands::TENANT)?;
+        let name = name(&format!("c{}", self.random.random_range(0..4)))?;
+        let applied = self.replica.applied();
+        let Ok(held) = applied.read(|state| state.claim(&tenant, &name)) else {
+            return Ok(None);
+        };
+        let generation = held.generation;
+        Ok(Some(if self.random.random_bool(0.5) {
+            Command::ClaimGrow(ClaimGrow {
+                tenant,
+                name,
+                generation,
+                prefix_length: held.block.length() - 1,
+            })
+        } else {
+            let owner = if generation.is_multiple_of(2) {
+                "team"
+            } else {
+                "other"
+            };
+            Command::ClaimHandover(ClaimHandover {
+                tenant,
+                name,
+                generation,
+                owner: Owner::new(owner).map_err(|error| anyhow!("{error}"))?,
+            })
+        }))
+    }
+}
+
+fn cidrs(pool: &PoolView) -> impl Iterator<Item = Prefix> {
+    pool.cidrs.iter().map(|one| one.cidr)
+}

@@ -1,0 +1,219 @@
+//! End-to-end tests of changing the address plan: under the clients of the previous release, and across a restore.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::http::Connection;
+use cluster_tests::released::Released;
+use cluster_tests::tenant::Tenant;
+use cluster_tests::{TestCluster, binary};
+use serde_json::{Value, json};
+
+/// One change of each kind, starting from the pool `POOL`, 10.1.0.0/24, in the space `SPACE`.
+const CHANGES: [&str; 8] = [
+    "pool resize POOL --to 10.1.0.0/23",
+    "pool rename POOL office",
+    "pool split office --length 24 --names a,b",
+    "pool merge a b --yes",
+    "pool insert site --cidr 10.1.0.0/16 --space SPACE",
+    "pool resize a --add 10.1.9.0/24",
+    "pool move a --top --resize-parents",
+    "pool move a --space red",
+];
+
+fn ipamctl(program: &Path, cluster: &TestCluster, line: &str) -> Result<String> {
+    let home = tempfile::tempdir()?;
+    let output = Command::new(program)
+        .args(line.split(' '))
+        .env(
+            "IPAMCTL_ENDPOINTS",
+            format!("http://{}", cluster.address(1)),
+        )
+        .env("IPAMCTL_TENANT", "acme")
+        .env("XDG_CONFIG_HOME", home.path())
+        .stdin(Stdio::null())
+        .output()?;
+    ensure!(output.status.success(), "ipamctl {line}: {output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn change(cluster: &TestCluster, line: &str, (pool, space): (&str, &str)) -> Result<()> {
+    let line = line.replace("POOL", pool).replace("SPACE", space);
+    ipamctl(&binary::ipamctl()?, cluster, &line).map(drop)
+}
+
+/// Calls the plugin, and returns the pod's address without its mask.
+fn cni(plugin: &Path, command: &str, pod: &str, config: &Value) -> Result<String> {
+    let mut child = Command::new(plugin)
+        .envs([("CNI_COMMAND", command), ("CNI_CONTAINERID", pod)])
+        .envs([
+            ("CNI_NETNS", "/run/netns/none"),
+            ("CNI_IFNAME", "eth0"),
+            ("CNI_PATH", "/none"),
+        ])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let mut stdin = child.stdin.take().context("stdin")?;
+    stdin.write_all(config.to_string().as_bytes())?;
+    drop(stdin);
+    let output = child.wait_with_output()?;
+    ensure!(output.status.success(), "{command} {pod}: {output:?}");
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let address = result["ips"][0]["address"].as_str().unwrap_or_default();
+    Ok(address.split('/').next().unwrap_or_default().to_owned())
+}
+
+/// Runs all changes under a CNI network with a named pool, and under one that creates the pool for its range.
+async fn hosts_go_on(old_ipamctl: &Path, plugin: &Path) -> Result<()> {
+    for (source, target) in [
+        (json!({ "pools": ["lan"] }), ("lan", "default")),
+        (
+            json!({ "subnet": "10.1.0.0/24" }),
+            ("cni-net.10.1.0.0-24", "cni-net"),
+        ),
+    ] {
+        let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
+        let state = tempfile::tempdir()?;
+        let run = |line: &str| ipamctl(old_ipamctl, &cluster, line);
+        run("tenant create acme")?;
+        let (pool, _) = target;
+        if pool == "lan" {
+            run("pool create lan --cidr 10.1.0.0/24 --gateway first")?;
+        }
+        let mut config = json!({ "cniVersion": "1.0.0", "name": "net", "ipam": source });
+        let ipam = &mut config["ipam"];
+        ipam["type"] = json!("ipam-cni");
+        ipam["endpoints"] = json!([format!("http://{}", cluster.address(1))]);
+        ipam["tenant"] = json!("acme");
+        ipam["stateDir"] = json!(state.path());
+        let first = cni(plugin, "ADD", "first", &config)?;
+        let claim = || -> Result<Value> {
+            let shown = run(&format!("claim create host --pool {pool} -o json"))?;
+            let status = &serde_json::from_str::<Value>(&shown)?["status"];
+            Ok(json!([
+                status["allocatedCIDR"],
+                status["generation"],
+                status["gateway"]
+            ]))
+        };
+        let host = claim()?;
+        for line in CHANGES {
+            change(&cluster, line, target)?;
+            ensure!(claim()? == host, "{line}");
+            ensure!(cni(plugin, "ADD", "first", &config)? == first, "{line}");
+            let second = cni(plugin, "ADD", "second", &config)?;
+            ensure!(second.starts_with("10.1.") && second != first, "{line}");
+            cni(plugin, "DEL", "second", &config)?;
+            run("pool list")?;
+            run(&format!("pool show {pool}"))?;
+            let listed = run(&format!("claim list --pool {pool} -o name"))?;
+            ensure!(listed.lines().count() == 2, "{line}: {listed}");
+        }
+        change(&cluster, "claim handover host --to other", target)?;
+        run("history")?;
+        run("watch --from-revision 1 --count 20")?;
+        run("claim release host --yes")?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hosts_go_on_after_each_kind_of_change() -> Result<()> {
+    hosts_go_on(&binary::ipamctl()?, &binary::ipam_cni()?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binaries of 0.2.0 (.ci/released)"]
+async fn clients_of_the_previous_release_go_on_after_each_kind_of_change() -> Result<()> {
+    let released = Released::find()?;
+    hosts_go_on(&released.ipamctl(), &released.ipam_cni()).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
+    let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
+    let mut connection = cluster.connection(1);
+    let pool = json!({ "name": "lan", "cidrs": ["10.1.0.0/24"] });
+    let tenant = Tenant::with_pool(&mut connection, "acme", &pool).await?;
+    let claim = json!({ "name": "host", "pool": "lan" });
+    tenant.claim(&mut connection, &claim).await?.expect(201)?;
+    // The last two would leave no child pool with several blocks.
+    for line in &CHANGES[..6] {
+        change(&cluster, line, ("lan", "default"))?;
+    }
+    let held = tenant.claim(&mut connection, &claim).await?.expect(200)?;
+    let plan = tenant.pool(&mut connection, "a").await?;
+
+    let file = tempfile::NamedTempFile::new()?;
+    let backup = connection.get("/v1/cluster/backup?consistency=linearizable");
+    std::fs::write(&file, &backup.await?.body)?;
+    let other = TestCluster::prepared(1, &[], None)?;
+    let mut restore = Command::new(binary::ipamd()?);
+    restore.args(["restore", "--from"]).arg(file.path());
+    let output = restore.arg("--data-dir").arg(other.data_dir(1)).output()?;
+    ensure!(output.status.success(), "{output:?}");
+    let other = other.started().await?;
+    let mut connection = other.connection(1);
+
+    let restored = tenant.pool(&mut connection, "a").await?;
+    for field in ["/parent", "/status/cidrs", "/status/aliases"] {
+        let before = plan.pointer(field);
+        ensure!(
+            before.is_some() && before == restored.pointer(field),
+            "{field}"
+        );
+    }
+    // Closed pools accept only the claims of a recovery.
+    let cidr = &held["status"]["allocatedCIDR"];
+    let claim = json!({ "name": "host", "pool": "lan", "cidr": cidr, "recovery": true });
+    let repeated = tenant.claim(&mut connection, &claim).await?.json();
+    for field in ["allocatedCIDR", "pool"] {
+        ensure!(
+            repeated["status"][field] == held["status"][field],
+            "{field}"
+        );
+    }
+    let rename = json!({ "name": "late" });
+    let refused = connection
+        .post(&tenant.path("pools/a/rename"), &rename)
+        .await?;
+    ensure!(refused.code() == "pool_closed", "{refused:?}");
+    Ok(())
+}
+
+/// Checks that a cluster with a member of the previous release refuses every new command, and says why.
+pub(super) async fn changes_are_refused(connection: &mut Connection, tenant: &str) -> Result<()> {
+    for (path, body) in [
+        ("pools/p/resize", json!({ "prefixLength": 11 })),
+        ("pools/p/split", json!({ "prefixLength": 13 })),
+        ("pools/p/merge", json!({ "pools": ["q"] })),
+        ("pools/p/move", json!({ "space": "red" })),
+        ("pools/q/insert", json!({ "cidrs": ["10.0.0.0/8"] })),
+        ("pools/p/rename", json!({ "name": "q" })),
+        (
+            "pools",
+            json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "sparse": true }),
+        ),
+        (
+            "claims",
+            json!({ "name": "c", "pool": "p", "preferred": "10.64.0.9" }),
+        ),
+        (
+            "claims/c/grow",
+            json!({ "prefixLength": 31, "generation": 1 }),
+        ),
+        (
+            "claims/c/handover",
+            json!({ "owner": "o", "generation": 1 }),
+        ),
+    ] {
+        let path = format!("/v1/tenants/{tenant}/{path}");
+        let problem = connection.post(&path, &body).await?.expect(409)?;
+        let detail = problem["detail"].as_str().unwrap_or_default();
+        ensure!(detail.contains("cluster upgrade"), "{path}: {problem}");
+    }
+    Ok(())
+}

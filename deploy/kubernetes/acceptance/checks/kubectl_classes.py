@@ -192,7 +192,7 @@ def a_family_has_a_default_class(kubectl: Kubectl) -> None:
     for verb in ("apply", "apply", "replace"):
         kubectl(f"{verb} -f -", plain)
     row = kubectl("get ipclaim plain --no-headers")
-    expect(bool(re.match(r"plain +usual +100.64.7.0/28 +usual-fra", row)), True, f"the columns in {row}")
+    expect(bool(re.match(r"plain +usual +IPv4 +100.64.7.0/28 +usual-fra", row)), True, f"the columns in {row}")
     kubectl("annotate ipclass usual ipam.miloapis.com/is-default-class-")
     _refused_with(kubectl, ["NoDefaultClass"], plain | {"metadata": {"name": "plainer"}})
 

@@ -107,9 +107,9 @@ fn root_pools() {
         |body| PoolCreate::parse(body, &acme()),
         &expect![[r#"
             {"name":"p","cidrs":["10.0.0.0/16"]}
-                PoolCreate(PoolSpec { tenant: "acme", name: "p", source: Root { space: Some("default"), cidrs: [PoolCidr { cidr: 10.0.0.0/16, subnet: None, gateway: None }] }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None })
+                PoolCreate(PoolSpec { tenant: "acme", name: "p", source: Root { space: Some("default"), cidrs: [PoolCidr { cidr: 10.0.0.0/16, subnet: None, gateway: None }] }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None })
             {"name":"p","space":"blue","family":"IPv6","cidrs":["2001:db8::/32",{"cidr":"2001:db9::/32","subnet":"2001:db8::/31","gateway":"fe80::1"}],"minPrefixLength":48,"maxPrefixLength":64,"defaultPrefixLength":56,"exclude":["2001:db8::/48","2001:db8:1::1",{"addresses":"2001:db8:2::1-2001:db8:2::9","reason":"routers"}],"gateway":"first","labels":{"env":"prod"},"annotations":{"a":"b"},"description":"d"}
-                PoolCreate(PoolSpec { tenant: "acme", name: "p", source: Root { space: Some("blue"), cidrs: [PoolCidr { cidr: 2001:db8::/32, subnet: None, gateway: None }, PoolCidr { cidr: 2001:db9::/32, subnet: Some(2001:db8::/31), gateway: Some(Address(fe80::1)) }] }, family: Some(IPv6), owner: None, min_prefix_length: Some(48), max_prefix_length: Some(64), default_prefix_length: Some(56), strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [Exclusion { first: 2001:db8::, last: 2001:db8:0:ffff:ffff:ffff:ffff:ffff, reason: "", text: "2001:db8::/48" }, Exclusion { first: 2001:db8:1::1, last: 2001:db8:1::1, reason: "", text: "2001:db8:1::1" }, Exclusion { first: 2001:db8:2::1, last: 2001:db8:2::9, reason: "routers", text: "2001:db8:2::1-2001:db8:2::9" }], subnet: None, gateway: Some(First), network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {"env": "prod"}, annotations: {"a": "b"}, description: "d", keep_empty_seconds: None })
+                PoolCreate(PoolSpec { tenant: "acme", name: "p", source: Root { space: Some("blue"), cidrs: [PoolCidr { cidr: 2001:db8::/32, subnet: None, gateway: None }, PoolCidr { cidr: 2001:db9::/32, subnet: Some(2001:db8::/31), gateway: Some(Address(fe80::1)) }] }, family: Some(IPv6), owner: None, min_prefix_length: Some(48), max_prefix_length: Some(64), default_prefix_length: Some(56), strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [Exclusion { first: 2001:db8::, last: 2001:db8:0:ffff:ffff:ffff:ffff:ffff, reason: "", text: "2001:db8::/48" }, Exclusion { first: 2001:db8:1::1, last: 2001:db8:1::1, reason: "", text: "2001:db8:1::1" }, Exclusion { first: 2001:db8:2::1, last: 2001:db8:2::9, reason: "routers", text: "2001:db8:2::1-2001:db8:2::9" }], subnet: None, gateway: Some(First), network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {"env": "prod"}, annotations: {"a": "b"}, description: "d", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None })
             {"name":"p"}
                 422 invalid_field
                   cidrs is missing; allowed: the cidrs of a root pool, or the parent of a child pool
@@ -161,13 +161,13 @@ fn root_pools() {
                   exclude[3].addresses is "10.0.0.1/24", which has host bits set; allowed: 10.0.0.0/24
             {"name":"p","cidrs":["10.0.0.0/16"],"stratgy":"BestFit"}
                 422 invalid_field
-                  stratgy is not a field; allowed: name, space, cidrs, family, parent, prefixLength, cidr, owner, minPrefixLength, maxPrefixLength, defaultPrefixLength, strategy, usableOnly, privateOnly, drain, sharedWith, priority, exclude, subnet, gateway, routes, dns, mtu, parameters, graceSeconds, reclaimPolicy, maxGraceSeconds, allowRetain, maxTtlSeconds, labels, annotations, description, keepEmptySeconds, status
+                  stratgy is not a field; allowed: name, aliases, space, cidrs, family, parent, prefixLength, cidr, owner, minPrefixLength, maxPrefixLength, defaultPrefixLength, strategy, usableOnly, privateOnly, drain, sharedWith, priority, exclude, subnet, gateway, routes, dns, mtu, parameters, graceSeconds, reclaimPolicy, maxGraceSeconds, allowRetain, maxTtlSeconds, labels, annotations, description, keepEmptySeconds, sparse, classes, scope, carvedFor, reservations, maxRetentionSeconds, status
             {"name":"","space":"-","cidrs":["10.0.0.1/16"],"subnet":"x","gateway":"y","owner":"a b"}
                 422 invalid_field
                   name is ""; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
+                  cidrs[0] is "10.0.0.1/16", which has host bits set; allowed: 10.0.0.0/16
                   owner is set for a root pool; allowed: only with parent
                   space is "-"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
-                  cidrs[0] is "10.0.0.1/16", which has host bits set; allowed: 10.0.0.0/16
                   owner is "a b"; allowed: 1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty
                   subnet is "x"; allowed: a CIDR such as 10.0.1.0/24 or 2001:db8::/48
                   gateway is "y"; allowed: first, last or an address
@@ -181,11 +181,11 @@ fn child_pools() {
         |body| PoolCreate::parse(body, &acme()),
         &expect![[r#"
             {"name":"c","parent":"p","prefixLength":24}
-                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None })
+                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None })
             {"name":"c","parent":{"tenant":"shared","name":"p"},"cidr":"10.0.1.0/24","owner":"node-7"}
-                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: Some("shared"), name: "p" }, block: Cidr(10.0.1.0/24) }, family: None, owner: Some("node-7"), min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None })
+                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: Some("shared"), name: "p" }, block: Cidr(10.0.1.0/24) }, family: None, owner: Some("node-7"), min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None })
             {"name":"c","parent":{"name":"p"},"prefixLength":24}
-                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None })
+                PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None })
             {"name":"c","parent":"p"}
                 422 invalid_field
                   prefixLength is missing; allowed: prefixLength or cidr, for a child pool
@@ -194,7 +194,7 @@ fn child_pools() {
                   cidr is set together with prefixLength; allowed: either prefixLength or cidr
             {"name":"c","parent":"p","prefixLength":24,"cidrs":["10.0.0.0/8"]}
                 422 invalid_field
-                  parent is set together with cidrs; allowed: either cidrs or parent
+                  cidrs is set together with prefixLength or cidr; allowed: one of prefixLength, cidr and cidrs
             {"name":"c","parent":"p","prefixLength":24,"space":"blue"}
                 422 invalid_field
                   space is set for a child pool; allowed: only for a root pool; a child has its parent's
@@ -232,14 +232,14 @@ fn claims() {
         claim,
         &expect![[r#"
             {"name":"c","pool":"p"}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
             {"pool":{"tenant":"shared","name":"p"},"cidr":"10.0.1.0/24","family":"IPv4","owner":"node-7/net/eth0","status":null}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: Some("shared"), name: "p" }), reservation: false, prefix_length: None, cidr: Some(10.0.1.0/24), within: [], family: Some(IPv4), owner: Some("node-7/net/eth0"), lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: Some("shared"), name: "p" }), reservation: false, prefix_length: None, cidr: Some(10.0.1.0/24), within: [], family: Some(IPv4), owner: Some("node-7/net/eth0"), lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
             {"name":null,"pool":"p","prefixLength":null}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
             {"name":"c"}
                 422 invalid_field
-                  pool is missing; allowed: either pool or poolSelector
+                  pool is missing; allowed: one of pool, poolSelector and class
             {"name":"c","pool":"p","prefixLength":24,"cidr":"10.0.1.0/24"}
                 422 invalid_field
                   cidr is set together with prefixLength; allowed: either prefixLength or cidr
@@ -251,7 +251,7 @@ fn claims() {
                   prefixLength is the string "/24"; allowed: a whole number from 0 to 128
             {"name":"c","pool":"p","prefix_length":24}
                 422 invalid_field
-                  prefix_length is not a field; allowed: name, nodeBlock, recovery, pool, poolSelector, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
+                  prefix_length is not a field; allowed: name, nodeBlock, recovery, preferred, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
             {"name":"c","pool":"p","cidr":"10.0.1.7/24"}
                 422 invalid_field
                   cidr is "10.0.1.7/24", which has host bits set; allowed: 10.0.1.7/32 for the address, 10.0.1.0/24 for the block
@@ -262,7 +262,7 @@ fn claims() {
                 422 invalid_field
                   owner is "/a"; allowed: 1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty
             {"name":"c","nodeBlock":{"parent":"p","prefixLength":26,"owner":"node-7"}}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: Some(NodeBlock { node: "node-7", prefix_length: 26, blocks_max: 20, keep_empty_seconds: 300 }), recovery: false })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: Some(NodeBlock { node: "node-7", prefix_length: 26, blocks_max: 20, keep_empty_seconds: 300 }), recovery: false, preferred: None })
             {"name":"c","nodeBlock":{"parent":"p","prefixLength":26,"owner":"node 7"}}
                 422 invalid_field
                   nodeBlock.owner is "node 7"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
@@ -270,7 +270,7 @@ fn claims() {
                 422 invalid_field
                   nodeBlock is set together with another pool field; allowed: nodeBlock alone, or absent
             {"name":"c","pool":"p","ttlSeconds":60}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: Some(60), grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: Some(60), grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
         "#]],
     );
 }
@@ -328,7 +328,7 @@ fn long_fields_are_refused_and_not_repeated_in_full() {
         422 invalid_field
               labels has 65 entries; allowed: at most 64
         422 invalid_field
-              uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu… is not a field; allowed: name, nodeBlock, recovery, pool, poolSelector, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
+              uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu… is not a field; allowed: name, nodeBlock, recovery, preferred, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
     "#]].assert_eq(&table);
 }
 
@@ -371,7 +371,7 @@ fn batches() {
         },
         &expect![[r#"
             {"atomic":true,"operations":[{"createClaim":{"name":"a","pool":"p"}},{"releaseClaim":{"name":"b","generation":17}},{"createClaim":{"pool":"p"}}]}
-                Batch { tenant: "acme", atomic: true, operations: [CreateClaim(ClaimSpec { tenant: "acme", name: "a", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false }), ReleaseClaim(ClaimRelease { tenant: "acme", name: "b", generation: Some(17) }), CreateClaim(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000009", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false })] }
+                Batch { tenant: "acme", atomic: true, operations: [CreateClaim(ClaimSpec { tenant: "acme", name: "a", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None }), ReleaseClaim(ClaimRelease { tenant: "acme", name: "b", generation: Some(17) }), CreateClaim(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000009", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })] }
             {"operations":[{"releaseClaim":{"name":"b"}}]}
                 422 invalid_field
                   atomic is missing; allowed: a value: the field is required

@@ -155,12 +155,11 @@ def test_only_a_change_that_needs_another_block_replaces(tofu, tenant):
 
 def test_pools_are_resized_renamed_and_moved_under_their_claims(tofu, tenant):
     def config(name="site", cidr="10.1.0.0/24", length=26, space="blue", child="rack"):
-        hosts = {"gateway": "last", "usable_only": True}
         return (
-            block("pool", "site", name=name, cidrs=[cidr], space=space, exclude=["10.1.0.200"], **hosts),
+            block("pool", "site", name=name, cidrs=[cidr], space=space, exclude=["10.1.0.200"], gateway="last"),
             block("pool", "rack", name=child, parent="=ipamd_pool.site.id", prefix_length=length, usable_only=True),
             claim("near", pool="=ipamd_pool.rack.name"),
-            claim("far", pool="=ipamd_pool.site.id", cidr="10.1.0.150"),
+            claim("far", pool="=ipamd_pool.site.id", cidr="10.1.0.150/32"),
         )
 
     tofu.apply(*config())
@@ -192,6 +191,19 @@ def test_a_claim_grows_in_place_if_it_can_and_keeps_its_block_under_a_new_owner_
     assert tofu.apply(*wider) == {"free": "update", "boxed": "replace"}
     assert (tofu.claims()["free"], tenant.request("GET", "claims/free")["owner"]) == ("10.0.4.0/23", "b")
     tenant.request("POST", "pools/lan/rename", {"name": "office"})
+    tofu.assert_settled()
+
+
+@pytest.mark.long
+def test_a_claim_of_a_class_gets_its_block_from_the_pool_of_its_scope(tofu, tenant):
+    tenant.request("POST", "classes", {"name": "public", "family": "IPv4", "defaultPrefixLength": 32})
+    offer = {"classes": ["public"], "scope": {"location": "fra"}, "reservations": {"leading": 4}, "sparse": False}
+    tofu.apply(
+        block("pool", "fra", name="fra", cidrs=["203.0.113.0/24"], **offer),
+        claim("web", pool=None, scope="=ipamd_pool.fra.scope", **{"class": "public"}),
+        claim("wish", preferred="10.0.7.7"),
+    )
+    assert tofu.claims() == {"web": "203.0.113.4/32", "wish": "10.0.7.7/32"}
     tofu.assert_settled()
 
 

@@ -100,7 +100,8 @@ async fn hosts_go_on(old_ipamctl: &Path, plugin: &Path) -> Result<()> {
             ]))
         };
         let host = claim()?;
-        for line in CHANGES {
+        // The pool of a CNI range must stay in its space.
+        for line in &CHANGES[..if pool == "lan" { 8 } else { 7 }] {
             change(&cluster, line, target)?;
             ensure!(claim()? == host, "{line}");
             ensure!(cni(plugin, "ADD", "first", &config)? == first, "{line}");
@@ -176,9 +177,9 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
             "{field}"
         );
     }
-    let rename = json!({ "name": "late" });
+    let elsewhere = json!({ "space": "red" });
     let refused = connection
-        .post(&tenant.path("pools/a/rename"), &rename)
+        .post(&tenant.path("pools/a/move"), &elsewhere)
         .await?;
     ensure!(refused.code() == "pool_closed", "{refused:?}");
     Ok(())

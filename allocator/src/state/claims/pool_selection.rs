@@ -11,7 +11,7 @@ use crate::types::{Alias, ClaimFrom, ClaimSpec, Name, PoolSelector, Rejection};
 use super::plan::ClaimPlan;
 
 /// Maximum number of pools that a claim tries.
-const CANDIDATES_MAX: usize = 64;
+pub(crate) const CANDIDATES_MAX: usize = 64;
 /// Maximum number of pools examined to find them. If the selector requires a label with a single value, only the pools
 /// with that label count; otherwise all of the tenant's.
 const EXAMINED_MAX: usize = 2_000;

@@ -142,7 +142,7 @@ impl State {
         let wider = Prefix::around(now.first(), length).filter(|_| length < now.length());
         let Some(block) = wider else {
             let allowed = format!("less than {}", now.length());
-            return Err(invalid("prefixLength", "a claim cannot shrink", allowed));
+            return Err(invalid("prefixLength", "would shrink the claim", allowed));
         };
         if claim.asked.reservation {
             reservation_length("prefixLength", Some(length), pool)?;

@@ -137,6 +137,17 @@ impl State {
                 .filter(|ended| self.began_by(ended.generation, at));
             chain.extend(then.map(Then::Ended));
         }
+        // A claim whose pool has been moved since was elsewhere, if another claim had the block here.
+        if chain
+            .iter()
+            .any(|then| matches!(then, Then::Ended(_)) && !self.is_child(then))
+        {
+            chain.retain(|then| {
+                let Then::Held(id) = then else { return true };
+                let pool = self.tables.pool(self.tables.allocation(*id).pool);
+                self.is_child(then) || pool.replanned_revision <= at.revision
+            });
+        }
         // If both have the same block, the child pool encloses the claim.
         chain.sort_by_key(|then| {
             let depth = u8::from(!self.is_child(then));

@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use crate::record::Pool;
 use crate::state::State;
-use crate::types::{Grant, Name, Rejection, Sharing};
+use crate::state::claims::pool_selection::CANDIDATES_MAX;
+use crate::types::{Grant, Name, Rejection, Sharing, count};
 
 use super::draft::{blocked, listed};
 use super::placement::Checked;
@@ -49,7 +50,7 @@ impl State {
             successors.insert(name, Successor { pool, sources });
         }
         let bound = self.tokens_check(checked, &successors, &before)?;
-        let mut notes = Vec::new();
+        let mut notes = self.networks_notes(checked);
         for (name, source) in before {
             let effect = match successors.get(name).map(|it| it.pool) {
                 None => format!(
@@ -83,6 +84,11 @@ impl State {
             let after = used.saturating_add(added);
             notes.push(format!(
                 "The tenant uses {after} of its {limit} pools, up from {used}."
+            ));
+        }
+        if added >= count(CANDIDATES_MAX) {
+            notes.push(format!(
+                "A claim by selector or class tries only {CANDIDATES_MAX} pools, so it cannot use all parts. A claim that names the old pool can."
             ));
         }
         Ok(notes)

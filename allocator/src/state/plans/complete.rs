@@ -137,10 +137,21 @@ impl State {
             created_revision: 0,
             created_at_ms: 0,
             updated_at_ms: 0,
-            closure: source.map_or(Closure::Never, |pool| pool.closure),
+            closure: self.closure_of_sources(draft),
             further: Vec::new(),
             replanned_revision: 0,
         })
+    }
+
+    /// The closure of the source that opened last, since its claims were promised a full lease from then on.
+    fn closure_of_sources(&self, draft: &Draft) -> Closure {
+        let closures = draft.sources.iter().map(|id| self.tables.pool(*id).closure);
+        let latest = closures.max_by_key(|closure| match closure {
+            Closure::Never => 0,
+            Closure::Reopened { revision, .. } => *revision,
+            Closure::Closed { .. } => u64::MAX,
+        });
+        latest.unwrap_or_default()
     }
 
     /// Writes the blocks into the specification, so that a pool that is created from it gets the same subnets and

@@ -26,6 +26,9 @@ pub(super) struct Redraft {
     pub(super) gone: BTreeMap<PoolId, Vec<PoolId>>,
     /// The events that say what kind of change it is, each with a pool's name.
     pub(super) events: Vec<(EventKind, Name)>,
+    /// It changes only closed pools, and all their addresses stay in closed pools. So an operator can repeat a change
+    /// that the backup lacks, before the hosts recover.
+    pub(super) stays_closed: bool,
 }
 
 /// One pool as it is to be.
@@ -49,6 +52,7 @@ impl Redraft {
             pools: BTreeMap::new(),
             gone: BTreeMap::new(),
             events: Vec::new(),
+            stays_closed: false,
         }
     }
 

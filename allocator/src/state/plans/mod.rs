@@ -15,6 +15,7 @@ mod classes;
 mod commit;
 mod complete;
 mod draft;
+mod networks;
 mod placement;
 mod preview;
 mod regroup;

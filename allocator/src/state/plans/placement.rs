@@ -10,6 +10,7 @@ use core::ops::ControlFlow;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::state::State;
 use crate::state::claims::lifecycle::claim_lifecycle_check;
+use crate::state::layout::end_exclusions;
 use crate::state::pools::closing::open_check;
 use crate::state::pools::constraints::{drain_check, length_check};
 use crate::state::pools::create::HOLDERS_SHOWN;
@@ -42,7 +43,9 @@ impl State {
         for (id, draft) in &redraft.pools {
             let neighbours = draft.sources.iter().chain(&draft.parent);
             let mut neighbours = neighbours.filter_map(|id| self.tables.pools.get(*id));
-            neighbours.try_for_each(open_check)?;
+            if !redraft.stays_closed {
+                neighbours.try_for_each(open_check)?;
+            }
             pools.insert(*id, self.record_of(&redraft, *id, draft)?);
         }
         let mut checked = Checked {
@@ -59,6 +62,8 @@ impl State {
         }
         self.roots_check(&checked)?;
         self.holders_check(&checked)?;
+        self.ends_check(&checked)?;
+        self.networks_check(&checked)?;
         let (tenant, added) = (checked.redraft.tenant, self.pools_added(&checked));
         let limit = self
             .tables
@@ -325,6 +330,27 @@ impl State {
             String::from(
                 "The pool would refuse the prefix length, lease or grace period that some of its claims request. Edit the pool that stays first.",
             )
+        })
+    }
+
+    /// Checks that no claim comes to lie in what its pool reserves at the ends of a CIDR. It could not return there.
+    fn ends_check(&self, checked: &Checked) -> Result<(), Rejection> {
+        let mut ends = BTreeMap::new();
+        for (id, pool) in &checked.pools {
+            let reserved = end_exclusions(&pool.spec, &pool.blocks).into_iter();
+            ends.extend(reserved.map(|end| ((*id, end.first), end.last)));
+        }
+        let is_covered = |(held, home): &&(AllocationId, PoolId)| {
+            let allocation = self.tables.allocation(*held);
+            let near = ends.range(..=(*home, allocation.block.last())).next_back();
+            near.is_some_and(|((pool, _), last)| pool == home && *last >= allocation.block.first())
+                && allocation.obeys_policy()
+        };
+        let covered = checked.claims.iter().filter(is_covered);
+        let covered: Vec<AllocationId> =
+            covered.map(|(held, _)| *held).take(HOLDERS_SHOWN).collect();
+        self.nobody_check(&covered, || {
+            String::from("Claims would lie in the reservations at the ends of a new CIDR. Edit the pool's reservations first.")
         })
     }
 

@@ -34,9 +34,12 @@ impl State {
             number_check("pools with one alias", count(pools), count(PLAN_PARTS_MAX))?;
         }
         let mut redraft = Redraft::new(pool.tenant);
+        redraft.stays_closed = pool.is_closed();
         for ((part, name), new) in parts.into_iter().zip(names).zip(self.vacant_pool_ids()) {
             let mut draft = self.draft_with(id, Vec::from([part]));
             (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
+            // The ends of the old CIDRs stay reserved as exclusions. The parts of one subnet need no further ones.
+            draft.spec.reservations = draft.spec.reservations.filter(|_| routed);
             redraft.pools.insert(new, draft);
         }
         redraft
@@ -97,7 +100,7 @@ impl State {
         };
         if names.len() != parts || names.iter().collect::<BTreeSet<_>>().len() != parts {
             let allowed = format!("{parts} different names, one for each part");
-            return Err(invalid("names", "they do not fit the parts", allowed));
+            return Err(invalid("names", "do not fit the parts", allowed));
         }
         for name in &names {
             self.new_name_check(pool.tenant, name)?;
@@ -147,6 +150,8 @@ impl State {
         }
         labels_check(&draft.spec.labels, &draft.spec.annotations)?;
         draft.blocks = joined(&draft.blocks, &kept.cidrs());
+        let mut sources = draft.sources.iter();
+        redraft.stays_closed = sources.all(|id| self.tables.pool(*id).is_closed());
         redraft.pools.insert(id, draft);
         Ok(redraft)
     }

@@ -181,7 +181,10 @@ impl State {
         let aliases = aliases_left_by(pool).into_iter();
         let aliases = aliases.filter(|alias| alias.name != *name);
         (draft.spec.name, draft.spec.aliases) = (name.clone(), clipped(aliases, &pool.cidrs()));
-        Ok(Redraft::of(EventKind::PoolRenamed, pool, id, draft))
+        Ok(Redraft {
+            stays_closed: pool.is_closed(),
+            ..Redraft::of(EventKind::PoolRenamed, pool, id, draft)
+        })
     }
 
     /// The parent and the space of a place.

@@ -87,7 +87,11 @@ impl State {
             self.gateway_stays_check(id, block, cidrs)?;
         }
         let draft = self.draft_with(id, blocks);
-        Ok(Redraft::of(EventKind::PoolResized, pool, id, draft))
+        let is_kept = |block: &PoolBlock| without(block.cidr, cidrs).is_empty();
+        Ok(Redraft {
+            stays_closed: pool.is_closed() && pool.blocks.iter().all(is_kept),
+            ..Redraft::of(EventKind::PoolResized, pool, id, draft)
+        })
     }
 
     /// Checks that a CIDR that shrinks keeps its gateway, unless a rule chose it and no host uses it.

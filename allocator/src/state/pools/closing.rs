@@ -13,7 +13,7 @@ use crate::state::store::{Actor, Happened};
 use crate::types::{EventKind, Name, Outcome, PoolSpec, Rejection};
 
 /// The label on pools that the CNI plugin creates on first use.
-const CNI_NETWORK_LABEL: &str = "cni.network";
+pub(crate) const CNI_NETWORK_LABEL: &str = "cni.network";
 
 /// Fails if the pool is closed.
 pub(crate) fn open_check(pool: &Pool) -> Result<(), Rejection> {

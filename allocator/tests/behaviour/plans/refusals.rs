@@ -107,7 +107,7 @@ fn a_late_cascade_spares_what_was_merged_into_its_pool() {
 }
 
 #[test]
-fn a_restored_state_has_the_changes_and_accepts_no_more_while_it_is_closed() {
+fn a_restored_state_has_the_changes_and_gives_no_address_up_while_it_is_closed() {
     let mut harness = Harness::newest();
     harness.pool(root("lan", "10.0.0.0/24"));
     harness.plan(split("lan", 25, false));
@@ -117,13 +117,74 @@ fn a_restored_state_has_the_changes_and_accepts_no_more_while_it_is_closed() {
         random: 1,
         wall_ms: 2_000_000,
     });
-    harness.refuses(merge("lan-1", "lan-2"), "pool_closed");
+    harness.refuses(resize("lan-1", "10.0.0.0/26"), "pool_closed");
     harness.refuses(claim("a", "lan", ""), "pool_closed");
     let recovered = harness.claim(ClaimSpec {
         recovery: true,
         ..claim("a", "lan", "10.0.0.200/32")
     });
     assert_eq!(recovered.pool, name("lan-2"));
+
+    // Changes that the backup lacks are repeated, and open nothing.
+    harness.ok(merge("lan-1", "lan-2"));
+    harness.ok(resize("lan-1", "10.0.0.0/23"));
+    harness.ok(change("lan-1", PlanAction::Rename(name("wide"))));
+    harness.ok(split("wide", 24, false));
+    harness.refuses(claim("b", "wide-2", ""), "pool_closed");
+    harness.claim(ClaimSpec {
+        recovery: true,
+        ..claim("b", "wide", "10.0.1.7/32")
+    });
+    harness.ok(pool_open("wide-1"));
+    harness.refuses(merge("wide-1", "wide-2"), "pool_closed");
+}
+
+fn pool_open(pool: &str) -> Command {
+    Command::PoolOpen {
+        tenant: name(TENANT),
+        pool: name(pool),
+    }
+}
+
+#[test]
+fn a_merge_keeps_the_lease_that_the_later_opening_promised() {
+    let mut harness = Harness::newest();
+    harness.pool(root("early", "10.0.0.0/24"));
+    harness.pool(root("late", "10.0.1.0/24"));
+    let mut leased = claim("host", "late", "");
+    leased.lifecycle.ttl_seconds = Some(3_600);
+    harness.claim(leased);
+    harness.state = State::from_pages(harness.state.snapshot().pages()).unwrap();
+    harness.state.restore(RestoreOptions {
+        keep_tokens: false,
+        random: 1,
+        wall_ms: 2_000_000,
+    });
+    harness.ok(pool_open("early"));
+    harness.later(3_000_000);
+    harness.ok(pool_open("late"));
+    harness.ok(merge("early", "late"));
+    harness.later(3_000_000);
+    harness.ok(Command::Tick);
+    assert_eq!(harness.held("host").pool, name("early"));
+}
+
+#[test]
+fn reservations_at_the_ends_never_come_to_cover_a_holder() {
+    let mut harness = Harness::newest();
+    let mut lan = root("lan", "10.0.0.0/24");
+    lan.reservations = Some(EndReservations {
+        leading: 10,
+        trailing: 0,
+        unit_prefix_length: None,
+    });
+    harness.pool(lan);
+    harness.take("host", "lan", "10.0.0.130/32");
+    harness.refuses(split("lan", 25, true), "plan_blocked");
+    harness.refuses(resize("lan", "10.0.0.128/25"), "plan_blocked");
+    harness.ok(split("lan", 25, false));
+    harness.take("next", "lan", "10.0.0.131/32");
+    harness.refuses(claim("first", "lan", "10.0.0.9/32"), "address_taken");
 }
 
 #[test]
@@ -143,4 +204,30 @@ fn one_change_moves_65536_claims_and_no_more() {
     run(&mut harness, split("p", 18, false).into()).unwrap();
     assert_eq!(harness.view("p-4").claims.allocated, 16_384);
     harness.state.verify().unwrap();
+}
+
+#[test]
+fn a_change_that_would_break_a_configured_network_is_refused() {
+    let mut harness = Harness::newest();
+    let mut pods = root("pods", "10.1.0.0/24");
+    pods.labels = labels(&[("cni.network", "net")]);
+    harness.pool(pods);
+    harness.refuses(moved("pods", space("red"), false), "plan_blocked");
+
+    let mut lan = gateway(root("lan", "10.0.0.0/24"), Gateway::First);
+    let route = Route {
+        dst: block("10.99.0.0/16"),
+        gw: Some(address("10.0.0.5")),
+        mtu: None,
+        advmss: None,
+        priority: None,
+        table: None,
+        scope: None,
+    };
+    lan.network_config.routes = Some([route].into());
+    harness.pool(lan);
+    harness.refuses(split("lan", 25, true), "plan_blocked");
+    harness.ok(split("lan", 25, false));
+    harness.refuses(moved("lan-1", space("red"), false), "plan_blocked");
+    harness.ok(moved("lan-2", space("red"), false));
 }

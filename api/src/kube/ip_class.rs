@@ -145,6 +145,10 @@ pub static KIND: Kind = Kind {
         Column::wide("Source", "/spec/source"),
         Column::wide("Strategy", "/spec/strategy"),
         Column::wide("Unique Within", "/spec/uniqueWithin"),
+        Column::wide(
+            "Default",
+            "/metadata/annotations/ipam.miloapis.com~1is-default-class",
+        ),
     ],
     selectable: &["spec.ipFamily", "spec.parentClassName"],
 };

@@ -134,6 +134,7 @@ pub static KIND: Kind = Kind {
         Column::wide("Parent", "/spec/parentPoolRef/name"),
         Column::wide("Scope", "/spec/scope"),
         Column::wide("Phase", "/status/phase"),
+        Column::wide("Offers", "/spec/classNames"),
     ],
     selectable: &[
         "spec.classRef.name",

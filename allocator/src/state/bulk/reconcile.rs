@@ -161,8 +161,8 @@ impl State {
             let Some(claim) = allocation.claim() else {
                 continue;
             };
-            // A reservation has no holder that could be absent.
-            if claim.asked.reservation {
+            // Reservations and ranges have no holder that could be absent.
+            if claim.asked.reservation || claim.is_range() {
                 continue;
             }
             let holder = holder_of(claim);

@@ -154,10 +154,14 @@ impl State {
             ..spec.clone()
         };
         let retained = self.retained_block(tenant, &resolved)?;
+        if let (Some(kept), ClaimFrom::Class(chosen)) = (retained, &mut resolved.from) {
+            // The pool may have ceased to serve the scope.
+            chosen.pool = Some(self.tables.pool(kept.pool).spec.name.clone());
+        }
         if !choice.range {
             let preferred = spec.preferred.filter(|it| !it.is_single());
-            let asked = spec.cidr.or(retained).or(preferred).map(Prefix::length);
-            let length = length_check(class, asked.or(spec.prefix_length))?;
+            let block = spec.cidr.or(retained.map(|kept| kept.block)).or(preferred);
+            let length = length_check(class, spec.prefix_length.or(block.map(Prefix::length)))?;
             resolved.prefix_length = length.filter(|_| spec.cidr.is_none());
             resolved.lifecycle.reclaim_policy =
                 spec.lifecycle.reclaim_policy.or(class.reclaim_policy);
@@ -171,7 +175,7 @@ impl State {
         &self,
         tenant: TenantId,
         spec: &ClaimSpec,
-    ) -> Result<Option<Prefix>, Rejection> {
+    ) -> Result<Option<&Allocation>, Rejection> {
         let kept = self
             .index
             .lifecycle
@@ -195,16 +199,18 @@ impl State {
             ("class", there.name == asked.name),
             ("target", !asked.range),
             ("owner", claim.owner() == spec.owner.as_ref()),
-            ("cidr", spec.cidr.is_none_or(|cidr| cidr == kept.block)),
+            (
+                "cidr",
+                spec.cidr.is_none_or(|cidr| kept.has_had_block(cidr)),
+            ),
             (
                 "prefixLength",
-                spec.prefix_length
-                    .is_none_or(|it| it == kept.block.length()),
+                spec.prefix_length.is_none_or(|it| kept.has_had_length(it)),
             ),
-            ("scope", is_in_reach()),
+            ("scope", there.scope == asked.scope || is_in_reach()),
         ]);
         match field {
-            None => Ok(Some(kept.block)),
+            None => Ok(Some(kept)),
             Some(field) => Err(Rejection::from(ClassRefusal::Retained {
                 claim: spec.name.clone(),
                 cidr: kept.block,

@@ -14,9 +14,6 @@ use crate::types::{
 
 use super::fields::{check_names, check_scope};
 
-/// Maximum number of offering pools that a claim tries.
-const CANDIDATES_MAX: usize = 64;
-
 impl State {
     /// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
     /// `cidr`, only those.
@@ -37,7 +34,6 @@ impl State {
         if pools.iter().any(contains) {
             pools.retain(contains);
         }
-        pools.truncate(CANDIDATES_MAX);
         if pools.is_empty() {
             return Err(Rejection::from(ClassRefusal::NoPool {
                 class: class.clone(),

@@ -3,19 +3,21 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::ControlFlow;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::Rule;
 use crate::state::State;
-use crate::state::layout::widest;
+use crate::state::layout::{end_exclusions, widest};
 use crate::state::store::{Actor, Happened};
-use crate::state::validation::{Problems, labels_check, revision_check};
+use crate::state::validation::{Problems, invalid, labels_check, revision_check};
 use crate::types::{
-    ChildBlock, EventKind, Name, Outcome, PoolChange, PoolEdit, PoolRef, PoolSource, PoolSpec,
-    Prefix, Rejection, SPACE_DEFAULT,
+    ChildBlock, EventKind, Exclusion, Name, Outcome, PoolChange, PoolEdit, PoolRef, PoolSource,
+    PoolSpec, Prefix, Rejection, SPACE_DEFAULT,
 };
 
 use super::constraints::family_check;
@@ -110,6 +112,11 @@ impl State {
                 self.unheld_check(id, block.cidr)?;
             }
         }
+        if spec.reservations != pool.spec.reservations {
+            for end in end_exclusions(&spec, &fields.blocks) {
+                self.unclaimed_end_check(id, &end)?;
+            }
+        }
         let mut reserved = self.reservations(id, &withheld)?;
         let mut freed = Vec::new();
         // A CIDR that goes takes its reservations along, though another one may withhold the same.
@@ -195,6 +202,37 @@ impl State {
             pool: self.tables.pool(id).spec.name.clone(),
             cidr,
             holders,
+        })
+    }
+
+    /// Checks that no claim has addresses that the pool is to reserve at an end. It could not return to them.
+    fn unclaimed_end_check(&self, id: PoolId, end: &Exclusion) -> Result<(), Rejection> {
+        let first = Prefix::around(end.first, self.tables.pool(id).family.bits());
+        let Some((first, trie)) = first.and_then(|it| Some((it, self.pool_index(id).trie(it)?)))
+        else {
+            return Ok(());
+        };
+        let covering = trie.covering(&self.index.nodes, first);
+        let start = covering.map_or(end.first, |held| self.tables.allocation(held).block.first());
+        let mut claimed = None;
+        let _end = trie.allocations_from(&self.index.nodes, Some(start), &mut |held| {
+            let allocation = self.tables.allocation(held);
+            if allocation.block.first() > end.last {
+                return ControlFlow::Break(());
+            }
+            if allocation.claim().is_some() && allocation.obeys_policy() {
+                claimed = Some(allocation.block);
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        });
+        claimed.map_or(Ok(()), |block| {
+            let problem = format!("would cover {block}, which a claim holds or keeps");
+            Err(invalid(
+                "reservations",
+                &problem,
+                String::from("only free addresses"),
+            ))
         })
     }
 

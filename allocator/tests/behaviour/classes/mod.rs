@@ -248,12 +248,14 @@ fn reservations_follow_the_edits_of_a_pool() {
         ReservationsChange::Trailing(2),
         ReservationsChange::UnitPrefixLength(Some(30)),
     ];
-    let view = harness.edit("p", vec![PoolChange::Reservations(Some(parts.to_vec()))]);
-    assert_eq!(
-        (view.capacity.available.to_string(), view.out_of_policy),
-        ("4".into(), 1)
+    let reserve = vec![PoolChange::Reservations(Some(parts.to_vec()))];
+    harness.refuses(
+        pool_edit("p", reserve.clone()),
+        "invalid_field reservations",
     );
     harness.release("early");
+    let view = harness.edit("p", reserve);
+    assert_eq!(view.capacity.available.to_string(), "4");
     assert_eq!(harness.take("a", "p", ""), "10.0.0.4/32");
     harness.edit("p", vec![PoolChange::Reservations(None)]);
     assert_eq!(harness.take("b", "p", ""), "10.0.0.0/32");

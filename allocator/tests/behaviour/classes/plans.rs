@@ -90,3 +90,41 @@ fn a_reserved_end_stays_reserved_when_its_pool_grows() {
     assert_eq!(harness.gets(claim("a", "lan", "")), "10.0.0.1/32");
     assert_eq!(harness.gets(claim("b", "lan", "")), "10.0.0.3/32");
 }
+
+#[test]
+fn a_retained_block_returns_after_a_growth_a_split_and_an_edit_of_the_scope() {
+    let mut harness = Harness::newest();
+    harness.ok(ClassSpec {
+        min_prefix_length: Some(24),
+        default_prefix_length: Some(26),
+        reclaim_policy: Some(ReclaimPolicy::Retain),
+        ..class("c", 26, "", "")
+    });
+    harness.pool(offering("p", "10.0.0.0/16", "c", ""));
+    let first = harness.claim(at("10.0.98.0/26", of_class("a", "c", "")));
+    harness.ok(Command::ClaimGrow(ClaimGrow {
+        tenant: name(TENANT),
+        name: name("a"),
+        generation: first.generation,
+        prefix_length: 25,
+    }));
+    harness.ok(change("p", split(24)));
+    // By name, this pool is the last but one of 256.
+    let late = ClaimSpec {
+        preferred: Some(block("10.0.97.0/26")),
+        ..of_class("b", "c", "")
+    };
+    assert_eq!(harness.gets(late), "10.0.97.0/26");
+    harness.release("a");
+    let elsewhere = LabelsChange {
+        clear: false,
+        entries: vec![("location".into(), Some("ams".into()))],
+    };
+    harness.edit("p-99", vec![PoolChange::Scope(elsewhere)]);
+    let again = ClaimSpec {
+        prefix_length: Some(26),
+        ..of_class("a", "c", "")
+    };
+    assert_eq!(harness.gets(again.clone()), "10.0.98.0/25");
+    harness.repeats(again);
+}

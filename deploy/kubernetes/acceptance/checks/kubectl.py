@@ -83,7 +83,6 @@ class KubernetesApi:
         reader = self._context.reader
         self._ipamctl("tenant", "create", "acme")
         self._ipamctl("tenant", "create", "datum")
-        self._ipamctl("tenant", "create", "kubeslice-avesha")
         known = "".join(f"export {name}={value}\n" for name, value in self._environment().items())
         (reader.folder / "web.yaml").write_text(run(CHECKOUT / ".ci/commands", "docs/kubectl.md", "Claim a block", "yaml"))
         reader.follow("docs/kubectl.md", "Connect directly", 1, known)
@@ -111,6 +110,7 @@ class KubernetesApi:
         (reader.folder / "classes.yaml").write_text(manifests)
         output = reader.follow("docs/kubectl-classes.md", "Claim from a class", 1, known)
         expect("fd42:aa::/64" in output, True, "the block in the output")
+        reader.follow("docs/kubectl-classes.md", "Claim from a class", 2, known)
 
     def refusing_strangers(self) -> None:
         """A user without RBAC rights gets 403, and forged proxy headers get 401"""

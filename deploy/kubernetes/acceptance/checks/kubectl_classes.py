@@ -32,7 +32,9 @@ def chain(name: str, cidr: str) -> list[Object]:
     bounds = {"min": 96, "max": 96}
     return [
         ip_class(f"{name}-net", "IPv6", 48, poolPer=["network"]),
-        ip_class(f"{name}-subnet", "IPv6", 64, parentClassName=f"{name}-net", poolPer=["network", "location"], reservations=router),
+        ip_class(
+            f"{name}-subnet", "IPv6", 64, parentClassName=f"{name}-net", poolPer=["network", "location"], reservations=router
+        ),
         ip_class(name, "IPv6", 96, parentClassName=f"{name}-subnet", uniqueWithin=["network"], allowedPrefixLengths=bounds),
         pool(name, cidr, classNames=[f"{name}-net"]),
     ]
@@ -78,7 +80,9 @@ def a_class_runs_out(kubectl: Kubectl) -> None:
     expect(kubectl.blocks(extra), ["100.64.0.1/32"], "the freed address")
 
     kubectl("create -f -", *chain("tight", "fd42:2::/48"), claim_of("tight-1", "tight", scope=scope(network="a", location="x")))
-    _refused_with(kubectl, ['"code": 507', '"name": "tight"'], claim_of("tight-2", "tight", scope=scope(network="b", location="x")))
+    _refused_with(
+        kubectl, ['"code": 507', '"name": "tight"'], claim_of("tight-2", "tight", scope=scope(network="b", location="x"))
+    )
     expect(len(_carved(kubectl, "tight-subnet")), 1, "the subnets after a refusal")
 
 
@@ -94,7 +98,9 @@ def a_retained_block_has_a_lease(kubectl: Kubectl) -> None:
         return (datetime.fromisoformat(status["expiresAt"]) - start).total_seconds() if "expiresAt" in status else None
 
     leases = {"hour": "1h", "day": "24h", "brief": "1s", "endless": None}
-    kubectl("create -f -", *(ip_class(name, "IPv4", 32, reclaimPolicy="Retain", retentionLease=it) for name, it in leases.items()))
+    kubectl(
+        "create -f -", *(ip_class(name, "IPv4", 32, reclaimPolicy="Retain", retentionLease=it) for name, it in leases.items())
+    )
     capped = pool("capped", "100.64.1.0/24", classNames=["hour", "day"], maxRetentionLease="2h")
     kubectl("create -f -", capped, pool("uncapped", "100.64.2.0/24", classNames=["brief", "endless"]))
     expect([lease(name) for name in ("hour", "day", "endless", "hour")], [3600, 7200, None, 3600], "the leases")
@@ -136,7 +142,9 @@ def reserved_blocks_are_withheld(kubectl: Kubectl) -> None:
 
     ends = pool("ends", "100.64.4.0/30", classNames=["ends"], reservations={"leading": 1, "trailing": 1, "unitPrefixLength": 32})
     kubectl("create -f -", ip_class("ends", "IPv4", 32), ends)
-    expect(kubectl.blocks(claim_of("ends-1", "ends"), claim_of("ends-2", "ends")), ["100.64.4.1/32", "100.64.4.2/32"], "the blocks")
+    expect(
+        kubectl.blocks(claim_of("ends-1", "ends"), claim_of("ends-2", "ends")), ["100.64.4.1/32", "100.64.4.2/32"], "the blocks"
+    )
     kubectl.refused("(InsufficientStorage)", "create -f -", claim_of("ends-3", "ends"))
 
 

@@ -37,6 +37,7 @@ pub static KIND: Kind = Kind {
         Field("phase", Shape::Text, "Always Ready."),
         Field("allocatedCIDR", Shape::Text, "The block."),
         Field("retainedAt", Shape::Text, "When its claim was deleted."),
+        Field("retainedFor", Shape::Text, "The name of that IPClaim."),
         Field(
             "expiresAt",
             Shape::Text,
@@ -53,6 +54,7 @@ pub static KIND: Kind = Kind {
         Column::new("Expires", "/status/expiresAt"),
         AGE,
         Column::wide("Claim", "/spec/claimRef/name"),
+        Column::wide("Retained-For", "/status/retainedFor"),
         Column::wide("Reclaim", "/spec/reclaimPolicy"),
         Column::wide("Scope", "/spec/scope"),
     ],
@@ -101,6 +103,9 @@ pub fn object(view: &ClaimView) -> Value {
         if let Some(at_ms) = at_ms {
             status[field] = timestamp(at_ms).into();
         }
+    }
+    if view.phase == Phase::Released {
+        status["retainedFor"] = claim.name.into();
     }
     let name = name(claim.namespace, claim.name);
     let source = Source {

@@ -170,7 +170,7 @@ pub fn object(view: &ClaimView) -> Value {
         }
         ClaimFrom::Pool(_) if spec.get("poolRef").is_none() => spec["poolRef"] = pool.clone(),
         ClaimFrom::Class(class) => {
-            spec["target"] = if class.range { "ScopeRange" } else { "Block" }.into()
+            spec["target"] = if class.range { "ScopeRange" } else { "Block" }.into();
         }
         ClaimFrom::Selector(_) | ClaimFrom::Pool(_) => {}
     }

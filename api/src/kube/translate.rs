@@ -323,10 +323,12 @@ impl Conversion {
         let Some(address) = self.spec.remove("address").filter(|value| !value.is_null()) else {
             return;
         };
-        let length = self
-            .fields
-            .remove("prefixLength")
-            .and_then(|length| length.as_u64());
+        let length = self.fields.get("prefixLength").and_then(Value::as_u64);
+        // Field validation reports a length that contradicts a CIDR.
+        let in_address = address.as_str().and_then(|text| text.split_once('/'));
+        if in_address.is_none_or(|(_, stated)| stated.parse::<u64>().ok() == length) {
+            self.fields.remove("prefixLength");
+        }
         let single = address.as_str().and_then(|text| text.parse().ok());
         let cidr = single.map(|single| {
             let single = Prefix::single(single);

@@ -53,7 +53,13 @@ pub(super) async fn create(request: &Request<'_>, body: &[u8]) -> Result<Respons
         metadata["name"] = prefix.chars().chain(letters).collect::<String>().into();
     }
     let record = created(request, &object).await?;
-    Ok(respond(request, StatusCode::CREATED, &record, &warnings))
+    Ok(respond(
+        request,
+        StatusCode::CREATED,
+        &object,
+        &record,
+        warnings,
+    ))
 }
 
 pub(super) async fn update(request: &Request<'_>, body: &[u8]) -> Result<Response, Status> {
@@ -146,14 +152,28 @@ async fn apply(request: &Request<'_>, mut configuration: Value) -> Result<Respon
     for _ in 0..ATTEMPTS_MAX {
         if let Some((record, current)) = latest(request).await? {
             if let Some(record) = edited(request, &record, &current, &applied(&current)?).await? {
-                return Ok(respond(request, StatusCode::OK, &record, &warnings));
+                return Ok(respond(
+                    request,
+                    StatusCode::OK,
+                    &configuration,
+                    &record,
+                    warnings,
+                ));
             }
         } else if configuration["metadata"]["uid"].is_string() {
             return Err(subject.conflict("metadata.uid is set, but the object does not exist"));
         } else {
             match created(request, &applied(&Value::Null)?).await {
                 Err(status) if status.reason == "AlreadyExists" => {}
-                created => return Ok(respond(request, StatusCode::CREATED, &created?, &warnings)),
+                created => {
+                    return Ok(respond(
+                        request,
+                        StatusCode::CREATED,
+                        &configuration,
+                        &created?,
+                        warnings,
+                    ));
+                }
             }
         }
     }
@@ -174,7 +194,13 @@ async fn modify(
         let warnings = checked(request, &mut updated)?;
         managed_fields::record_update(subject.kind, &current, &mut updated, manager);
         if let Some(record) = edited(request, &record, &current, &updated).await? {
-            return Ok(respond(request, StatusCode::OK, &record, &warnings));
+            return Ok(respond(
+                request,
+                StatusCode::OK,
+                &updated,
+                &record,
+                warnings,
+            ));
         }
     }
     Err(subject.modified())
@@ -478,10 +504,20 @@ fn name_of(object: &Value) -> &str {
 fn respond(
     request: &Request<'_>,
     status: StatusCode,
+    stated: &Value,
     record: &Record,
-    warnings: &[String],
+    mut warnings: Vec<String>,
 ) -> Response {
     let mut object = record.object();
+    // A CIDR loses its host bits, and a claim that has grown accepts its former length.
+    for field in ["cidr", "prefixLength"] {
+        let (stated, actual) = (&stated["spec"][field], &object["spec"][field]);
+        if !stated.is_null() && !actual.is_null() && stated != actual {
+            warnings.push(format!(
+                "spec.{field} is {actual}, not {stated}; update your manifest"
+            ));
+        }
+    }
     if request.query.is_dry_run() == Ok(true) {
         // The revision of a dry run never comes to exist, and `kubectl diff` would show it as a change.
         let stored = request.server.replica().applied().read(|state| {

@@ -30,6 +30,7 @@ def a_block_is_retained(kubectl: Kubectl) -> None:
     name = kubectl.get("ipclaim kept")["status"]["boundAllocationRef"]["name"]
     kubectl("delete ipclaim kept")
     expect(kubectl.get(f"ipalloc {name}")["spec"].get("claimRef"), None, "the claim of a retained block")
+    expect(kubectl.get(f"ipalloc {name}")["status"]["retainedFor"], "kept", "its former claim")
     kubectl.refused(f"the IPAllocation {name} retains", "create -f -", claim("kept", "retain", 25))
     expect(kubectl.blocks(claim("next", "retain", 24), kept), ["10.129.1.0/24", "10.129.0.0/24"], "the blocks")
     kubectl("delete ipclaim kept")
@@ -86,6 +87,7 @@ def invalid_objects_are_refused(kubectl: Kubectl) -> None:
         ('spec.cidr: is "ten"', pool("odd", "ten")),
         ("this pool allows 20 to 32", claim("odd", "valid", 16)),
         ("this pool allows 20 to 32", claim("odd", "valid", 0)),
+        ("is set together with prefixLength", claim("odd", "valid", 30, address="10.80.0.64/26")),
         ("address family IPv6 of spec.ipFamily does not match", claim("odd", "valid", 64, ipFamily="IPv6")),
         ("address family IPv4 of spec.ipFamily does not match", claim("odd", "valid6", 24)),
     ]:

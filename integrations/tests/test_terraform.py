@@ -63,6 +63,26 @@ def test_a_claim_released_outside_terraform_leaves_the_state(tofu, tenant):
     assert list(tenant.claims()) == ["reused"]
 
 
+def test_a_claim_handed_over_outside_terraform_is_not_released(tofu, tenant):
+    tofu.apply(claim("web"))
+    tenant.request("POST", "claims/web/handover", {"owner": "other", "generation": tofu["claim.web"]["generation"]})
+    tofu.run("destroy", "-refresh=false")
+    assert list(tenant.claims()) == ["web"]
+
+
+def test_a_replacement_that_cannot_succeed_releases_nothing(tofu, tenant):
+    tofu.apply(claim("a"), claim("b"), claim("c"))
+    before = tenant.claims()
+    impossible = claim("a", prefix_length=33), claim("b", pool="misspelt"), claim("c", cidr="192.0.2.1")
+    output = tofu.write(*impossible).run("apply", status=1)
+    assert output.count("Error:") == 3 and "prefix_length_out_of_bounds" in output and "pool_not_found" in output
+    assert tenant.claims() == tofu.claims() == before
+    # A dry run cannot see a pool that the same plan creates.
+    new = block("pool", "new", name="new", cidrs=["10.5.0.0/24"], grace_seconds=600)
+    assert tofu.apply(new, claim("a", pool="=ipamd_pool.new.name"))["a"] == "replace"
+    assert "skip_grace_on_destroy" in tofu.run("destroy", status=1)
+
+
 def test_an_import_is_followed_by_an_empty_plan(tofu, tenant):
     tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
     tenant.request("POST", "pools", {"name": "v6", "cidrs": ["2001:db8::/32"], "exclude": ["2001:db8::/64"]})
@@ -229,6 +249,7 @@ def test_data_sources_show_pools_claims_and_holders(tofu, tenant):
             [
                 (claim("a", cidr="10.0.0.1/24"), "cidr", "host bits"),
                 (claim("b", prefix_length=1.5), "prefix_length", "prefix_length"),
+                (block("tenant", "t", name="t", quota={"claim": 2}), "quota", "check their spelling"),
                 (claim("c", name_prefix="x"), "name", "either name or name_prefix"),
                 (block("pool", "d", name="d", cidrs=["10.7.0.0/24"], strategy="Fast"), "strategy", "FirstFit"),
                 (block("pool", "e", name="e", cidrs=["10.7.0.0/24"], exclude_reasons={"x": "y"}), "exclude_reasons", "entry"),

@@ -155,7 +155,7 @@ pub(crate) async fn update(
 ) -> Result<Value, Failure> {
     let mut remote = Remote::of(session, kind, prior)?;
     let steps = reshape::steps(kind, prior, planned);
-    // An imported claim is recognized by its generation, which a step changes.
+    // A claim is also recognized by its owner and generation, which a step changes.
     let mut known = prior.clone();
     for step in &steps {
         take_step(&mut remote, step, &mut known).await?;
@@ -186,6 +186,9 @@ async fn take_step(remote: &mut Remote<'_>, step: &Step, known: &mut Value) -> R
     for _ in 0..ATTEMPTS_MAX {
         read_own(remote, known).await?;
         if let Some(generation) = repeatable(remote.step(step, known).await)? {
+            if let Step::Handover(owner) = step {
+                known["owner"] = owner.as_str().into();
+            }
             if generation.is_some() {
                 known["generation"] = generation.into();
             }
@@ -222,7 +225,15 @@ pub(crate) async fn destroy(session: &Session, kind: Kind, prior: &Value) -> Res
         let only_released = status["claims"]["released"] != 0
             && status["claims"]["allocated"] == 0
             && status["children"] == 0;
-        if prior["skip_grace_on_destroy"] == true && only_released {
+        if only_released {
+            if prior["skip_grace_on_destroy"] != true {
+                let detail = format!(
+                    "The pool {} has no claims, but released blocks are still kept for their holders. Destroy it after the grace \
+                     period, or set skip_grace_on_destroy and first apply that with -target for this pool.",
+                    remote.id()
+                );
+                return Err(Diagnostic::new("Blocks are in their grace period", detail).into());
+            }
             // The next read shows whether the pool is gone.
             repeatable(remote.cascade(&object).await)?;
         } else if repeatable(remote.delete(&object).await)?.is_some() {

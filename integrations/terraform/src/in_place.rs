@@ -179,7 +179,7 @@ impl Change<'_> {
         }
         accepted(
             self.remote
-                .try_claim(convert::request(Kind::Claim, &attributes))
+                .try_create(convert::request(Kind::Claim, &attributes))
                 .await,
         )
     }

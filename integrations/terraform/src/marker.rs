@@ -24,7 +24,7 @@ pub(crate) enum Relation {
     Own,
     /// Another resource of the same workspace has taken it over.
     TakenOver,
-    /// The resource's object is gone, and this one only has its name.
+    /// The resource's object is gone or was handed over, and this one only has its name.
     Foreign,
 }
 
@@ -57,7 +57,12 @@ pub(crate) fn relation(state: &Value, current: &Value) -> Relation {
         None => same("generation") && same("created_at"),
     };
     if is_own {
-        Relation::Own
+        // After a handover outside Terraform, another holder uses the block.
+        if same("owner") {
+            Relation::Own
+        } else {
+            Relation::Foreign
+        }
     } else if workspace_of(current).is_some() && workspace_of(current) == workspace_of(state) {
         Relation::TakenOver
     } else {

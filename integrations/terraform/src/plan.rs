@@ -1,18 +1,18 @@
 //! Validates a resource's configuration, and plans its change: an update in place, or a replacement if the block must change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::Problem;
 use api::problem::Code;
 use serde_json::{Value, json};
 
 use crate::attributes::Kind;
-use crate::convert::{self, differing};
+use crate::convert::{self, differing, qualified};
 use crate::diagnostic::{Diagnostic, Failure};
 use crate::in_place::Change;
 use crate::marker;
 use crate::remote::Remote;
-use crate::schema::{Attribute, Role};
+use crate::schema::{Attribute, Role, Type};
 use crate::session::{Session, invalid, name_at};
 use crate::value::{entries, is_known, items, unknown};
 
@@ -55,6 +55,14 @@ pub(crate) fn validate(kind: Kind, config: &Value) -> Result<(), Failure> {
             return Err(invalid(details, format!("{key:?} is not an entry of {list}.")).into());
         }
     }
+    for attribute in kind.attributes() {
+        if let Some(keys) = keys_of_blank_object(&attribute.kind, &config[&attribute.name]) {
+            let detail = format!(
+                "An object has none of its keys: {keys}. Terraform drops other keys, so check their spelling."
+            );
+            return Err(invalid(&attribute.name, detail).into());
+        }
+    }
     let mut request = convert::request(kind, config);
     if request["name"].is_null() {
         request["name"] = json!("unknown");
@@ -72,6 +80,21 @@ pub(crate) fn validate(kind: Kind, config: &Value) -> Result<(), Failure> {
         Ok(())
     } else {
         Err(Problem::invalid_fields(&fields).into())
+    }
+}
+
+/// The valid keys of the first object in a value that sets none of them.
+fn keys_of_blank_object(kind: &Type, value: &Value) -> Option<String> {
+    match kind {
+        Type::List(item) => items(value).find_map(|one| keys_of_blank_object(item, one)),
+        Type::Map(item) => entries(value).find_map(|(_, one)| keys_of_blank_object(item, one)),
+        Type::Object(attributes)
+            if value.is_object() && entries(value).all(|(_, one)| one.is_null()) =>
+        {
+            let keys: Vec<&str> = attributes.iter().map(|one| one.name.as_str()).collect();
+            Some(keys.join(", "))
+        }
+        _ => None,
     }
 }
 
@@ -162,6 +185,56 @@ fn replacing(changed: &[&'static Attribute], prior: &Value, planned: &Value) -> 
         .collect()
 }
 
+/// Tries the create of a replacement as a dry run, because Terraform destroys first. A refusal that the destroy may resolve is only
+/// a warning. `changing` has the IDs of the tenants and pools that the plan changes, which a dry run cannot take into account.
+pub(crate) async fn replacement_check(
+    session: &Session,
+    kind: Kind,
+    config: &Value,
+    changing: &BTreeSet<String>,
+) -> Result<Option<Diagnostic>, Failure> {
+    let mut trial = config.clone();
+    trial["name"] = format!("dry-run-{}", marker::random_suffix()).into();
+    trial["tenant"] = session.tenant_of(config).unwrap_or_default();
+    let Some(tenant) = trial["tenant"]
+        .as_str()
+        .filter(|_| kind != Kind::Tenant && is_known(config))
+    else {
+        return Ok(None);
+    };
+    let source =
+        qualified(tenant, &config["pool"]).or_else(|| qualified(tenant, &config["parent"]));
+    let may_change = source.map_or(kind == Kind::Claim && !changing.is_empty(), |id| {
+        changing.contains(&id)
+    });
+    if may_change || changing.contains(tenant) {
+        return Ok(None);
+    }
+    let remote = Remote::of(session, kind, &trial)?;
+    let Err(failure) = remote.try_create(convert::request(kind, &trial)).await else {
+        return Ok(None);
+    };
+    match failure.code() {
+        // A viewer may plan.
+        Some(Code::Forbidden) => Ok(None),
+        Some(
+            Code::PoolExhausted
+            | Code::AddressTaken
+            | Code::CidrOverlap
+            | Code::QuotaExceeded
+            | Code::RangeHeld,
+        ) => Ok(failure.diagnostics(config).pop().map(|refusal| Diagnostic {
+            summary: "The replacement may fail after the destroy".to_owned(),
+            detail: format!(
+                "It succeeds only if this plan frees what it needs. {}",
+                refusal.detail
+            ),
+            ..refusal
+        })),
+        _ => Err(failure),
+    }
+}
+
 /// A warning if a create would take over an existing object, while the user can still stop it.
 pub(crate) async fn takeover_warning(
     session: &Session,
@@ -187,7 +260,7 @@ pub(crate) async fn takeover_warning(
         marker::workspace_of(&current).is_some_and(|workspace| session.workspace == workspace);
     Ok(is_own_workspace.then(|| {
         let detail = format!(
-            "The {} {} already exists in the workspace {}, so this resource will take it over. That is expected after an \
+            "The {} {} already exists in the workspace {}, so this resource will take it over if it fits. That is expected after an \
              interrupted apply, and with create_before_destroy. Otherwise stop: another resource has this name, or another \
              state has this workspace.",
             kind.noun(),

@@ -1,6 +1,6 @@
 //! The provider's calls, in terms of values: what [`plugin`](crate::plugin) has decoded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::Value;
@@ -28,6 +28,8 @@ pub(crate) struct Provider {
     planned: Mutex<BTreeMap<(Kind, String), Vec<u8>>>,
     /// The new ID of each pool that is renamed, by its old ID. Terraform plans a pool before the resources that refer to it.
     renames: Mutex<BTreeMap<String, String>>,
+    /// The IDs of the tenants and pools that are created or changed.
+    changing: Mutex<BTreeSet<String>>,
 }
 
 /// What a call returns, whether or not it fails.
@@ -45,6 +47,7 @@ impl Provider {
         *lock(&self.session) = Some(Arc::new(Session::new(config)?));
         lock(&self.planned).clear();
         lock(&self.renames).clear();
+        lock(&self.changing).clear();
         Ok(())
     }
 
@@ -107,6 +110,15 @@ impl Provider {
         };
         if let Ok(remote) = Remote::of(&session, kind, &state) {
             self.reserve(kind, &remote.id(), &outcome.private)?;
+            if kind != Kind::Claim && state != *prior {
+                lock(&self.changing).insert(remote.id());
+            }
+        }
+        if !replace.is_empty() {
+            let changing = lock(&self.changing).clone();
+            outcome
+                .warnings
+                .extend(plan::replacement_check(&session, kind, config, &changing).await?);
         }
         if prior.is_null() && !is_replacement {
             outcome

@@ -49,7 +49,7 @@ pub(crate) async fn refresh(
                     "The pool {id} was split or merged, or it was deleted and another client has created one."
                 ),
                 _ => format!(
-                    "The {} {id} was deleted, and another client has created one with that name.",
+                    "The {} {id} now belongs to another client, and leaves the state.",
                     kind.noun()
                 ),
             };

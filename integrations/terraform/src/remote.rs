@@ -92,7 +92,11 @@ impl<'a> Remote<'a> {
     }
 
     pub(crate) async fn create(&self, request: Value) -> Result<Value, Failure> {
-        let (client, tenant) = (self.session.client()?, &self.tenant);
+        self.post(&self.session.client()?, request).await
+    }
+
+    async fn post(&self, client: &Client, request: Value) -> Result<Value, Failure> {
+        let tenant = &self.tenant;
         convert::parse(self.kind, &request)?;
         self.session.observe(match self.kind {
             Kind::Tenant => client.tenant_create(&typed(request)?).await.map(body),
@@ -151,15 +155,11 @@ impl<'a> Remote<'a> {
         Err(Diagnostic::new("The name is an alias", detail).at("name"))
     }
 
-    /// A dry run of a claim request.
-    pub(crate) async fn try_claim(&self, request: Value) -> Result<(), Failure> {
-        let client = self.session.client()?.with_dry_run();
-        self.session.observe(
-            client
-                .claim_create(&self.tenant, &typed(request)?)
-                .await
-                .map(drop),
-        )
+    /// A dry run of [`Remote::create`].
+    pub(crate) async fn try_create(&self, request: Value) -> Result<(), Failure> {
+        self.post(&self.session.client()?.with_dry_run(), request)
+            .await
+            .map(drop)
     }
 
     /// A dry run of a pool's edit.

@@ -104,7 +104,7 @@ def check_match(task: Task, claim: Document) -> None:
     """Fails unless the existing claim is the one that the options describe."""
     if task.fields.get("owner") != claim.get("owner"):
         owner = f"the owner {claim['owner']}" if "owner" in claim else "no owner"
-        raise IpamdError(f"The claim {task.name} has {owner}, and the option owner must match that.")
+        raise IpamdError(f"The claim {task.name} has {owner}, and the option owner must match that.", {"code": "claim_mismatch"})
     request = {field: value for field, value in task.create_request().items() if field not in EDITABLE}
     if not request.keys() & {"pool", "poolSelector", "nodeBlock", "class", "scope", "target"}:
         request["pool"] = claim["status"]["pool"]

@@ -176,7 +176,9 @@ def test_only_a_change_that_needs_another_block_replaces(tofu, tenant):
 def test_pools_are_resized_renamed_and_moved_under_their_claims(tofu, tenant):
     def config(name="site", cidr="10.1.0.0/24", length=26, space="blue", child="rack"):
         return (
-            block("pool", "site", name=name, cidrs=[cidr], space=space, exclude=["10.1.0.200"], gateway="last"),
+            block(
+                "pool", "site", name=name, cidrs=[cidr], space=space, exclude=[cidr.rsplit(".", 1)[0] + ".200"], gateway="last"
+            ),
             block("pool", "rack", name=child, parent="=ipamd_pool.site.id", prefix_length=length, usable_only=True),
             claim("near", pool="=ipamd_pool.rack.name"),
             claim("far", pool="=ipamd_pool.site.id", cidr="10.1.0.150/32"),

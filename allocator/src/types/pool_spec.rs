@@ -22,6 +22,7 @@ use crate::rules::FIRST;
 
 /// The specification of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct PoolSpec {
     /// The tenant that will own it.
     pub tenant: Name,

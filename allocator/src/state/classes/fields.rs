@@ -153,10 +153,10 @@ pub(super) fn changed(there: &ClassSpec, changes: &[ClassChange]) -> Result<Clas
     for change in changes {
         match change {
             ClassChange::Name(name) => {
-                problems.immutable("name", name.as_ref() == Some(&spec.name))
+                problems.immutable("name", name.as_ref() == Some(&spec.name));
             }
             ClassChange::Family(family) => {
-                problems.immutable("family", *family == Some(spec.family))
+                problems.immutable("family", *family == Some(spec.family));
             }
             ClassChange::Parent(parent) => problems.immutable("parent", *parent == spec.parent),
             ClassChange::PoolPer(roles) => {

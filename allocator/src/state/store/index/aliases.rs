@@ -8,8 +8,11 @@ use crate::types::{Name, Prefix};
 use super::usage::Step;
 
 /// The pools that have an alias, by the alias's first block in each.
+type AliasedPools = BTreeSet<(Option<Prefix>, PoolId)>;
+
+/// The pools behind each alias of each tenant.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct AliasIndex(BTreeMap<(TenantId, Name), BTreeSet<(Option<Prefix>, PoolId)>>);
+pub(crate) struct AliasIndex(BTreeMap<(TenantId, Name), AliasedPools>);
 
 impl AliasIndex {
     /// Adds or removes the aliases of a pool.

@@ -51,7 +51,7 @@ pub(super) async fn find(
             let entry = (key, claim.status.generation);
             match claim.target {
                 Some(ClaimTarget::ScopeRange) => {
-                    ranges.push((claim.status.allocated_cidr.0.length(), entry))
+                    ranges.push((claim.status.allocated_cidr.0.length(), entry));
                 }
                 Some(ClaimTarget::Block) | None => claims.push(entry),
             }

@@ -252,7 +252,7 @@ impl Watcher {
         };
         let events: Vec<_> = changes
             .into_iter()
-            .filter_map(|(id, change)| Some((id, self.event(id, change)?)))
+            .filter_map(|(id, change)| Some((id, self.event(id, &change)?)))
             .collect();
         let mut events = events.into_iter().peekable();
         while let Some((id, (kind, mut object))) = events.next() {
@@ -268,8 +268,8 @@ impl Watcher {
     }
 
     /// The type and the object of the event for a change, if the client gets one.
-    fn event(&mut self, id: EventId, change: Change) -> Option<(&'static str, Value)> {
-        let (kind, mut object) = match &change {
+    fn event(&mut self, id: EventId, change: &Change) -> Option<(&'static str, Value)> {
+        let (kind, mut object) = match change {
             Change::Added(record) => ("ADDED", record.object()),
             Change::Modified(record) => ("MODIFIED", record.object()),
             Change::Deleted(record) => ("DELETED", record.object()),

@@ -30,8 +30,8 @@ async fn with_chain() -> TestNode {
     node
 }
 
-async fn patched(node: &TestNode, path: &str, patch: &Value) -> Answer {
-    node.send("PATCH", path, JSON, patch.to_string()).await
+async fn patched(node: &TestNode, path: &str, changes: &Value) -> Answer {
+    node.send("PATCH", path, JSON, changes.to_string()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -130,9 +130,9 @@ impl World {
         let names: Vec<&Name> = pools
             .flat_map(|(name, pool)| pool.aliases.keys().chain([name]))
             .collect();
-        let named = (*pick(&mut self.rng, &names)).clone();
+        let asked = (*pick(&mut self.rng, &names)).clone();
         let length = *pick(&mut self.rng, &[32, 32, 32, 31]);
-        let mut spec = claim(host.as_str(), named.as_str(), &length.to_string());
+        let mut spec = claim(host.as_str(), asked.as_str(), &length.to_string());
         spec.lifecycle.ttl_seconds = Some(86_400);
         let got = match self.harness.answer(spec.clone()).result {
             Ok(Outcome::ClaimCreated(view)) => Some(view),
@@ -143,7 +143,7 @@ impl World {
             let got = got.as_ref().map(|view| (view.pool.clone(), view.block));
             assert_eq!(
                 got,
-                self.plan.first_fit(&named, length),
+                self.plan.first_fit(&asked, length),
                 "seed {}",
                 self.seed
             );

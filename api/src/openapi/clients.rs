@@ -267,7 +267,11 @@ mod tests {
             .collect();
         assert!(patches.len() > 4, "{patches:?}");
         for name in patches {
-            let text = schemas[name].to_string();
+            // Without the names of the fields: a class has one that is called `default`.
+            let mut schema = schemas[name].clone();
+            let fields = schema["properties"].take();
+            let fields = fields.as_object().into_iter().flat_map(Map::values);
+            let text: String = fields.chain([&schema]).map(Value::to_string).collect();
             assert!(!text.contains("\"default\""), "{name}");
             assert!(!text.contains("schemas/Labels\""), "{name}");
         }

@@ -320,6 +320,9 @@ mod tests {
             4 tenant_not_found
             4 pool_not_found
             4 no_pool_matches
+            4 class_not_found
+            4 no_default_class
+            4 no_offering_pool
             4 claim_not_found
             4 allocation_not_found
             4 member_not_found
@@ -333,9 +336,14 @@ mod tests {
             5 claim_mismatch
             5 cidr_overlap
             5 pool_in_use
+            5 class_in_use
+            5 range_held
+            5 block_retained
             5 tenant_in_use
             5 address_taken
             5 pool_draining
+            5 plan_blocked
+            5 pool_is_alias
             5 too_many
             5 too_many_suspects
             5 member_exists
@@ -351,6 +359,7 @@ mod tests {
             6 invalid_field
             6 prefix_length_out_of_bounds
             6 family_mismatch
+            6 scope_roles_missing
             6 gateway_not_in_subnet
             6 not_private
             5 not_applied

@@ -183,18 +183,18 @@ metadata: {name: i}
         &expect![[r#"
             tenant twice {"name":"twice"}
             tenant twice {"name":"twice"}
-            fault f.yaml, document 1: strateggy is not a field; allowed: name, space, cidrs, family, parent, prefixLength, cidr, owner, minPrefixLength, maxPrefixLength, defaultPrefixLength, strategy, usableOnly, privateOnly, drain, sharedWith, priority, exclude, subnet, gateway, routes, dns, mtu, parameters, graceSeconds, reclaimPolicy, maxGraceSeconds, allowRetain, maxTtlSeconds, labels, annotations, description, keepEmptySeconds, status
+            fault f.yaml, document 1: strateggy is not a field; allowed: name, aliases, space, cidrs, family, parent, prefixLength, cidr, owner, minPrefixLength, maxPrefixLength, defaultPrefixLength, strategy, usableOnly, privateOnly, drain, sharedWith, priority, exclude, subnet, gateway, routes, dns, mtu, parameters, graceSeconds, reclaimPolicy, maxGraceSeconds, allowRetain, maxTtlSeconds, labels, annotations, description, keepEmptySeconds, sparse, classes, scope, carvedFor, reservations, maxRetentionSeconds, status
             fault f.yaml, document 2: metadata.name is "b c", which is not a name: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
             fault f.yaml, document 3: metadata.generateName is not a field; allowed: name, namespace, labels, annotations
             fault f.yaml, document 4: metadata.labels.count is the number 3; allowed: a string
             fault f.yaml, document 5: name is missing; allowed: a name
-            fault f.yaml, document 6: kind is "Network"; allowed: Tenant, Pool, Claim, or Milo's IPPool, IPClaim
+            fault f.yaml, document 6: kind is "Network"; allowed: Tenant, Class, Pool, Claim, or Milo's IPClass, IPPool, IPClaim
             fault f.yaml, document 7: apiVersion is "apps/v1"; allowed: v1, ipamd/v1
             fault f.yaml, document 8: it is not an object; allowed: the fields of a Tenant, Pool or Claim
             fault f.yaml, document 9: spec.name is set; allowed: metadata.name
-            fault f.yaml, document 12: spec.reservations has no counterpart; allowed: cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, scope
+            fault f.yaml, document 12: spec.colour has no counterpart; allowed: cidr, ipFamily, parentPoolRef, prefixLength, allocation, visibility, classNames, classRef, scope, reservations, maxRetentionLease
             fault f.yaml, document 13: spec.ipFamily is the string "IPv5"; allowed: IPv4, IPv6
-            fault f.yaml, document 14: kind is "IPClass"; allowed: IPPool, IPClaim: Milo's other kinds have no counterpart
+            fault f.yaml, document 14: kind is "IPAllocation"; allowed: IPClass, IPPool, IPClaim: Milo's other kinds have no counterpart
             fault f.yaml, document 11: tenant twice is also described in f.yaml, document 10
         "#]],
     );

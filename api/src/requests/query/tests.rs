@@ -120,7 +120,7 @@ fn each_bad_parameter_is_named_with_what_is_allowed() {
         limit=1&limit=2
             invalid_parameter: The parameter limit is stated twice; allowed: each parameter once.
         lmit=1
-            invalid_parameter: The parameter lmit is not a parameter of this operation; allowed: pool, space, family, purpose, phase, owner, ownerPrefix, within, contains, allocatedBefore, labelSelector, limit, pageToken, consistency, maxStalenessMs.
+            invalid_parameter: The parameter lmit is not a parameter of this operation; allowed: pool, class, space, family, purpose, phase, owner, ownerPrefix, within, contains, allocatedBefore, labelSelector, limit, pageToken, consistency, maxStalenessMs.
         pageToken=abc
             invalid_parameter: The parameter pageToken is not a page token; allowed: nextPageToken of the previous page.
         consistency=strong

@@ -19,7 +19,7 @@ use crate::clock;
 use crate::failure::Failure;
 
 pub(crate) use sanitize::printable;
-pub(crate) use table::{Column, column, columns, filled_column, wide_column};
+pub(crate) use table::{Column, column, columns, filled_column, optional_column, wide_column};
 pub(crate) use tree::TreeRows;
 
 /// Something that can be shown as a row.

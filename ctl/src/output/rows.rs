@@ -34,7 +34,8 @@ impl Row for Pool {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "FAMILY" "CIDRS" "LENGTH" "AVAILABLE" "TOTAL" "UTIL" "PHASE" "AGE"
         ; wide "SPACE" "PARENT" "OWNER" "CHILDREN" "CLAIMS" "STRATEGY" "LARGEST" "LABELS"
-        ; filled "CLASS" "SCOPE" "DESCRIPTION"
+        ; optional "CLASS" "SCOPE"
+        ; filled "DESCRIPTION"
     );
 
     fn name(&self) -> String {
@@ -147,7 +148,8 @@ impl Row for Claim {
     const COLUMNS: &'static [Column] = columns!(
         "NAME" "POOL" "BLOCK" "OWNER" "PHASE" "EXPIRES" "AGE"
         ; wide "ADDRESS" "GATEWAY" "GENERATION" "LABELS"
-        ; filled "CLASS" "SCOPE" "TARGET" "DESCRIPTION"
+        ; optional "CLASS" "SCOPE" "TARGET"
+        ; filled "DESCRIPTION"
     );
 
     fn name(&self) -> String {
@@ -342,9 +344,9 @@ mod tests {
             child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       25.07%   Exhausted   5m
         "#]],
             &expect![[r#"
-                NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   UTIL     PHASE       AGE   SPACE     PARENT   OWNER   CHILDREN   CLAIMS   STRATEGY   LARGEST   LABELS     CLASS   SCOPE   DESCRIPTION
-                p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     25.07%   Ready       5m    default   -        -       1          2        FirstFit   /16       env=prod   -       -       -
-                child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       25.07%   Exhausted   5m    default   p        -       1          2        FirstFit   /16       env=prod   -       -       -
+                NAME    FAMILY   CIDRS                     LENGTH   AVAILABLE   TOTAL   UTIL     PHASE       AGE   SPACE     PARENT   OWNER   CHILDREN   CLAIMS   STRATEGY   LARGEST   LABELS     DESCRIPTION
+                p       IPv4     10.0.0.0/16,10.1.0.0/16   /24      384         512     25.07%   Ready       5m    default   -        -       1          2        FirstFit   /16       env=prod   -
+                child   IPv4     10.0.0.0/16,10.1.0.0/16   -        -           -       25.07%   Exhausted   5m    default   p        -       1          2        FirstFit   /16       env=prod   -
             "#]],
         );
     }
@@ -373,9 +375,9 @@ mod tests {
             b       shared/p   10.0.0.7/32   -             Allocated   -         5m
         "#]],
             &expect![[r#"
-                NAME    POOL       BLOCK         OWNER         PHASE       EXPIRES   AGE   ADDRESS       GATEWAY    GENERATION   LABELS             CLASS   SCOPE   TARGET   DESCRIPTION
-                web-1   shared/p   10.0.0.7/32   node-7/eth0   Allocated   -         5m    10.0.0.7/24   10.0.0.1   17           app=web,env=prod   -       -       -        -
-                b       shared/p   10.0.0.7/32   -             Allocated   -         5m    -             10.0.0.1   17           app=web,env=prod   -       -       -        -
+                NAME    POOL       BLOCK         OWNER         PHASE       EXPIRES   AGE   ADDRESS       GATEWAY    GENERATION   LABELS             DESCRIPTION
+                web-1   shared/p   10.0.0.7/32   node-7/eth0   Allocated   -         5m    10.0.0.7/24   10.0.0.1   17           app=web,env=prod   -
+                b       shared/p   10.0.0.7/32   -             Allocated   -         5m    -             10.0.0.1   17           app=web,env=prod   -
             "#]],
         );
     }

@@ -16,7 +16,7 @@ pub(crate) struct Column {
     pub(crate) title: &'static str,
     /// Only in wide tables.
     pub(crate) wide: bool,
-    /// Also in other tables, if any row has a value in it.
+    /// In every table in which a row has a value in it. Without `wide`, only in those.
     pub(crate) filled: bool,
 }
 
@@ -38,6 +38,15 @@ pub(crate) const fn wide_column(title: &'static str) -> Column {
     }
 }
 
+/// A column that appears only if it has a value, even in wide tables.
+pub(crate) const fn optional_column(title: &'static str) -> Column {
+    Column {
+        title,
+        wide: false,
+        filled: true,
+    }
+}
+
 /// A column of wide tables, and of other tables if it has a value.
 pub(crate) const fn filled_column(title: &'static str) -> Column {
     Column {
@@ -49,10 +58,11 @@ pub(crate) const fn filled_column(title: &'static str) -> Column {
 
 /// The columns of a table: regular ones, then wide ones, then those that appear if they have a value.
 macro_rules! columns {
-    ($($title:literal)* $(; wide $($wide:literal)*)? $(; filled $($filled:literal)*)?) => {
+    ($($title:literal)* $(; wide $($wide:literal)*)? $(; optional $($optional:literal)*)? $(; filled $($filled:literal)*)?) => {
         &[
             $($crate::output::column($title),)*
             $($($crate::output::wide_column($wide),)*)?
+            $($($crate::output::optional_column($optional),)*)?
             $($($crate::output::filled_column($filled),)*)?
         ]
     };
@@ -68,7 +78,8 @@ pub(crate) fn render(columns: &[Column], rows: &[Vec<String>], wide: bool, colou
                 rows.iter()
                     .any(|row| row.get(*index).is_some_and(|cell| !cell.is_empty()))
             };
-            wide || !column.wide || (column.filled && says())
+            let is_always = if column.wide { wide } else { !column.filled };
+            is_always || (column.filled && says())
         })
         .collect();
     let titles: Vec<&str> = shown.iter().map(|index| columns[*index].title).collect();

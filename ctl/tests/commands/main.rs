@@ -228,7 +228,8 @@ async fn pools_are_asked_for_as_said() {
         POST /v1/tenants/acme/pools {"name":"c","parent":"p","prefixLength":24,"owner":"node-7"}
         POST /v1/tenants/acme/pools {"name":"c","parent":"p","cidr":"10.0.1.0/24","description":"text"}
         POST /v1/tenants/acme/pools {"name":"r","parent":"p","prefixLength":24,"routes":[{"dst":"10.9.0.0/16","gw":"10.0.0.1","mtu":1400,"advmss":1360,"table":7,"scope":0}],"dns":{"nameservers":["10.0.0.53"],"domain":"d","options":["ndots:5"]},"mtu":1450,"parameters":{"vlan":"7"}}
-        POST /v1/tenants/acme/pools {"name":"n","parent":"p","prefixLength":24,"routes":[]}"#]].assert_eq(&node.asked().join("\n"));
+        POST /v1/tenants/acme/pools {"name":"n","parent":"p","prefixLength":24,"routes":[]}
+        POST /v1/tenants/acme/pools {"name":"c","cidrs":["10.0.1.0/24","10.0.2.0/24"],"parent":"p","sparse":true}"#]].assert_eq(&node.asked().join("\n"));
 }
 
 #[tokio::test]

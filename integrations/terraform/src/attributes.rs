@@ -35,7 +35,7 @@ const POOL_FIELDS: &[(Role, &str)] = &[
     (Setting, "subnet gateway routes dns mtu parameters"),
     (
         Setting,
-        "graceSeconds reclaimPolicy maxGraceSeconds allowRetain maxTtlSeconds",
+        "graceSeconds reclaimPolicy maxGraceSeconds allowRetain maxRetentionSeconds maxTtlSeconds",
     ),
     (Setting, "keepEmptySeconds labels annotations description"),
 ];

@@ -60,6 +60,7 @@ options:
   reclaim_policy: {type: str, description: "What happens after the grace period, V(Delete) or V(Retain)."}
   max_grace_seconds: {type: int, description: The longest grace period that a claim may set.}
   allow_retain: {type: bool, description: Whether a claim may set the policy V(Retain).}
+  max_retention_seconds: {type: int, description: The longest time for which V(Retain) keeps a released block.}
   max_ttl_seconds: {type: int, description: "The longest lease, and the default one."}
   keep_empty_seconds: {type: int, description: Delete a child pool once it has been empty for this long.}
   labels: {type: dict, description: "Labels to set. Other labels stay, and a null value removes one."}
@@ -116,6 +117,7 @@ OPTIONS = {
     "reclaim_policy": {"type": "str"},
     "max_grace_seconds": {"type": "int"},
     "allow_retain": {"type": "bool"},
+    "max_retention_seconds": {"type": "int"},
     "max_ttl_seconds": {"type": "int"},
     "keep_empty_seconds": {"type": "int"},
     "labels": {"type": "dict"},

@@ -88,7 +88,7 @@ impl State {
         }
         if added >= count(CANDIDATES_MAX) {
             notes.push(format!(
-                "A claim by selector or class tries only {CANDIDATES_MAX} pools, so it cannot use all parts. A claim that names the old pool can."
+                "A claim by selector tries only {CANDIDATES_MAX} pools, so it cannot use all parts. A claim that names the old pool can."
             ));
         }
         Ok(notes)

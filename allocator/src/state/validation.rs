@@ -1,12 +1,13 @@
 //! Helpers that validate the fields of a command and collect all problems into one rejection.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use alloc::{format, vec};
 use core::fmt::Display;
 
 use crate::record::PoolBlock;
-use crate::types::{FieldProblem, LABELS_MAX, Labels, Rejection};
+use crate::types::{FieldProblem, LABELS_MAX, Labels, Obstacle, Rejection};
 
 /// Collects all problems of a request, so that one rejection reports them.
 #[derive(Default)]
@@ -100,4 +101,13 @@ pub(crate) fn difference(
 ) -> Option<&'static str> {
     let mut different = fields.into_iter().filter(|(_, same)| !same);
     different.next().map(|(field, _)| field)
+}
+
+/// The rejection of a change to the address plan that no allocation is to blame for.
+pub(crate) fn blocked(reason: String) -> Rejection {
+    Rejection::PlanBlocked(Box::new(Obstacle {
+        reason,
+        holders: Vec::new(),
+        alternatives: Vec::new(),
+    }))
 }

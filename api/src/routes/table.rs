@@ -119,12 +119,12 @@ operations! {
     pool_edit Patch "/v1/tenants/{tenant}/pools/{pool}" body PoolPatch needs Manage takes [DRY_RUN IF_REVISION]
         "Edits a pool: its policy and its CIDRs. Existing claims keep their blocks."
         200 Pool "The pool after the edit."
-        fails TenantNotFound PoolNotFound PoolIsAlias CidrOverlap PoolInUse TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
+        fails TenantNotFound PoolNotFound PoolIsAlias CidrOverlap PoolInUse PlanBlocked TooMany RevisionMismatch FamilyMismatch GatewayNotInSubnet
             NotPrivate MemoryFull;
     pool_delete Delete "/v1/tenants/{tenant}/pools/{pool}" needs Manage takes [CASCADE DRY_RUN IF_REVISION]
         "Deletes an empty pool, or with `cascade` a pool and everything in it. The block of a child pool returns to its parent."
         200 PoolDeletion "The pool was deleted; the response shows its last state. With `cascade`: what was released and what is left."
-        fails TenantNotFound PoolNotFound PoolIsAlias PoolInUse RangeHeld TooMany RevisionMismatch InvalidField;
+        fails TenantNotFound PoolNotFound PoolIsAlias PoolInUse PlanBlocked RangeHeld TooMany RevisionMismatch InvalidField;
     pool_free Get "/v1/tenants/{tenant}/pools/{pool}/free" needs Read takes [FREE READING]
         "Lists a pool's free blocks: the largest possible ones first, or those of one prefix length."
         200 Free "The free blocks."

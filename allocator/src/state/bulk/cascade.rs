@@ -127,6 +127,7 @@ impl State {
             plan.newer = 1;
             return Ok((id, plan));
         }
+        self.kept_gateways_check(id, |_| false)?;
         plan.deleted = self.cascade_pool(&mut plan, id) == Left::Nothing;
         // If the search stopped at the limit on pools, the rest of the plan is incomplete.
         number_check("pools", plan.pools.into(), CASCADE_POOLS_MAX.into())?;

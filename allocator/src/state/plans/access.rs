@@ -8,9 +8,10 @@ use alloc::vec::Vec;
 use crate::record::Pool;
 use crate::state::State;
 use crate::state::claims::pool_selection::CANDIDATES_MAX;
+use crate::state::validation::blocked;
 use crate::types::{Grant, Name, Rejection, Sharing, count};
 
-use super::draft::{blocked, listed};
+use super::draft::listed;
 use super::placement::Checked;
 
 /// A pool that the change is about, with the pools whose addresses it gets.

@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 
 use crate::record::PoolId;
 use crate::state::State;
-use crate::state::validation::number_check;
+use crate::state::validation::{blocked, number_check};
 use crate::types::name::same_names;
 use crate::types::{OFFERING_POOLS_MAX, Rejection, count};
 
-use super::draft::{Redraft, blocked};
+use super::draft::Redraft;
 
 impl State {
     pub(super) fn plan_classes_check(&self, redraft: &Redraft) -> Result<(), Rejection> {

@@ -14,13 +14,13 @@ use crate::state::layout::{self, gateway_of, is_counted, singles, widest};
 use crate::state::pools::aliases::clipped;
 use crate::state::pools::fields::{self, Bounds, DEPTH_MAX, Resolved};
 use crate::state::pools::gateways::former_exclusion;
-use crate::state::validation::number_check;
+use crate::state::validation::{blocked, number_check};
 use crate::types::{
     Alias, ChildBlock, Exclusion, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef, PoolSource, PoolSpec,
     Prefix, Range, Rejection, Route, address_number, count,
 };
 
-use super::draft::{Draft, Redraft, blocked};
+use super::draft::{Draft, Redraft};
 
 impl State {
     /// Drafts the children of the pools that go, and of those whose name, depth, space or routes change.
@@ -107,7 +107,12 @@ impl State {
             family,
             depth,
             blocks: draft.blocks.clone(),
-            bounds: Bounds::of(&spec, family, widest)?,
+            bounds: Bounds::of(&spec, family, widest).map_err(|_| {
+                blocked(format!(
+                    "The default or maximum prefix length of the pool {} does not fit into a /{widest}. Edit the pool first.",
+                    spec.name
+                ))
+            })?,
         };
         if draft.is_reshaped {
             let former = self.former_addresses(draft, &spec, &fields);

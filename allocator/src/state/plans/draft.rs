@@ -1,6 +1,5 @@
 //! The draft of a change: the pools as they are to be, and the subnets and gateways of their blocks.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -13,9 +12,7 @@ use crate::state::pools::constraints::family_check;
 use crate::state::pools::fields::CIDRS_MAX;
 use crate::state::validation::invalid;
 use crate::types::prefix_set::coalesced;
-use crate::types::{
-    Alias, EventKind, Family, Name, ObjectKind, Obstacle, PoolSpec, Prefix, Rejection,
-};
+use crate::types::{Alias, EventKind, Family, Name, ObjectKind, PoolSpec, Prefix, Rejection};
 
 /// The pools that a command changes. The pools below them follow by themselves.
 pub(super) struct Redraft {
@@ -105,12 +102,6 @@ impl State {
             name: name.clone(),
             field: String::from("cidrs"),
         })
-    }
-
-    /// Whether the pool has claims of single addresses, whose holders use its subnets and gateways.
-    pub(super) fn has_hosts(&self, id: PoolId) -> bool {
-        let bits = self.tables.pool(id).family.bits();
-        self.pool_index(id).policy.has_holder_of(bits)
     }
 
     /// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
@@ -210,15 +201,6 @@ pub(super) fn cidrs_check(cidrs: &[Prefix], family: Option<Family>) -> Result<Fa
         family_check(&format!("cidrs[{place}]"), Some(cidr.family()), family)?;
     }
     Ok(family)
-}
-
-/// The rejection for a reason that no allocation is to blame for.
-pub(super) fn blocked(reason: String) -> Rejection {
-    Rejection::PlanBlocked(Box::new(Obstacle {
-        reason,
-        holders: Vec::new(),
-        alternatives: Vec::new(),
-    }))
 }
 
 /// The first few items, for a message.

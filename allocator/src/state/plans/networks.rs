@@ -1,15 +1,18 @@
 //! Checks that the networks which hosts have configured still work after a change of the plan.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::slice;
 
 use crate::record::{Pool, PoolId};
 use crate::state::State;
 use crate::state::pools::closing::CNI_NETWORK_LABEL;
-use crate::types::{NetworkConfig, Rejection};
+use crate::state::validation::blocked;
+use crate::types::{Name, NetworkConfig, Prefix, Rejection};
 
-use super::draft::{blocked, listed};
+use super::draft::listed;
 use super::placement::Checked;
 
 impl State {
@@ -18,38 +21,35 @@ impl State {
             let after = self.pool_after(checked, *id);
             for source in draft.sources.iter().map(|id| self.tables.pool(*id)) {
                 if source.space != after.space {
-                    self.departure_check(checked, source)?;
+                    departure_check(source)?;
                 }
                 if draft.is_reshaped {
                     self.next_hops_check(checked, *id, source)?;
                 }
             }
         }
-        Ok(())
+        let drafts = checked.redraft.pools.values();
+        let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
+        (sources.into_iter()).try_for_each(|id| self.shared_gateways_check(checked, id))
     }
 
-    /// Checks that a pool may leave its space, where its addresses become free.
-    fn departure_check(&self, checked: &Checked, pool: &Pool) -> Result<(), Rejection> {
-        let name = &pool.spec.name;
-        if pool.spec.labels.contains_key(CNI_NETWORK_LABEL) {
-            return Err(blocked(format!(
-                "The pool {name} belongs to a CNI network, whose plugin could create it again in its space and allocate its addresses twice."
-            )));
-        }
-        // The other parts of a split, which may share a gateway in this one.
-        for alias in &pool.spec.aliases {
-            for id in self.index.aliases.pools(pool.tenant, &alias.name) {
-                let part = self.pool_after(checked, id);
-                let mut gateways = part.blocks.iter().filter_map(|block| block.gateway);
-                let inside = gateways.find(|gateway| {
-                    let mut blocks = pool.blocks.iter();
-                    blocks.any(|block| block.cidr.contains_address(*gateway))
-                });
-                if let Some(gateway) = inside.filter(|_| part.space == pool.space) {
-                    return Err(blocked(format!(
-                        "The pool {name} has {gateway}, the gateway of the pool {}. Merge the two, or give that pool another gateway first.",
-                        part.spec.name
-                    )));
+    /// Checks that the gateways which a pool reserves for other pools stay in a pool of their space.
+    fn shared_gateways_check(&self, checked: &Checked, id: PoolId) -> Result<(), Rejection> {
+        for (gateway, user) in self.gateways_kept_for(id) {
+            let heirs = checked.redraft.gone.get(&user);
+            let users = heirs.map_or(slice::from_ref(&user), Vec::as_slice).iter();
+            let keepers = checked.redraft.gone.get(&id);
+            let keepers = keepers.map_or(slice::from_ref(&id), Vec::as_slice);
+            let is_kept_in = |space: &Name| {
+                let mut keepers = keepers.iter().map(|id| self.pool_after(checked, *id));
+                keepers
+                    .any(|it| it.space == *space && it.block_of(Prefix::single(gateway)).is_some())
+            };
+            for after in users.map(|user| self.pool_after(checked, *user)) {
+                let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
+                if uses_it && after.space == self.tables.pool(id).space && !is_kept_in(&after.space)
+                {
+                    return Err(self.gateway_in_use(id, (gateway, user)));
                 }
             }
         }
@@ -119,4 +119,15 @@ impl State {
         }
         notes
     }
+}
+
+/// Checks that a pool may leave its space, where its addresses become free.
+fn departure_check(pool: &Pool) -> Result<(), Rejection> {
+    if !pool.spec.labels.contains_key(CNI_NETWORK_LABEL) {
+        return Ok(());
+    }
+    Err(blocked(format!(
+        "The pool {} belongs to a CNI network, whose plugin could create it again in its space and allocate its addresses twice.",
+        pool.spec.name
+    )))
 }

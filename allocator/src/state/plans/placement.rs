@@ -15,11 +15,12 @@ use crate::state::pools::closing::open_check;
 use crate::state::pools::constraints::{drain_check, length_check};
 use crate::state::pools::create::HOLDERS_SHOWN;
 use crate::state::tenant::limit_check;
+use crate::state::validation::blocked;
 use crate::types::prefix_set::intersection;
 use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, count};
 
 use super::complete::special_addresses;
-use super::draft::{Redraft, blocked, listed};
+use super::draft::{Redraft, listed};
 
 /// A change that can be committed.
 pub(super) struct Checked {

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use crate::record::{PoolBlock, PoolId};
 use crate::state::State;
 use crate::state::layout::{gateway_of, widest};
-use crate::state::validation::{invalid, labels_check, number_check};
+use crate::state::validation::{blocked, invalid, labels_check, number_check};
 use crate::types::prefix_set::{coalesced, subnets};
 use crate::types::{EventKind, Gateway, Name, PLAN_PARTS_MAX, Prefix, Rejection, count};
 
-use super::draft::{Redraft, aliases_left_by, blocked, own_subnet, successor};
+use super::draft::{Redraft, aliases_left_by, own_subnet, successor};
 
 impl State {
     pub(super) fn split_draft(
@@ -101,6 +101,10 @@ impl State {
         if names.len() != parts || names.iter().collect::<BTreeSet<_>>().len() != parts {
             let allowed = format!("{parts} different names, one for each part");
             return Err(invalid("names", "do not fit the parts", allowed));
+        }
+        if names.contains(&pool.spec.name) {
+            let problem = "a part cannot keep the pool's name, which becomes an alias of all parts";
+            return Err(invalid("names", problem, String::from("new names")));
         }
         for name in &names {
             self.new_name_check(pool.tenant, name)?;

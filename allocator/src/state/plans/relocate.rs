@@ -9,10 +9,11 @@ use crate::record::{PoolId, TenantId};
 use crate::state::State;
 use crate::state::pools::aliases::clipped;
 use crate::state::pools::fields::default_space;
+use crate::state::validation::blocked;
 use crate::types::prefix_set::without;
 use crate::types::{EventKind, Name, PoolPlace, PoolSource, PoolSpec, Prefix, Rejection};
 
-use super::draft::{Draft, Redraft, additional, aliases_left_by, blocked, cidrs_check, listed};
+use super::draft::{Draft, Redraft, additional, aliases_left_by, cidrs_check, listed};
 
 impl State {
     /// In one space, a pool's addresses belong to its ancestors too. So the former ancestors lose them, and the new

@@ -10,13 +10,13 @@ use crate::free::Span;
 use crate::record::{PoolBlock, PoolId};
 use crate::state::State;
 use crate::state::layout::is_counted;
-use crate::state::validation::invalid;
+use crate::state::validation::{blocked, invalid};
 use crate::types::prefix_set::without;
 use crate::types::{
     EventKind, PLAN_CLAIMS_MAX, Prefix, Rejection, address_number, address_of_number,
 };
 
-use super::draft::{Redraft, additional, blocked, cidrs_check, successor};
+use super::draft::{Redraft, additional, cidrs_check, successor};
 use super::placement::Checked;
 
 /// Maximum number of alternative sizes that are checked in full.

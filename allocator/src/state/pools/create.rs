@@ -337,6 +337,7 @@ impl State {
                 holders: self.first_holders(id),
             });
         }
+        self.kept_gateways_check(id, |_| false)?;
         Ok(id)
     }
 

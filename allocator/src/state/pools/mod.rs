@@ -12,4 +12,5 @@ pub(super) mod gateways;
 pub(super) mod lifecycle;
 pub(super) mod network_config;
 pub(super) mod reserved;
+mod shared_gateway;
 pub(super) mod strategy;

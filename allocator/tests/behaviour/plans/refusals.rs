@@ -231,3 +231,48 @@ fn a_change_that_would_break_a_configured_network_is_refused() {
     harness.refuses(moved("lan-1", space("red"), false), "plan_blocked");
     harness.ok(moved("lan-2", space("red"), false));
 }
+
+#[test]
+fn the_gateway_that_the_parts_of_a_split_share_stays_reserved() {
+    for lan in [
+        root("lan", "10.0.0.0/24"),
+        child("lan", "site", "10.1.0.0/24"),
+    ] {
+        let mut harness = Harness::newest();
+        harness.pool(root("site", "10.1.0.0/16"));
+        let first = harness.pool(gateway(lan, Gateway::First)).cidrs[0].cidr;
+        let at = |host: u8| first.to_string().replace(".0/24", &format!(".{host}"));
+        let move_to = |pool: &str, host: u8| {
+            let gateway = Gateway::Address(address(&at(host)));
+            pool_edit(pool, vec![PoolChange::Gateway(Some(gateway))])
+        };
+        harness.ok(split("lan", 26, false));
+        harness.ok(Command::AliasDelete {
+            tenant: name(TENANT),
+            alias: name("lan"),
+        });
+        harness.take("host", "lan-2", "");
+        let cascade = Command::PoolCascade(PoolCascade {
+            tenant: name(TENANT),
+            pool: name("lan-1"),
+            as_of_revision: harness.state.revision(),
+            limit: None,
+            if_revision: None,
+        });
+        for command in [pool_delete("lan-1"), cascade, move_to("lan-2", 200)] {
+            harness.refuses(command, "plan_blocked");
+        }
+        harness.refuses(moved("lan-1", space("red"), false), "plan_blocked");
+
+        // The router gets a new address, in the last part.
+        harness.ok(move_to("lan-4", 200));
+        harness.ok(move_to("lan-1", 200));
+        harness.refuses(pool_edit("lan-1", vec![exclusions(&[])]), "plan_blocked");
+        harness.refuses(resize("lan-1", &format!("{}/27", at(32))), "plan_blocked");
+        harness.ok(move_to("lan-2", 200));
+        harness.ok(pool_delete("lan-1"));
+        harness.refuses(pool_delete("lan-4"), "plan_blocked");
+        harness.release("host");
+        harness.ok(pool_delete("lan-4"));
+    }
+}

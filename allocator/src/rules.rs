@@ -5,7 +5,7 @@
 //! | 1 | The first release. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim can say explicitly that it is not a reservation. Any command can be conditional on a revision. The state records when a version was activated. |
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `Rule::ResolvedFieldsMatch`. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -45,6 +45,9 @@ pub(crate) enum Rule {
     WallTimeIsCorrected,
     /// The byte limit of the history counts its actual memory. Before, it counted a little more than half of that.
     HistoryCountsMemory,
+    /// A repeated pool request may state the block or the gateway that the pool got. Before, it had to state the prefix length
+    /// or the gateway rule, so a pool's own export was a conflict.
+    ResolvedFieldsMatch,
 }
 
 impl Rule {
@@ -55,7 +58,8 @@ impl Rule {
             Self::NodeRoleListsFields
             | Self::RecoveryTokenOnce
             | Self::WallTimeIsCorrected
-            | Self::HistoryCountsMemory => 4,
+            | Self::HistoryCountsMemory
+            | Self::ResolvedFieldsMatch => 4,
         }
     }
 }

@@ -11,6 +11,7 @@ use core::ops::ControlFlow;
 
 use crate::free::{CidrTrie, Span};
 use crate::record::{AllocationId, Pool, PoolId, TenantId};
+use crate::rules::Rule;
 use crate::state::State;
 use crate::state::store::{Actor, Happened};
 use crate::state::validation::revision_check;
@@ -91,6 +92,9 @@ impl State {
                 && self.is_child_of(pool, parent)
             {
                 parent.name = self.pool_names(there).1;
+            }
+            if self.follows(Rule::ResolvedFieldsMatch) {
+                difference::resolved_as_stated(pool, &mut asked);
             }
             return match difference::difference(pool, &asked) {
                 None => Ok(PoolPlan::Repeat(id)),

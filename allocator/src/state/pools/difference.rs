@@ -3,7 +3,9 @@
 use crate::record::Pool;
 use crate::state::layout::widest;
 use crate::state::validation;
-use crate::types::{ChildBlock, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, SPACE_DEFAULT};
+use crate::types::{
+    ChildBlock, Gateway, Name, PoolCidr, PoolRef, PoolSource, PoolSpec, Prefix, SPACE_DEFAULT,
+};
 
 use super::fields::Bounds;
 
@@ -29,6 +31,36 @@ pub(crate) fn difference(pool: &Pool, spec: &PoolSpec) -> Option<&'static str> {
         ("defaultPrefixLength", default == pool.default_prefix_length),
     ];
     validation::difference(fields).or_else(|| validation::difference(there.same_settings(spec)))
+}
+
+/// Replaces the block and the gateways that a request states with the pool's own settings, if those resolved to them.
+pub(crate) fn resolved_as_stated(pool: &Pool, asked: &mut PoolSpec) {
+    let there = &*pool.spec;
+    let is_gateway_of = |cidr: Prefix, stated: Option<Gateway>| {
+        let block = pool.blocks.iter().find(|block| block.cidr == cidr);
+        stated.is_some() && stated == block.and_then(|it| it.gateway.map(Gateway::Address))
+    };
+    if let [only] = &*pool.blocks {
+        if is_gateway_of(only.cidr, asked.gateway) {
+            asked.gateway = there.gateway;
+        }
+        if let (PoolSource::Child { block, .. }, PoolSource::Child { block: own, .. }) =
+            (&mut asked.source, &there.source)
+            && *block == ChildBlock::Cidr(only.cidr)
+        {
+            *block = *own;
+        }
+    }
+    let (listed, own) = match (&mut asked.source, &there.source) {
+        (PoolSource::Root { cidrs, .. }, PoolSource::Root { cidrs: own, .. }) => (cidrs, own),
+        _ => (&mut asked.child_cidrs, &there.child_cidrs),
+    };
+    for one in listed {
+        if is_gateway_of(one.cidr, one.gateway) {
+            let own = own.iter().find(|own| own.cidr == one.cidr);
+            one.gateway = own.and_then(|own| own.gateway);
+        }
+    }
 }
 
 fn source_difference(there: &PoolSpec, spec: &PoolSpec) -> Option<&'static str> {

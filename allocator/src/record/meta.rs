@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clock, Correction};
 use crate::rules;
-use crate::types::{Activated, EventId, MemoryBudget, Restore, Settings, TokenHash};
+use crate::types::{Activated, EventId, MemoryBudget, Restore, Settings, SpaceMove, TokenHash};
 
 /// The state's metadata, of which there is one record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +52,9 @@ pub(crate) struct Meta {
     /// The latest recovery tokens, oldest first. Shared, since each savepoint copies this record.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
+    /// The latest moves between spaces, oldest first.
+    #[serde(with = "crate::versioned::v4")]
+    pub(crate) space_moves: Option<Arc<[SpaceMove]>>,
 }
 
 /// The limits on event retention. Events are dropped as soon as any limit is exceeded.
@@ -88,6 +91,7 @@ impl Meta {
             restores: Vec::new(),
             recovering: false,
             recovery_tokens: None,
+            space_moves: None,
             memory_budgets: Vec::new(),
             corrections: Vec::new(),
         }

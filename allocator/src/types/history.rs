@@ -126,6 +126,8 @@ pub struct FeedEvent {
     pub frees: bool,
     /// The allocation's pool was closed for a recovery.
     pub in_recovery: bool,
+    /// The move to another space that the event reports.
+    pub moved: Option<super::plan::SpaceMove>,
 }
 
 /// How far back the history reaches.

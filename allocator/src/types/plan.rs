@@ -19,6 +19,31 @@ pub const PLAN_POOLS_MAX: usize = 8_192;
 /// Maximum number of pools that a split creates or a merge joins, and so of the pools that share an alias.
 pub const PLAN_PARTS_MAX: usize = 256;
 
+/// Maximum number of moves between spaces that the history remembers.
+pub const SPACE_MOVES_MAX: usize = 1_024;
+
+/// The record that a pool has moved to another space, with everything in it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpaceMove {
+    /// The revision of the move.
+    pub revision: u64,
+    /// The tenants of the pool and of its descendants.
+    pub tenants: Vec<Name>,
+    /// The pool's CIDRs.
+    pub cidrs: Vec<Prefix>,
+    /// The space before.
+    pub from: Name,
+    /// The space afterwards.
+    pub to: Name,
+}
+
+impl SpaceMove {
+    /// Whether a block in a pool of this tenant was among the moved addresses.
+    pub fn covers(&self, tenant: &Name, block: Prefix) -> bool {
+        self.tenants.contains(tenant) && self.cidrs.iter().any(|cidr| cidr.contains(block))
+    }
+}
+
 /// A request to change the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanChange {

@@ -86,6 +86,25 @@ pub struct LoggedEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
+    /// In a `poolMoved` event: the addresses that have moved to another space.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<LoggedMove>,
+}
+
+/// The move of a pool to another space. The allocations in it get no events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LoggedMove {
+    /// The tenants of the pool and of its descendants.
+    #[schema(value_type = Vec<String>)]
+    pub tenants: Vec<Name>,
+    /// The pool's CIDRs.
+    pub cidrs: Vec<Cidr>,
+    /// The space before.
+    #[schema(value_type = String)]
+    pub from: Name,
+    /// The space afterwards.
+    #[schema(value_type = String)]
+    pub to: Name,
 }
 
 /// A block with its holder.
@@ -217,6 +236,12 @@ impl LoggedEvent {
             tenant: change.tenant.filter(|_| allocation.is_none()),
             pool: change.pool.filter(|_| allocation.is_none()),
             name: change.name,
+            moved: event.moved.as_ref().map(|moved| LoggedMove {
+                tenants: moved.tenants.clone(),
+                cidrs: moved.cidrs.iter().copied().map(Cidr).collect(),
+                from: moved.from.clone(),
+                to: moved.to.clone(),
+            }),
             allocation,
         }
     }

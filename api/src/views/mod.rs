@@ -46,7 +46,9 @@ pub use change::Change;
 pub use claim::{Claim, ClaimStatus};
 pub use class::{Class, ClassStatus};
 pub use cluster::{ClockAdvanced, Cluster, Digest, Health, Member, MemberRole, Rebuild};
-pub use events::{Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, TimeCorrection};
+pub use events::{
+    Dropped, EventPage, EventRestore, LoggedAllocation, LoggedEvent, LoggedMove, TimeCorrection,
+};
 pub use history::{HistoryPage, Holding, HoldingChange, HoldingReason};
 pub use lookup::{Lookup, PoolTree, TreeNode};
 pub use map::{PoolMap, Run, RunState};

@@ -1,8 +1,9 @@
-//! End-to-end tests of changing the address plan: under the clients of the previous release, and across a restore.
+//! End-to-end tests of changing the address plan: under the clients of the previous release, across a restore, in exports and
+//! in archives.
 
 use std::io::Write as _;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
@@ -24,6 +25,12 @@ const CHANGES: [&str; 8] = [
 ];
 
 fn ipamctl(program: &Path, cluster: &TestCluster, line: &str) -> Result<String> {
+    let output = ipamctl_output(program, cluster, line)?;
+    ensure!(output.status.success(), "ipamctl {line}: {output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn ipamctl_output(program: &Path, cluster: &TestCluster, line: &str) -> Result<Output> {
     let home = tempfile::tempdir()?;
     let output = Command::new(program)
         .args(line.split(' '))
@@ -35,8 +42,7 @@ fn ipamctl(program: &Path, cluster: &TestCluster, line: &str) -> Result<String> 
         .env("XDG_CONFIG_HOME", home.path())
         .stdin(Stdio::null())
         .output()?;
-    ensure!(output.status.success(), "ipamctl {line}: {output:?}");
-    Ok(String::from_utf8(output.stdout)?)
+    Ok(output)
 }
 
 fn change(cluster: &TestCluster, line: &str, (pool, space): (&str, &str)) -> Result<()> {
@@ -182,6 +188,86 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
         .post(&tenant.path("pools/a/move"), &elsewhere)
         .await?;
     ensure!(refused.code() == "pool_closed", "{refused:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_export_carries_a_changed_plan_and_repeats_in_its_own_cluster() -> Result<()> {
+    let (ctl, files) = (binary::ipamctl()?, tempfile::tempdir()?);
+    let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
+    let grown = "claim create wide --pool lan --cidr 10.1.0.16/30";
+    for line in [
+        "tenant create acme",
+        "pool create site --cidr 10.1.0.0/16",
+        "pool create low --parent site --length 24",
+        "pool create lan --parent site --length 24 --gateway first",
+        "pool delete low --yes",
+        "pool resize lan --length 23",
+        "pool create sized --parent site --length 24",
+        "pool create two --parent site --cidr 10.1.9.0/24 --gateway first",
+        "pool resize two --to 10.1.8.0/23 --to 10.1.20.0/24",
+        grown,
+        "claim grow wide --length 29",
+    ] {
+        ipamctl(&ctl, &cluster, line)?;
+    }
+    for format in ["csv", "json"] {
+        let other = TestCluster::prepared(1, &[], None)?.started().await?;
+        ipamctl(&ctl, &other, "tenant create acme")?;
+        for what in ["pools", "claims"] {
+            let file = files.path().join(format!("{what}.{format}"));
+            let export = format!("export {what} --format {format}");
+            std::fs::write(&file, ipamctl(&ctl, &cluster, &export)?)?;
+            for into in [&cluster, &other] {
+                ipamctl(&ctl, into, &format!("import {}", file.display()))?;
+            }
+        }
+        ensure!(ipamctl(&ctl, &other, grown)?.contains("10.1.0.16/29"));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_archive_names_the_right_holder_across_changes_of_the_plan() -> Result<()> {
+    let (ctl, archive) = (binary::ipamctl()?, tempfile::tempdir()?);
+    let cluster = TestCluster::prepared(1, &[], None)?.started().await?;
+    let directory = archive.path().display();
+    ipamctl(&ctl, &cluster, "tenant create acme")?;
+    let mut expected = Vec::new();
+    // Each line, and the holder of 10.1.0.5 afterwards in the spaces `default` and `red`.
+    for (line, holders) in [
+        ("pool create site --cidr 10.1.0.0/16", "- -"),
+        ("pool create lan --parent site --cidr 10.1.0.0/24", "- -"),
+        ("claim create a --pool lan --cidr 10.1.0.5/32", "a -"),
+        ("pool rename lan office", "a -"),
+        ("pool rename site campus", "a -"),
+        ("claim release a --yes", "- -"),
+        ("claim create b --pool office --cidr 10.1.0.5/32", "b -"),
+        ("pool split office --length 25", "b -"),
+        ("pool move campus --space red", "- b"),
+        ("pool create new --cidr 10.1.0.0/24", "- b"),
+        ("claim create c --pool new --cidr 10.1.0.5/32", "c b"),
+        ("claim release b --yes", "c -"),
+    ] {
+        ipamctl(&ctl, &cluster, line)?;
+        ipamctl(&ctl, &cluster, &format!("archive {directory}"))?;
+        let pools = cluster.connection(1).get("/v1/tenants/acme/pools").await?;
+        expected.push((line, pools.json()["revision"].clone(), holders));
+    }
+    for (line, revision, holders) in expected {
+        for source in [String::new(), format!(" --archive {directory}")] {
+            let mut found = Vec::new();
+            for space in ["default", "red"] {
+                let lookup =
+                    format!("lookup 10.1.0.5 --space {space} --at {revision} -o json{source}");
+                let output = ipamctl_output(&ctl, &cluster, &lookup)?;
+                let answer: Value = serde_json::from_slice(&output.stdout).context(lookup)?;
+                let holder = answer["allocation"]["claim"].as_str();
+                found.push(holder.unwrap_or("-").to_owned());
+            }
+            ensure!(found.join(" ") == holders, "{line}{source}: {found:?}");
+        }
+    }
     Ok(())
 }
 

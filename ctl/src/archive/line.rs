@@ -3,6 +3,16 @@
 use allocator::prefix::Prefix;
 use api::scalar::Time;
 
+/// The types of the events that start an allocation.
+const BEGINNINGS: [&[u8]; 6] = [
+    b"allocated",
+    b"returned",
+    b"claimGrown",
+    b"claimHandedOver",
+    b"poolCreated",
+    b"poolBlockAdded",
+];
+
 /// The fields of an event or snapshot row that a scan needs.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Head<'a> {
@@ -46,7 +56,7 @@ impl HeadParser {
                 at_ms,
                 revision,
                 clock_ms,
-                begins: matches!(kind, b"allocated" | b"returned" | b"poolCreated"),
+                begins: BEGINNINGS.contains(&kind),
             })
         };
         let block = match rest.strip_prefix(b",\"allocation\":{") {
@@ -91,11 +101,24 @@ impl HeadParser {
     }
 }
 
-/// The part of an allocation that stays the same for all holders of one block in one pool.
-pub(super) fn place(allocation: &[u8]) -> &[u8] {
-    // Block, space, pool tenant, pool and tenant come first, and no name contains a comma.
-    let end = memchr::memchr_iter(b',', allocation).nth(4);
-    &allocation[..end.unwrap_or(allocation.len())]
+/// The block, space, pool tenant, pool, tenant and purpose with which an allocation begins.
+pub(super) fn place(mut allocation: &[u8]) -> Option<[&[u8]; 6]> {
+    let rest = &mut allocation;
+    Some([
+        text(rest, b"\"cidr\":\"")?,
+        text(rest, b",\"space\":\"")?,
+        text(rest, b",\"poolTenant\":\"")?,
+        text(rest, b",\"pool\":\"")?,
+        text(rest, b",\"tenant\":\"")?,
+        text(rest, b",\"purpose\":\"")?,
+    ])
+}
+
+/// The generation of an allocation.
+pub(super) fn generation(allocation: &[u8]) -> Option<u64> {
+    const KEY: &[u8] = b",\"generation\":";
+    let start = memchr::memmem::find(allocation, KEY)?;
+    number(&mut &allocation[start..], KEY)
 }
 
 fn number(rest: &mut &[u8], key: &[u8]) -> Option<u64> {

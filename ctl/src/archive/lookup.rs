@@ -1,6 +1,6 @@
 //! Finds who held an address at a given time or revision, from an event archive (`ipamctl lookup --archive`).
 //!
-//! A block of a pool has one holder at a time. So for each *place* (block, pool and tenant) only the last event up to the
+//! A block has one holder at a time. So for each *place* (see [`super::place`]) only the last event up to the
 //! moment and the first one after it matter, and memory does not grow with the number of events.
 
 use std::collections::{BTreeMap, HashMap};
@@ -17,6 +17,7 @@ use memchr::memmem::Finder;
 use serde::Serialize;
 
 use super::line::{self, Head};
+use super::place::PlaceKeys;
 use super::record::{Marker, Record};
 use super::timeline::{Collector, Position, Segment, Timeline, scan};
 use crate::failure::Failure;
@@ -77,6 +78,9 @@ struct Places<'a> {
     /// Matches the tenant as the owner of a pool, of a holder or of an event.
     tenant: [Finder<'static>; 2],
     is_tenant_known: bool,
+    keys: PlaceKeys,
+    /// The key of the current line.
+    key: Vec<u8>,
     run: HashMap<Vec<u8>, [CachedLine; 4]>,
     all: BTreeMap<Vec<u8>, Vec<(Slot, CachedLine)>>,
     bytes: usize,
@@ -119,10 +123,13 @@ pub(crate) fn lookup(directory: &Path, question: &LookupRequest) -> Result<Looku
     let position = timeline.position();
     let mut spaces: BTreeMap<Name, Vec<(Prefix, Verdict)>> = BTreeMap::new();
     for kept in places.all.into_values() {
-        let evidence = kept
+        let mut evidence = kept
             .iter()
             .map(Evidence::parse)
             .collect::<Result<Vec<_>, _>>()?;
+        for one in &mut evidence {
+            one.allocation.space = places.keys.space_at_moment(one.seq, &one.allocation);
+        }
         let Some(first) = evidence.first().map(|first| &first.allocation) else {
             continue;
         };
@@ -423,6 +430,8 @@ impl<'a> Places<'a> {
             question,
             tenant: ["poolTenant", "tenant"].map(finder),
             is_tenant_known: false,
+            keys: PlaceKeys::default(),
+            key: Vec::new(),
             run: HashMap::new(),
             all: BTreeMap::new(),
             bytes: 0,
@@ -437,15 +446,19 @@ impl<'a> Places<'a> {
 impl Collector for Places<'_> {
     fn line(&mut self, head: &Head<'_>, line: &[u8], is_after: bool) -> Result<(), Failure> {
         self.is_tenant_known = self.is_tenant_known || self.names_tenant(line);
-        let Some((_, allocation)) = head
-            .block
-            .filter(|(block, _)| block.overlaps(self.question.cidr))
-        else {
+        let Some((block, allocation)) = head.block else {
+            self.keys.note(line, is_after, self.question.cidr);
             return Ok(());
         };
-        let place = line::place(allocation);
+        if !block.overlaps(self.question.cidr) {
+            return Ok(());
+        }
+        let damaged = || Failure::File(format!("record {} of the archive is damaged", head.seq));
+        self.keys.key(head, &mut self.key).ok_or_else(damaged)?;
+        let place = self.key.as_slice();
         if !self.run.contains_key(place) {
-            if !self.names_tenant(place) {
+            let [_, _, pool_tenant, _, tenant, _] = line::place(allocation).ok_or_else(damaged)?;
+            if ![pool_tenant, tenant].contains(&self.question.tenant.as_str().as_bytes()) {
                 return Ok(());
             }
             self.bytes += 2 * (place.len() + size_of::<[CachedLine; 4]>());

@@ -15,6 +15,7 @@ mod follow;
 mod history;
 mod line;
 mod lookup;
+mod place;
 mod record;
 #[cfg(test)]
 mod tests;

@@ -35,7 +35,10 @@ impl State {
                     Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,
                 }
         });
+        let mut moves = self.space_moves(event.revision..event.revision.saturating_add(1));
+        let moved = moves.next().filter(|_| event.kind == EventKind::PoolMoved);
         FeedEvent {
+            moved: moved.cloned(),
             change: self.change_view(event),
             clock_ms: event.now_ms,
             frees: allocation.is_some() && event.ends && event.kind != EventKind::Returned,
@@ -55,13 +58,19 @@ impl State {
         let mut view = if let Some(allocation) =
             live.filter(|allocation| allocation.generation == event.generation)
         {
-            self.held_holding(allocation)?
+            HoldingView {
+                space: self.space_then(allocation.pool, allocation.block, event.revision),
+                ..self.held_holding(allocation)?
+            }
         } else {
             let ended = self
                 .index
                 .ended
-                .of_generation(&self.tables, event.generation);
-            self.ended_holding(ended?)
+                .of_generation(&self.tables, event.generation)?;
+            HoldingView {
+                space: self.ended_space_then(ended, event.revision),
+                ..self.ended_holding(ended)
+            }
         };
         let has_begun_to_end = matches!(
             event.kind,

@@ -58,7 +58,10 @@ impl State {
         let held_in_part = innermost.is_none()
             && !query.is_single()
             && self.was_held_inside(tenant, space, query, at)?;
-        let allocation = innermost.map(|then| self.allocation_then(then, at));
+        let allocation = innermost.map(|then| AllocationView {
+            space: space.clone(),
+            ..self.allocation_then(then, at)
+        });
         let generation = allocation.as_ref().map(|allocation| allocation.generation);
         let lookup = LookupView {
             query,
@@ -71,9 +74,12 @@ impl State {
         Ok(PastView { revision, lookup })
     }
 
-    /// The routing domains in which an allocation around a block has ended in a pool of the tenant: at most `limit` of them,
-    /// among the first 2,000.
-    pub fn spaces_of_ended(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+    /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
+    /// of them, among the first 2,000.
+    pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+        let moves = self.space_moves(0..u64::MAX).rev();
+        let left = moves.filter(|it| it.covers(tenant, query));
+        let left = left.map(|it| it.from.clone());
         let (index, tenant) = (
             &self.index.ended,
             self.texts.find(&self.tables, tenant.as_str()),
@@ -84,10 +90,8 @@ impl State {
             blocks.any(|block| index.of_block((tenant, *space), block, 0).next().is_some())
         };
         let spaces = index.spaces(tenant).take(LIST_ROWS_MAX).filter(has_ended);
-        spaces
-            .take(limit)
-            .map(|space| self.text_name(space))
-            .collect()
+        let spaces = spaces.map(|space| self.text_name(space));
+        spaces.chain(left).take(limit).collect()
     }
 
     /// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
@@ -118,35 +122,23 @@ impl State {
     /// The allocations that contained a block at that time, outermost first.
     fn chain_at(&self, tenant: &Name, space: &Name, query: Prefix, at: At) -> Vec<Then<'_>> {
         let mut chain: Vec<Then<'_>> = Vec::new();
-        if let Ok(tenant) = self.tenant_find(tenant) {
-            let (_, allocations) = self.chain(tenant, space, query);
+        for later in self.spaces_since(space, query, at.revision) {
+            if let Ok(tenant) = self.tenant_find(tenant) {
+                let (_, allocations) = self.chain(tenant, later, query);
+                let held = allocations.into_iter();
+                chain.extend(
+                    held.filter(|id| self.was_held(*id, space, at))
+                        .map(Then::Held),
+                );
+            }
+            let blocks = (0..=query.length()).filter_map(|it| Prefix::around(query.first(), it));
+            let ended =
+                blocks.flat_map(|block| self.ended_after(tenant, later, block, at.revision));
             chain.extend(
-                allocations
-                    .into_iter()
-                    .filter(|id| self.was_held(*id, at))
-                    .map(Then::Held),
+                ended
+                    .filter(|it| self.ended_was_held(it, space, at))
+                    .map(Then::Ended),
             );
-        }
-        for length in 0..=query.length() {
-            let Some(block) = Prefix::around(query.first(), length) else {
-                continue;
-            };
-            let ended = self.ended_after(tenant, space, block, at.revision);
-            let then = ended
-                .into_iter()
-                .filter(|ended| self.began_by(ended.generation, at));
-            chain.extend(then.map(Then::Ended));
-        }
-        // A claim whose pool has been moved since was elsewhere, if another claim had the block here.
-        if chain
-            .iter()
-            .any(|then| matches!(then, Then::Ended(_)) && !self.is_child(then))
-        {
-            chain.retain(|then| {
-                let Then::Held(id) = then else { return true };
-                let pool = self.tables.pool(self.tables.allocation(*id).pool);
-                self.is_child(then) || pool.replanned_revision <= at.revision
-            });
         }
         // If both have the same block, the child pool encloses the claim.
         chain.sort_by_key(|then| {
@@ -165,12 +157,19 @@ impl State {
             .is_none_or(|revision| revision <= at.revision)
     }
 
-    fn was_held(&self, id: AllocationId, at: At) -> bool {
+    /// Whether an allocation existed at that time, and in that space.
+    fn was_held(&self, id: AllocationId, space: &Name, at: At) -> bool {
         let allocation = self.tables.allocation(id);
-        match allocation.holder {
+        let existed = match allocation.holder {
             Holder::Reservation { .. } => allocation.revision <= at.revision,
             Holder::Claim(_) | Holder::Child { .. } => self.began_by(allocation.generation, at),
-        }
+        };
+        existed && self.space_then(allocation.pool, allocation.block, at.revision) == *space
+    }
+
+    /// The same for an allocation that has ended since.
+    fn ended_was_held(&self, ended: &Ended, space: &Name, at: At) -> bool {
+        self.began_by(ended.generation, at) && self.ended_space_then(ended, at.revision) == *space
     }
 
     fn is_child(&self, then: &Then<'_>) -> bool {
@@ -237,15 +236,16 @@ impl State {
                 }
             }
         }
-        let root = self
-            .tenant_find(tenant)
-            .ok()
-            .filter(|_| pools.is_empty())
-            .and_then(|tenant| self.index.root_overlapping(tenant, space, query))
-            .filter(|(cidr, pool)| {
-                cidr.contains(query) && self.tables.pool(*pool).created_revision <= at.revision
+        if let (true, Ok(tenant)) = (pools.is_empty(), self.tenant_find(tenant)) {
+            let spaces = self.spaces_since(space, query, at.revision).into_iter();
+            let mut roots = spaces.filter_map(|it| self.index.root_overlapping(tenant, it, query));
+            let root = roots.find(|(cidr, pool)| {
+                cidr.contains(query)
+                    && self.tables.pool(*pool).created_revision <= at.revision
+                    && self.space_then(*pool, query, at.revision) == *space
             });
-        pools.extend(root.map(|(_, pool)| self.pool_names(pool)));
+            pools.extend(root.map(|(_, pool)| self.pool_names(pool)));
+        }
         pools
     }
 
@@ -361,13 +361,16 @@ impl State {
             }
             if query.contains(ended.block)
                 && (is(ended.pool_tenant, tenant) || is(ended.tenant, tenant))
-                && is(ended.space, space)
-                && self.began_by(ended.generation, at)
+                && self.ended_was_held(ended, space, at)
             {
                 return Ok(true);
             }
         }
-        let held = self.is_held_inside_since(tenant, space, query, at);
+        let spaces = self.spaces_since(space, query, at.revision).into_iter();
+        let mut held = spaces.map(|now| self.is_held_inside_since(tenant, (space, now), query, at));
+        let held = held
+            .find(|held| *held != Some(false))
+            .unwrap_or(Some(false));
         match held {
             Some(true) => Ok(true),
             Some(false) if !too_many => Ok(false),
@@ -382,12 +385,12 @@ impl State {
         }
     }
 
-    /// Whether anything inside the block has been allocated since that time; `None` if there are too many records to
-    /// decide.
+    /// Whether anything inside the block has been allocated since that time, was in the space `then` and is in `space` now;
+    /// `None` if there are too many records to decide.
     fn is_held_inside_since(
         &self,
         tenant: &Name,
-        space: &Name,
+        (then, space): (&Name, &Name),
         query: Prefix,
         at: At,
     ) -> Option<bool> {
@@ -396,7 +399,7 @@ impl State {
             return Some(false);
         };
         let elsewhere = self.foreign_inside(tenant, space, query);
-        if elsewhere.into_iter().any(|id| self.was_held(id, at)) {
+        if elsewhere.into_iter().any(|id| self.was_held(id, then, at)) {
             return Some(true);
         }
         let (pools, _) = self.chain(tenant, space, query);
@@ -415,7 +418,7 @@ impl State {
                         if !query.contains(block) || rows > LIST_ROWS_MAX {
                             return ControlFlow::Break(());
                         }
-                        found = self.was_held(id, at);
+                        found = self.was_held(id, then, at);
                         if found {
                             return ControlFlow::Break(());
                         }

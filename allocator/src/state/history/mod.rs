@@ -6,4 +6,5 @@ pub(super) mod events;
 pub(super) mod feed;
 pub(super) mod lookup;
 pub(super) mod retention;
+mod spaces;
 pub(super) mod watch;

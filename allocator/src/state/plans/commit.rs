@@ -7,7 +7,7 @@ use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId};
 use crate::state::store::swap::Swap;
 use crate::state::store::{Actor, Happened};
 use crate::state::{State, layout};
-use crate::types::{EventKind, FreedBy, Prefix, Rejection};
+use crate::types::{EventKind, FreedBy, Name, Prefix, Rejection, SpaceMove};
 
 use super::placement::Checked;
 
@@ -18,6 +18,10 @@ impl State {
         who: Actor<'_>,
         checked: Checked,
     ) -> Result<(), Rejection> {
+        if let Some(moved) = self.space_move_of(&checked) {
+            let revision = self.revision_open();
+            self.space_move_record(SpaceMove { revision, ..moved });
+        }
         let Checked {
             redraft,
             pools,
@@ -82,6 +86,23 @@ impl State {
             self.content_touch(id);
         }
         Ok(())
+    }
+
+    /// The move between spaces that a change makes, without its revision.
+    fn space_move_of(&self, checked: &Checked) -> Option<SpaceMove> {
+        let moved = checked.pools.iter().filter_map(|(id, after)| {
+            let before = self.tables.pools.get(*id)?;
+            (before.space != after.space).then_some((before, after))
+        });
+        let (before, after) = moved.clone().min_by_key(|(before, _)| before.depth)?;
+        let tenants: BTreeSet<&Name> = moved.map(|(pool, _)| &pool.spec.tenant).collect();
+        Some(SpaceMove {
+            revision: 0,
+            tenants: tenants.into_iter().cloned().collect(),
+            cidrs: after.cidrs(),
+            from: before.space.clone(),
+            to: after.space.clone(),
+        })
     }
 
     fn allocation_rehome(&self, swap: &mut Swap, id: AllocationId, pool: PoolId) {

@@ -297,3 +297,52 @@ fn a_claim_by_selector_returns_after_its_pool_was_merged() {
     );
     hosts.through(&mut harness, merge("a", "b"));
 }
+
+#[test]
+fn a_past_lookup_finds_a_holder_in_the_space_that_it_was_in() {
+    let mut harness = Harness::newest();
+    harness.pool(root("lan", "10.0.0.0/24"));
+    let mut revisions = vec![harness.state.revision()];
+    let mut step = |harness: &mut Harness, given: Given| {
+        harness.ok(given);
+        revisions.push(harness.state.revision());
+    };
+    step(&mut harness, claim("a", "lan", "10.0.0.5/32").into());
+    step(&mut harness, moved("lan", space("red"), false).into());
+    step(&mut harness, root("new", "10.0.0.0/24").into());
+    step(&mut harness, claim("b", "new", "10.0.0.5/32").into());
+    step(&mut harness, moved("lan", space("blue"), false).into());
+    step(&mut harness, moved("new", space("red"), false).into());
+    step(&mut harness, release("a", None).into());
+    let seen = |space: &str, cidr: &str| {
+        let each = revisions.iter().map(|revision| {
+            let (state, at) = (&harness.state, Moment::Revision(*revision));
+            let found = state.lookup_at(&name(TENANT), &name(space), block(cidr), at);
+            let found = found.unwrap().lookup;
+            match (found.claim, found.held_in_part, found.pools.len()) {
+                (Some(claim), ..) => claim.spec.name.to_string(),
+                (None, true, _) => "part".to_owned(),
+                (None, false, 0) => "-".to_owned(),
+                (None, false, _) => "free".to_owned(),
+            }
+        });
+        each.collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(seen("default", "10.0.0.5/32"), "free a - free b b - -");
+    assert_eq!(seen("red", "10.0.0.5/32"), "- - a a a - b b");
+    assert_eq!(seen("blue", "10.0.0.5/32"), "- - - - - a a free");
+    assert_eq!(seen("red", "10.0.0.0/25"), "- - part part part - part part");
+
+    let feed = harness.state.feed(EventId::end_of(0), 100).items;
+    let spaces = feed.iter().filter_map(|event| {
+        let moved = event
+            .moved
+            .as_ref()
+            .map(|it| format!("{}>{}", it.from, it.to));
+        moved.or(event.allocation.as_ref().map(|it| it.space.to_string()))
+    });
+    assert_eq!(
+        spaces.collect::<Vec<_>>().join(" "),
+        "default default>red default red>blue default>red blue"
+    );
+}

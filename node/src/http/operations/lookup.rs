@@ -157,7 +157,7 @@ fn past_views(
     }
     // The pools may be gone, and the tenant as well.
     let mut spaces = spaces_now(state, tenant, cidr).unwrap_or_default();
-    spaces.extend(state.spaces_of_ended(tenant, cidr, ELSEWHERE_MAX.0));
+    spaces.extend(state.former_spaces(tenant, cidr, ELSEWHERE_MAX.0));
     let others = spaces.into_iter().filter(|space| space != asked);
     let found = others.filter_map(|space| {
         let view = state.lookup_at(tenant, &space, cidr, at).ok()?.lookup;

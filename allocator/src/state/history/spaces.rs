@@ -1,0 +1,81 @@
+//! Remembers the moves of pools between spaces, so that the history shows an allocation in the space that it was in.
+//!
+//! A move rewrites no allocation and creates no event for one. A record's earlier space is therefore found by undoing the moves.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::record::{Ended, PoolId};
+use crate::state::State;
+use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
+
+impl State {
+    /// Adds a move, and forgets those that are older than the retained events.
+    pub(crate) fn space_move_record(&mut self, moved: SpaceMove) {
+        let oldest = self.meta.dropped.map_or(0, |dropped| dropped.revision);
+        let mut moves: Vec<SpaceMove> = self.space_moves(oldest..u64::MAX).cloned().collect();
+        moves.push(moved);
+        moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
+        self.meta.space_moves = Some(moves.into());
+    }
+
+    /// The moves in a range of revisions, oldest first.
+    pub(super) fn space_moves(
+        &self,
+        revisions: Range<u64>,
+    ) -> impl DoubleEndedIterator<Item = &SpaceMove> {
+        let moves = self.meta.space_moves.as_deref().unwrap_or_default();
+        let first = moves.partition_point(|it| it.revision < revisions.start);
+        let end = moves.partition_point(|it| it.revision < revisions.end);
+        moves.get(first..end).unwrap_or_default().iter()
+    }
+
+    /// A space, and those to which a part of the block has moved from it after a revision.
+    pub(super) fn spaces_since<'a>(
+        &'a self,
+        space: &'a Name,
+        block: Prefix,
+        revision: u64,
+    ) -> BTreeSet<&'a Name> {
+        let mut spaces = BTreeSet::from([space]);
+        for moved in self.space_moves(revision.saturating_add(1)..u64::MAX) {
+            if spaces.contains(&moved.from) && moved.cidrs.iter().any(|it| it.overlaps(block)) {
+                spaces.insert(&moved.to);
+            }
+        }
+        spaces
+    }
+
+    /// The space in which a block of a pool was at a revision.
+    pub(super) fn space_then(&self, pool: PoolId, block: Prefix, revision: u64) -> Name {
+        let pool = self.tables.pool(pool);
+        let since = revision.saturating_add(1)..u64::MAX;
+        self.moves_undo(since, &pool.spec.tenant, block, pool.space.clone())
+    }
+
+    /// The space in which an ended allocation was at a revision.
+    pub(super) fn ended_space_then(&self, ended: &Ended, revision: u64) -> Name {
+        let (tenant, space) = (
+            self.text_name(ended.pool_tenant),
+            self.text_name(ended.space),
+        );
+        let since = revision.saturating_add(1)..ended.gone;
+        self.moves_undo(since, &tenant, ended.block, space)
+    }
+
+    fn moves_undo(
+        &self,
+        revisions: Range<u64>,
+        tenant: &Name,
+        block: Prefix,
+        mut space: Name,
+    ) -> Name {
+        for moved in self.space_moves(revisions).rev() {
+            if moved.to == space && moved.covers(tenant, block) {
+                space.clone_from(&moved.from);
+            }
+        }
+        space
+    }
+}

@@ -1,0 +1,108 @@
+//! Gives the records of one block the same key, although its pool may have been renamed, split, merged or moved between them.
+//!
+//! Such changes create no events for claims. The key therefore has no pool name for a claim, and the first pool name for a
+//! child pool. Its space is the one that the block was in before all moves: a move swaps the two spaces for its addresses.
+
+use std::collections::HashMap;
+
+use allocator::name::Name;
+use allocator::prefix::Prefix;
+use api::views::{LoggedAllocation, LoggedMove};
+
+use super::line::{self, Head};
+use super::record::Record;
+
+/// The changes of the plan that a scan has seen for one block and its parts.
+#[derive(Debug, Default)]
+pub(super) struct PlaceKeys {
+    moves: Vec<Move>,
+    /// The first name of the parent of each child pool that exists, by generation.
+    parents: HashMap<u64, Vec<u8>>,
+}
+
+#[derive(Debug)]
+struct Move {
+    seq: u64,
+    is_after: bool,
+    moved: LoggedMove,
+}
+
+impl PlaceKeys {
+    /// Notes a line without an allocation, if it reports a move of any part of the block.
+    pub(super) fn note(&mut self, line: &[u8], is_after: bool, block: Prefix) {
+        if memchr::memmem::find(line, b"\"moved\":").is_some()
+            && let Some((seq, Record::Event(event))) = Record::parse(line)
+            && let Some(moved) = event.moved
+            && moved.cidrs.iter().any(|cidr| cidr.0.overlaps(block))
+            && let Err(index) = self.moves.binary_search_by_key(&seq, |known| known.seq)
+        {
+            let new = Move {
+                seq,
+                is_after,
+                moved,
+            };
+            self.moves.insert(index, new);
+        }
+    }
+
+    /// Writes the key of a line's allocation. `None` if the line has none.
+    pub(super) fn key(&mut self, head: &Head<'_>, key: &mut Vec<u8>) -> Option<()> {
+        let (block, allocation) = head.block?;
+        let [cidr, space, pool_tenant, mut pool, tenant, purpose] = line::place(allocation)?;
+        let space = self.first_space(head.seq, pool_tenant, block, space);
+        key.clear();
+        for part in [cidr, space, pool_tenant, tenant] {
+            key.extend_from_slice(part);
+            key.push(b',');
+        }
+        if purpose == b"Child" {
+            let generation = line::generation(allocation)?;
+            pool = self
+                .parents
+                .entry(generation)
+                .or_insert_with(|| pool.to_vec());
+            key.extend_from_slice(pool);
+            if memchr::memmem::find(allocation, b"\"frees\":true").is_some() {
+                self.parents.remove(&generation);
+            }
+        }
+        Some(())
+    }
+
+    /// The space that the allocation of a record was in at the moment of the lookup.
+    pub(super) fn space_at_moment(&self, seq: u64, held: &LoggedAllocation) -> Name {
+        let (tenant, block) = (held.pool_tenant.as_str().as_bytes(), held.cidr.0);
+        let first = self.first_space(seq, tenant, block, held.space.as_str().as_bytes());
+        let earlier = self.moves.iter().filter(|one| !one.is_after);
+        let space = earlier.fold(first, |space, one| one.swap(tenant, block, space));
+        let space = std::str::from_utf8(space)
+            .ok()
+            .and_then(|it| Name::new(it).ok());
+        space.expect("it is the name of a space")
+    }
+
+    fn first_space<'a>(
+        &'a self,
+        seq: u64,
+        tenant: &[u8],
+        block: Prefix,
+        space: &'a [u8],
+    ) -> &'a [u8] {
+        let earlier = self.moves.iter().rev().filter(|one| one.seq < seq);
+        earlier.fold(space, |space, one| one.swap(tenant, block, space))
+    }
+}
+
+impl Move {
+    fn swap<'a>(&'a self, tenant: &[u8], block: Prefix, space: &'a [u8]) -> &'a [u8] {
+        let bytes = |name: &'a Name| name.as_str().as_bytes();
+        let (moved, from, to) = (&self.moved, bytes(&self.moved.from), bytes(&self.moved.to));
+        let applies = moved.cidrs.iter().any(|cidr| cidr.0.contains(block))
+            && moved.tenants.iter().any(|name| bytes(name) == tenant);
+        match applies {
+            true if space == from => to,
+            true if space == to => from,
+            _ => space,
+        }
+    }
+}

@@ -4,8 +4,8 @@ use allocator::name::Name;
 use allocator::prefix::Prefix;
 use api::fields::PoolCidr;
 use api::requests::{self, ClaimGrow, ClaimHandover};
-use api::views::{PlanChange, Pool};
-use client::Consistency;
+use api::views::{Claim, PlanChange, Pool};
+use client::{Answer, Consistency};
 
 use crate::args::{PlanCommand, PoolResize, Preview, Succeeded};
 use crate::confirm::confirm;
@@ -219,7 +219,7 @@ pub(super) async fn grow(context: &Context, claim: &Succeeded, length: u8) -> Re
     let answer = client
         .claim_grow(context.tenant()?, &claim.name, &request)
         .await?;
-    context.changed("claim", &answer, "grown", claim.dry_run)
+    succeeded(context, claim, &answer, request.generation, "grown")
 }
 
 pub(super) async fn handover(
@@ -235,7 +235,25 @@ pub(super) async fn handover(
     let answer = client
         .claim_handover(context.tenant()?, &claim.name, &request)
         .await?;
-    context.changed("claim", &answer, "handed over", claim.dry_run)
+    succeeded(context, claim, &answer, request.generation, "handed over")
+}
+
+/// Shows the result of a growth or a handover, which starts a new generation unless there was nothing to do.
+fn succeeded(
+    context: &Context,
+    claim: &Succeeded,
+    answer: &Answer<Claim>,
+    generation: u64,
+    done: &str,
+) -> Result<(), Failure> {
+    if answer.body.status.generation != generation {
+        return context.changed("claim", answer, done, claim.dry_run);
+    }
+    let name = &claim.name;
+    output::note(&format!(
+        "claim {name} unchanged: it is as requested already"
+    ));
+    context.output.one(&answer.body)
 }
 
 /// The generation that the user named, or else the claim's current one.

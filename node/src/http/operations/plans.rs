@@ -2,7 +2,7 @@
 
 use allocator::command::Command;
 use allocator::name::Name;
-use api::problem::{Problem, Viewer};
+use api::problem::{Code, Problem, Viewer};
 use api::requests::query::Mutation;
 use api::requests::{
     ClaimGrow, ClaimHandover, PlanTarget, PoolInsert, PoolMerge, PoolMove, PoolRename, PoolResize,
@@ -71,7 +71,13 @@ async fn plan_change(
         dry_run,
     };
     let written = write(server, &call, parse(&body, target)?, dry_run).await?;
-    written.reply(Viewer::Tenant(&tenant))
+    written.reply(Viewer::Tenant(&tenant)).map_err(|mut failure| {
+        if failure.problem.known_code() == Some(Code::RevisionMismatch) {
+            let advice = " An affected pool or claim has changed since the preview. Preview the change again.";
+            failure.problem.detail.push_str(advice);
+        }
+        failure
+    })
 }
 
 async fn claim_change(

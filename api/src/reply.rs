@@ -69,14 +69,7 @@ pub enum Body<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub enum OperationReply<'a> {
     /// It was done.
-    Done {
-        /// What was done.
-        outcome: &'a Outcome,
-        /// The revision after the batch.
-        revision: u64,
-        /// Who sees it.
-        viewer: Viewer<'a>,
-    },
+    Done(&'a Outcome),
     /// It was refused.
     Refused(BatchResult),
 }
@@ -200,14 +193,10 @@ fn credential(view: &CredentialView) -> Body<'static> {
 fn operation_reply<'a>(
     result: &'a Result<Outcome, Rejection>,
     revision: u64,
-    viewer: Viewer<'a>,
+    viewer: Viewer<'_>,
 ) -> OperationReply<'a> {
     match result {
-        Ok(outcome) => OperationReply::Done {
-            outcome,
-            revision,
-            viewer,
-        },
+        Ok(outcome) => OperationReply::Done(outcome),
         Err(rejection) => {
             BatchResult::refused(Problem::from_rejection(rejection, revision, viewer)).into()
         }
@@ -223,16 +212,15 @@ impl From<BatchResult> for OperationReply<'_> {
 impl Serialize for OperationReply<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Done {
-                outcome,
-                revision,
-                viewer,
-            } => match shown(outcome, *revision, *viewer) {
-                (status, Body::Claim(claim)) => {
-                    BatchResult::done(status, claim).serialize(serializer)
-                }
-                (_, _) => unreachable!("the operations of a batch are claims and releases"),
-            },
+            Self::Done(Outcome::ClaimCreated(view)) => {
+                BatchResult::done(201, view).serialize(serializer)
+            }
+            Self::Done(
+                Outcome::ClaimRepeated(view)
+                | Outcome::ClaimReleased(view)
+                | Outcome::ClaimAlreadyReleased(view),
+            ) => BatchResult::done(200, view).serialize(serializer),
+            Self::Done(_) => unreachable!("the operations of a batch are claims and releases"),
             Self::Refused(result) => result.serialize(serializer),
         }
     }

@@ -73,6 +73,8 @@ fn ended() -> ClaimView {
         released_at_ms: Some(1_772_366_401_000),
         reclaim_at_ms: Some(1_772_366_401_000),
         revision: 41,
+        grown_from: None,
+        abridged: false,
     }
 }
 

@@ -232,11 +232,11 @@ fn claims() {
         claim,
         &expect![[r#"
             {"name":"c","pool":"p"}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None })
             {"pool":{"tenant":"shared","name":"p"},"cidr":"10.0.1.0/24","family":"IPv4","owner":"node-7/net/eth0","status":null}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: Some("shared"), name: "p" }), reservation: false, prefix_length: None, cidr: Some(10.0.1.0/24), within: [], family: Some(IPv4), owner: Some("node-7/net/eth0"), lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: Some("shared"), name: "p" }), reservation: false, prefix_length: None, cidr: Some(10.0.1.0/24), within: [], family: Some(IPv4), owner: Some("node-7/net/eth0"), lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None })
             {"name":null,"pool":"p","prefixLength":null}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000007", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None })
             {"name":"c"}
                 422 invalid_field
                   pool is missing; allowed: one of pool, poolSelector and class
@@ -251,7 +251,7 @@ fn claims() {
                   prefixLength is the string "/24"; allowed: a whole number from 0 to 128
             {"name":"c","pool":"p","prefix_length":24}
                 422 invalid_field
-                  prefix_length is not a field; allowed: name, nodeBlock, recovery, preferred, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
+                  prefix_length is not a field; allowed: name, nodeBlock, recovery, preferred, grownFrom, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
             {"name":"c","pool":"p","cidr":"10.0.1.7/24"}
                 422 invalid_field
                   cidr is "10.0.1.7/24", which has host bits set; allowed: 10.0.1.7/32 for the address, 10.0.1.0/24 for the block
@@ -262,7 +262,7 @@ fn claims() {
                 422 invalid_field
                   owner is "/a"; allowed: 1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty
             {"name":"c","nodeBlock":{"parent":"p","prefixLength":26,"owner":"node-7"}}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: Some(NodeBlock { node: "node-7", prefix_length: 26, blocks_max: 20, keep_empty_seconds: 300 }), recovery: false, preferred: None })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: Some(NodeBlock { node: "node-7", prefix_length: 26, blocks_max: 20, keep_empty_seconds: 300 }), recovery: false, preferred: None, grown_from: None })
             {"name":"c","nodeBlock":{"parent":"p","prefixLength":26,"owner":"node 7"}}
                 422 invalid_field
                   nodeBlock.owner is "node 7"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
@@ -270,7 +270,7 @@ fn claims() {
                 422 invalid_field
                   nodeBlock is set together with another pool field; allowed: nodeBlock alone, or absent
             {"name":"c","pool":"p","ttlSeconds":60}
-                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: Some(60), grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })
+                ClaimCreate(ClaimSpec { tenant: "acme", name: "c", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: Some(60), grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None })
         "#]],
     );
 }
@@ -328,7 +328,7 @@ fn long_fields_are_refused_and_not_repeated_in_full() {
         422 invalid_field
               labels has 65 entries; allowed: at most 64
         422 invalid_field
-              uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu… is not a field; allowed: name, nodeBlock, recovery, preferred, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
+              uuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu… is not a field; allowed: name, nodeBlock, recovery, preferred, grownFrom, pool, poolSelector, class, scope, target, purpose, prefixLength, cidr, within, family, owner, ttlSeconds, graceSeconds, reclaimPolicy, labels, annotations, description, status
     "#]].assert_eq(&table);
 }
 
@@ -371,7 +371,7 @@ fn batches() {
         },
         &expect![[r#"
             {"atomic":true,"operations":[{"createClaim":{"name":"a","pool":"p"}},{"releaseClaim":{"name":"b","generation":17}},{"createClaim":{"pool":"p"}}]}
-                Batch { tenant: "acme", atomic: true, operations: [CreateClaim(ClaimSpec { tenant: "acme", name: "a", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None }), ReleaseClaim(ClaimRelease { tenant: "acme", name: "b", generation: Some(17) }), CreateClaim(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000009", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None })] }
+                Batch { tenant: "acme", atomic: true, operations: [CreateClaim(ClaimSpec { tenant: "acme", name: "a", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None }), ReleaseClaim(ClaimRelease { tenant: "acme", name: "b", generation: Some(17) }), CreateClaim(ClaimSpec { tenant: "acme", name: "claim-00000000000000000000000000000009", from: Pool(PoolRef { tenant: None, name: "p" }), reservation: false, prefix_length: None, cidr: None, within: [], family: None, owner: None, lifecycle: ClaimLifecycle { ttl_seconds: None, grace_seconds: None, reclaim_policy: None }, labels: {}, annotations: {}, description: "", ordinary: false, node_block: None, recovery: false, preferred: None, grown_from: None })] }
             {"operations":[{"releaseClaim":{"name":"b"}}]}
                 422 invalid_field
                   atomic is missing; allowed: a value: the field is required

@@ -246,6 +246,11 @@ fn network_config(network_config: &NetworkConfig) -> u64 {
     ])
 }
 
+/// The memory of the labels, annotations and description in a view.
+pub(crate) fn metadata_footprint(labels: &Labels, annotations: &Labels, description: &str) -> u64 {
+    sum([map(labels), map(annotations), owned(description)])
+}
+
 fn packed(labels: &PackedLabels) -> u64 {
     sum([block(labels.bytes()), block(labels.len().saturating_mul(8))])
 }

@@ -10,11 +10,9 @@
 
 use alloc::vec::Vec;
 
-use crate::record::Footprint;
 use crate::rules::Rule;
 use crate::types::{
-    ClaimSpec, Command, Conditional, Envelope, MemoryBudget, MemoryUse, Operation, Outcome,
-    Rejection,
+    ClaimSpec, Command, Conditional, Envelope, MemoryBudget, MemoryUse, Outcome, Rejection,
 };
 
 use super::State;
@@ -91,19 +89,6 @@ impl State {
         };
         let mut refusals = refusals.into_iter();
         refusals.find(|refusal| matches!(refusal, Rejection::MemoryFull { .. }))
-    }
-
-    /// An upper estimate of the memory of the existing claims that a batch names. Its answer repeats them.
-    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
-        let sizes = operations.iter().filter_map(|operation| {
-            let (tenant, name) = match operation {
-                Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
-                Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
-            };
-            let id = self.claim_find(self.tenant_find(tenant).ok()?, name)?;
-            Some(self.tables.allocation(id).footprint())
-        });
-        sizes.fold(0, u64::saturating_add)
     }
 
     pub(super) fn memory_alarm(&self) -> Option<Alarm> {

@@ -125,6 +125,8 @@ impl State {
             released_at_ms: kept.map(|kept| kept.released_at_ms),
             reclaim_at_ms: self.reclaim_at_ms(kept),
             revision: allocation.revision,
+            grown_from: allocation.grown_from(),
+            abridged: false,
         }
     }
 
@@ -187,6 +189,8 @@ impl State {
                 .is_none_or(|lifecycle| lifecycle.kept.is_none())
                 .then_some(ended.until_ms),
             revision: ended.revision,
+            grown_from: lifecycle.and_then(|lifecycle| lifecycle.grown_from),
+            abridged: false,
         })
     }
 
@@ -300,6 +304,7 @@ fn claim_spec(
         node_block: None,
         recovery: false,
         preferred: None,
+        grown_from: None,
     }
 }
 

@@ -79,6 +79,9 @@ pub struct ClaimSpec {
     /// The block to allocate if it is free. Otherwise the claim gets the next free one after it. It is not stored.
     #[serde(with = "crate::versioned::v4")]
     pub preferred: Option<Prefix>,
+    /// The prefix length from which `cidr` has grown, as in an import. Requests for that length then match the claim.
+    #[serde(with = "crate::versioned::v4")]
+    pub grown_from: Option<u8>,
 }
 
 /// Per-host blocks: child pools that belong to one host. A claim that finds them all full creates another, and an empty
@@ -229,6 +232,7 @@ impl ClaimSpec {
             node_block: None,
             recovery: false,
             preferred: None,
+            grown_from: None,
         }
     }
 }

@@ -39,6 +39,11 @@ impl MemoryBudget {
         used.objects_bytes >= self.objects_bytes_max()
     }
 
+    /// The most memory that the metadata of existing claims may take in the result of one batch.
+    pub(crate) fn batch_metadata_bytes_max(self) -> u64 {
+        (self.bytes >> 4_u32).max(2 << 20_u32)
+    }
+
     fn history_bytes_min(self) -> u64 {
         self.bytes >> 4_u32
     }

@@ -279,6 +279,12 @@ pub struct ClaimView {
     pub reclaim_at_ms: Option<u64>,
     /// Revision of its last change.
     pub revision: u64,
+    /// The prefix length that it had before it first grew.
+    #[serde(with = "crate::versioned::v4")]
+    pub grown_from: Option<u8>,
+    /// Its labels, annotations and description are omitted, because a batch's result would be too large.
+    #[serde(with = "crate::versioned::v4")]
+    pub abridged: bool,
 }
 
 /// An allocation: the record that a block belongs to a claim, a child pool or a reservation.

@@ -231,3 +231,37 @@ fn sizes_are_part_of_the_state_version() {
     ];
     assert_eq!(sizes, expected);
 }
+
+#[test]
+fn a_batch_result_has_only_as_much_metadata_as_the_budget_allows() {
+    let mut harness = Harness::newest();
+    harness.pool(root("p", "10.0.0.0/24"));
+    let pairs = (0..60).map(|key| (format!("{key:k<63}").into(), "v".repeat(255).into()));
+    let mut spec = claim("large", "p", "");
+    spec.labels = pairs.collect();
+    harness.claim(spec);
+    let complete = |harness: &mut Harness, operation: Operation| {
+        let Outcome::Batch(results) = harness.ok(batch(false, vec![operation; 1_000])) else {
+            panic!("a batch has results");
+        };
+        let views = results.into_iter().map(|result| match result {
+            Ok(Outcome::ClaimRepeated(view) | Outcome::ClaimReleased(view))
+            | Err(Rejection::ClaimNotFound {
+                ended: Some(view), ..
+            }) => view,
+            other => panic!("{other:?}"),
+        });
+        let views = views.inspect(|view| assert_eq!(view.abridged, view.spec.labels.is_empty()));
+        views.filter(|view| !view.abridged).count()
+    };
+    budget(&mut harness, 1, Some(1 << 30));
+    assert_eq!(
+        complete(&mut harness, create_claim("large", "p", "")),
+        1_000
+    );
+    budget(&mut harness, 1, Some(64 << 20));
+    for operation in [create_claim("large", "p", ""), release_claim("large", None)] {
+        let complete = complete(&mut harness, operation);
+        assert!((150..200).contains(&complete), "{complete}");
+    }
+}

@@ -185,6 +185,7 @@ impl ClaimCreate {
             node_block: None,
             recovery: self.recovery,
             preferred: preferred?,
+            grown_from: self.grown_from,
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Response types for a batch: one result for each operation.
 
+use allocator::view::ClaimView;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -23,6 +24,11 @@ pub struct BatchResult {
     /// The claim, or its last state if it was released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Box<Claim>>,
+    /// The claim's labels, annotations and description are omitted, because the response would be too large for the nodes'
+    /// memory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schema(default = false)]
+    pub abridged: bool,
     /// Why it was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<Box<Problem>>,
@@ -30,10 +36,11 @@ pub struct BatchResult {
 
 impl BatchResult {
     /// An operation that was done.
-    pub(crate) fn done(status: u16, claim: Box<Claim>) -> Self {
+    pub(crate) fn done(status: u16, view: &ClaimView) -> Self {
         Self {
             status,
-            body: Some(claim),
+            body: Some(Box::new(Claim::from(view))),
+            abridged: view.abridged,
             problem: None,
         }
     }
@@ -43,6 +50,7 @@ impl BatchResult {
         Self {
             status: problem.status,
             body: None,
+            abridged: false,
             problem: Some(Box::new(problem)),
         }
     }

@@ -41,6 +41,9 @@ resource! {
         /// an existing claim.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub preferred: Option<String>,
+        /// With `cidr`: `status.grownFrom` of an exported claim. It has no effect on an existing claim.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub grown_from: Option<u8>,
     }
     /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {
@@ -133,6 +136,9 @@ pub struct ClaimStatus {
     pub pool: PoolRef,
     /// Identifies this allocation. Send it with the release as a fencing token.
     pub generation: u64,
+    /// For a claim that has grown: its first prefix length. Requests for that length still match the claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grown_from: Option<u8>,
     /// Whether the holder got back a block that it had released.
     pub returned: bool,
     /// When this generation was allocated.
@@ -228,6 +234,7 @@ impl From<&ClaimView> for ClaimStatus {
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
             pool,
             generation: view.generation,
+            grown_from: view.grown_from,
             returned: view.returned,
             allocated_at: Time(view.allocated_at_ms),
             first_allocated_at: Time(view.first_allocated_at_ms),

@@ -203,6 +203,8 @@ pub(crate) fn claim() -> ClaimView {
         released_at_ms: None,
         reclaim_at_ms: None,
         revision: 9,
+        grown_from: None,
+        abridged: false,
     }
 }
 

@@ -36,7 +36,7 @@ async fn the_smallest_voter_sets_the_limit_even_while_it_is_down() -> Result<()>
         full.cluster.start(lost)?;
         full.cluster.ready_within(lost, WITHIN).await?;
     }
-    full.has_room_after_releases(1_000).await?;
+    full.has_room_after_releases().await?;
 
     // Their records are history now, which has to give way.
     full.fill(6).await?;
@@ -52,8 +52,7 @@ async fn the_smallest_voter_sets_the_limit_even_while_it_is_down() -> Result<()>
 
 #[tokio::test]
 async fn nodes_with_256_mib_of_data_survive_large_claims() -> Result<()> {
-    // The responses to full batches of large claims can exhaust such a node: see docs/memory.md.
-    bad_day(prlimit("data", 256), Claims::Large, 6, 100).await
+    bad_day(prlimit("data", 256), Claims::Large, 6).await
 }
 
 #[tokio::test]
@@ -87,9 +86,9 @@ async fn a_node_refuses_by_itself_until_the_cluster_is_upgraded() -> Result<()> 
 #[tokio::test]
 #[ignore = "takes minutes"]
 async fn at_full_size_nodes_with_384_mib_survive_large_and_small_claims() -> Result<()> {
-    bad_day(prlimit("data", 384), Claims::Large, 48, 1_000).await?;
-    bad_day(prlimit("data", 384), Claims::Small, 48, 1_000).await?;
-    bad_day(prlimit("as", 384), Claims::Large, 48, 1_000).await
+    bad_day(prlimit("data", 384), Claims::Large, 48).await?;
+    bad_day(prlimit("data", 384), Claims::Small, 48).await?;
+    bad_day(prlimit("as", 384), Claims::Large, 48).await
 }
 
 #[tokio::test]
@@ -111,7 +110,7 @@ async fn at_full_size_a_full_follower_installs_a_snapshot() -> Result<()> {
     let log = full.cluster.printed(3);
     ensure!(log.contains("a received snapshot is installed"), "{log}");
     full.cluster.same_digest().await?;
-    full.has_room_after_releases(1_000).await
+    full.has_room_after_releases().await
 }
 
 #[tokio::test]
@@ -146,12 +145,7 @@ async fn at_full_size_history_takes_what_its_bound_says() -> Result<()> {
 }
 
 /// Fills three nodes, restarts them all at once, and empties them.
-async fn bad_day(
-    limit: Vec<String>,
-    claims: Claims,
-    connections: u64,
-    releases_per_batch: u16,
-) -> Result<()> {
+async fn bad_day(limit: Vec<String>, claims: Claims, connections: u64) -> Result<()> {
     let mut full = Filling::start([limit.clone(), limit.clone(), limit], claims).await?;
     full.fill(connections).await?;
     full.serves_all_but_growth().await?;
@@ -162,7 +156,7 @@ async fn bad_day(
         full.cluster.ready_within(id, WITHIN).await?;
     }
     full.serves_all_but_growth().await?;
-    full.has_room_after_releases(releases_per_batch).await?;
+    full.has_room_after_releases().await?;
     full.cluster.same_digest().await?;
     full.report();
     Ok(())
@@ -367,14 +361,13 @@ impl Filling {
     }
 
     /// Releases all claims, in batches and on all nodes at once.
-    async fn has_room_after_releases(&self, per_batch: u16) -> Result<()> {
-        let (count, step) = (u64::from(per_batch), 3 * usize::from(per_batch));
+    async fn has_room_after_releases(&self) -> Result<()> {
         let end = self.next.load(Ordering::Relaxed);
         let release = |id: u64| async move {
             let mut connection = self.connection(id);
-            for first in ((id - 1) * count..end).step_by(step) {
+            for first in ((id - 1) * 1_000..end).step_by(3_000) {
                 // Refused batches have left gaps, which would fail an atomic batch.
-                let mut batch = releases(first..first + count);
+                let mut batch = releases(first..first + 1_000);
                 batch["atomic"] = json!(false);
                 let reply = post(&mut connection, &self.tenant.path("batch"), &batch).await?;
                 ensure!(reply.status == 200, "a release got {}", reply.status);

@@ -395,7 +395,14 @@ impl Run<'_> {
                 (None, _, _) if result.status == 201 => {
                     self.created(place);
                 }
-                (None, Some(there), Some(claim)) => self.compare(place, &claim, &there).await?,
+                (None, Some(mut there), Some(claim)) => {
+                    if result.abridged {
+                        *there = (self.client.claim_show(self.context.tenant()?, &there.name))
+                            .await?
+                            .body;
+                    }
+                    self.compare(place, &claim, &there).await?;
+                }
                 (None, _, _) => self.report.count(place, Outcome::Unchanged),
             }
         }

@@ -31,6 +31,7 @@ pub(super) const CLAIMS: &[Column] = &[
     ("className", &["class"]),
     ("classScope", &["scope"]),
     ("classTarget", &["target"]),
+    ("grownFrom", &["status", "grownFrom"]),
 ];
 
 /// The columns of allocations.
@@ -439,7 +440,7 @@ mod tests {
         });
         assert_eq!(
             row_of(CLAIMS, &claim),
-            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,\n"
+            "web,shared/p,10.0.0.0/28,,,60,,,app=web;tier=a\\;b,,,,,,,,,,\n"
         );
         let pool = json!({ "status": { "allocatedCIDRs": ["10.0.0.0/8", "11.0.0.0/8"] } });
         assert!(row_of(POOLS, &pool).starts_with(",,10.0.0.0/8;11.0.0.0/8,"));

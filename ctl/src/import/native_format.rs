@@ -210,7 +210,7 @@ fn cells(
             | "aliases" => serde_json::from_str(cell)
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => one_block(cell)?.into(),
-            field if field == "ttlSeconds" || has_type(field, "integer") => {
+            field if matches!(field, "ttlSeconds" | "grownFrom") || has_type(field, "integer") => {
                 whole(cell).map_or_else(|| cell.into(), Value::from)
             }
             _ => cell.into(),

@@ -386,6 +386,7 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
             ("allocatedCIDR", "cidr"),
             ("pool", "pool"),
             ("phase", "phase"),
+            ("grownFrom", "grownFrom"),
         ];
         for (there, here) in there {
             if let Some(value) = status.remove(there) {

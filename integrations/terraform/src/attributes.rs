@@ -217,6 +217,7 @@ mod tests {
             "aliases",
             "only `ipamctl import` sets them; a rename leaves one",
         ),
+        ("grownFrom", "only `ipamctl import` sets it"),
     ];
 
     #[test]

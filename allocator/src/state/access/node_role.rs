@@ -57,6 +57,7 @@ pub(super) fn may_set_claim(spec: &ClaimSpec) -> bool {
         node_block: _,
         recovery: _,
         preferred: _,
+        grown_from: _,
     } = spec;
     !reservation
 }

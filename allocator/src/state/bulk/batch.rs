@@ -2,16 +2,22 @@
 //!
 //! An atomic batch is a single revision: its operations run in order, each sees the effects of the earlier ones, and
 //! the first rejection rolls all of them back. In a non-atomic batch each operation is a separate change.
+//!
+//! A short request can name a thousand large claims, and every node builds the result. So the result has their labels,
+//! annotations and descriptions only up to a share of the memory budget.
 
 use alloc::format;
 use alloc::vec::Vec;
 
+use crate::record::{Footprint, metadata_footprint};
 use crate::rules::Rule;
 use crate::state::State;
 use crate::state::memory::Growth;
 use crate::state::store::Actor;
 use crate::state::validation::{invalid, number_check};
-use crate::types::{BATCH_OPERATIONS_MAX, Name, Operation, Outcome, Rejection, count};
+use crate::types::{
+    BATCH_OPERATIONS_MAX, MemoryBudget, Name, Operation, Outcome, Rejection, count,
+};
 
 impl State {
     pub(crate) fn batch_atomic(
@@ -23,8 +29,9 @@ impl State {
         self.batch_check(tenant, operations)?;
         let savepoint = self.savepoint();
         let mut results = Vec::with_capacity(operations.len());
+        let mut room = self.batch_metadata_bytes_max();
         for operation in operations {
-            match self.operation(who, operation) {
+            match abridged(self.operation(who, operation), &mut room) {
                 Ok(outcome) => results.push(Ok(outcome)),
                 Err(reason) => {
                     self.savepoint_restore(&savepoint);
@@ -50,11 +57,44 @@ impl State {
     ) -> Result<Outcome, Rejection> {
         self.batch_check(tenant, operations)?;
         let mut results = Vec::with_capacity(operations.len());
+        let mut room = self.batch_metadata_bytes_max();
         for operation in operations {
             self.revision_open = false;
-            results.push(self.operation(who, operation));
+            results.push(abridged(self.operation(who, operation), &mut room));
         }
         Ok(Outcome::Batch(results))
+    }
+
+    /// An estimate of the memory that the existing and released claims of a batch take in its result.
+    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+        let sizes = operations.iter().filter_map(|operation| {
+            let (tenant, name) = match operation {
+                Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
+                Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
+            };
+            let tenant = self.tenant_find(tenant).ok()?;
+            match (self.claim_find(tenant, name), operation) {
+                (Some(id), _) => Some(self.tables.allocation(id).footprint()),
+                (None, Operation::CreateClaim(_)) => None,
+                (None, Operation::ReleaseClaim(_)) => {
+                    let serial = self.tables.tenant(tenant).serial;
+                    Some(
+                        self.index
+                            .ended
+                            .newest(&self.tables, serial, name)?
+                            .weight(),
+                    )
+                }
+            }
+        });
+        let bytes = sizes.fold(0, u64::saturating_add);
+        bytes.min(self.batch_metadata_bytes_max())
+    }
+
+    /// There is no limit before state version 4, which has the first budgets.
+    fn batch_metadata_bytes_max(&self) -> u64 {
+        let budget = self.memory_budget();
+        budget.map_or(u64::MAX, MemoryBudget::batch_metadata_bytes_max)
     }
 
     pub(crate) fn operation(
@@ -91,6 +131,30 @@ impl State {
             }
         }
     }
+}
+
+/// Takes the metadata of an existing claim from `room`, or omits it if it does not fit. That of a new claim is bounded by
+/// the request.
+fn abridged(mut result: Result<Outcome, Rejection>, room: &mut u64) -> Result<Outcome, Rejection> {
+    if let Ok(
+        Outcome::ClaimRepeated(view)
+        | Outcome::ClaimReleased(view)
+        | Outcome::ClaimAlreadyReleased(view),
+    )
+    | Err(Rejection::ClaimNotFound {
+        ended: Some(view), ..
+    }) = &mut result
+    {
+        let spec = &mut view.spec;
+        let bytes = metadata_footprint(&spec.labels, &spec.annotations, &spec.description);
+        if let Some(left) = room.checked_sub(bytes) {
+            *room = left;
+        } else {
+            (spec.labels, spec.annotations, spec.description) = Default::default();
+            view.abridged = true;
+        }
+    }
+    result
 }
 
 /// The rejection of an atomic batch: the reason for the failed operation, and `NotApplied` for the others.

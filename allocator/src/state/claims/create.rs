@@ -294,6 +294,20 @@ pub(crate) fn claim_check_alone(spec: &ClaimSpec) -> Result<(), Rejection> {
             return Err(invalid("preferred", problem, allowed));
         }
     }
+    if let Some(length) = spec.grown_from {
+        let part = |cidr: Prefix| Prefix::around(cidr.first(), length);
+        if spec
+            .cidr
+            .is_none_or(|cidr| length <= cidr.length() || part(cidr).is_none())
+        {
+            let allowed = String::from("a longer prefix length than that of cidr");
+            return Err(invalid(
+                "grownFrom",
+                "cidr cannot have grown from it",
+                allowed,
+            ));
+        }
+    }
     constraints::check_alone(spec)
 }
 

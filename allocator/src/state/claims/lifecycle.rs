@@ -152,6 +152,7 @@ impl State {
             asked: spec.lifecycle,
             lease: ttl_seconds.map(|ttl| Lease::new(ttl, self.meta.clock.now_ms())),
             returned: past,
+            grown_from: spec.grown_from,
             ..Lifecycle::default()
         };
         (lifecycle != Lifecycle::default()).then(|| Arc::new(lifecycle))

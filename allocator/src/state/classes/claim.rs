@@ -256,6 +256,7 @@ fn choice_check(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), Rejection>
     let stated = difference([
         ("prefixLength", spec.prefix_length.is_none()),
         ("preferred", spec.preferred.is_none()),
+        ("grownFrom", spec.grown_from.is_none()),
         ("within", spec.within.is_empty()),
         ("owner", spec.owner.is_none()),
     ]);

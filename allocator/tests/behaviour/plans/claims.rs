@@ -143,3 +143,19 @@ fn a_handover_never_frees_the_address() {
     let kinds: Vec<EventKind> = events.iter().map(|event| event.kind).collect();
     assert_eq!(kinds, [EventKind::ClaimHandedOver, EventKind::Renewed]);
 }
+
+#[test]
+fn an_imported_claim_can_say_from_which_length_it_has_grown() {
+    let mut harness = Harness::newest();
+    harness.pool(root("p", "10.0.0.0/24"));
+    let grown = |wanted: &str, length: u8| ClaimSpec {
+        grown_from: Some(length),
+        ..claim("a", "p", wanted)
+    };
+    for (wanted, length) in [("26", 28), ("10.0.0.0/26", 26), ("10.0.0.0/26", 33)] {
+        harness.refuses(grown(wanted, length), "invalid_field grownFrom");
+    }
+    assert_eq!(harness.claim(grown("10.0.0.0/26", 28)).grown_from, Some(28));
+    harness.repeats(claim("a", "p", "28"));
+    harness.refuses(claim("a", "p", "29"), "claim_mismatch");
+}

@@ -65,11 +65,8 @@ fn answer_bytes(server: &Server, command: &Command) -> usize {
     let Command::Batch { operations, .. } = command else {
         return 0;
     };
-    let replica = server.replica();
-    let existing = replica.memory_if_tight().map_or(0, |_| {
-        let applied = replica.applied();
-        applied.read(|state| state.batch_answer_bytes(operations))
-    });
+    let applied = server.replica().applied();
+    let existing = applied.read(|state| state.batch_answer_bytes(operations));
     let existing = usize::try_from(existing).unwrap_or(usize::MAX);
     existing.max(operations.len() * ANSWER_BYTES)
 }

@@ -70,6 +70,26 @@ def test_a_claim_handed_over_outside_terraform_is_not_released(tofu, tenant):
     assert list(tenant.claims()) == ["web"]
 
 
+def test_an_update_that_fails_after_its_handover_keeps_the_claim(tofu, tenant):
+    tofu.apply(claim("web", owner="h1"))
+    before, state = tenant.claims(), (tofu.directory / "terraform.tfstate").read_text()
+    assert "graceSeconds" in tofu.write(claim("web", owner="h2", grace_seconds=999)).run("apply", status=1)
+    # As if the provider had been killed before Terraform saved the new owner.
+    (tofu.directory / "terraform.tfstate").write_text(state)
+    assert tofu.apply(claim("web", owner="h2", description="moved")) == {"web": "update"}
+    assert tenant.claims() == tofu.claims() == before
+    assert list(tenant.request("GET", "claims/web")["annotations"]) == ["terraform.ipamd/marker"]
+
+
+@pytest.mark.long
+def test_a_grown_block_that_returns_is_not_taken_for_the_smaller_one(tofu, tenant):
+    tenant.request("POST", "pools", {"name": "kept", "cidrs": ["10.5.0.0/24"], "graceSeconds": 600})
+    for length in (26, 25):
+        tofu.apply(claim("web", pool="kept", prefix_length=length))
+    assert "cannot shrink" in tofu.write(claim("web", pool="kept", prefix_length=26)).run("apply", status=1)
+    assert tenant.claims() == tofu.claims() == {}
+
+
 def test_a_replacement_that_cannot_succeed_releases_nothing(tofu, tenant):
     tofu.apply(claim("a"), claim("b"), claim("c"))
     before = tenant.claims()

@@ -51,8 +51,24 @@ pub(crate) async fn create(
             Err(failure) => return Err(failure),
         }
     };
+    let current = remote.flatten(&object);
+    let mut differences = differing(kind, planned, &current).into_iter();
+    let size = differences.find(|one| {
+        ["cidr", "prefix_length"].contains(&one.name.as_str()) && !is_unknown(&planned[&one.name])
+    });
+    if let (Some(size), true) = (size, object["status"]["returned"] == true) {
+        remote.delete(&object).await?;
+        let detail = format!(
+            "ipamd still keeps the grown block {} for this claim, and returns it whole. Use another name and owner, or wait until \
+             the block is free.",
+            current["cidr"]
+        );
+        return Err(Diagnostic::new("The claim cannot shrink", detail)
+            .at(&size.name)
+            .into());
+    }
     warnings.extend(lease_warning(&object));
-    Ok(completed(planned, &remote.flatten(&object)))
+    Ok(completed(planned, &current))
 }
 
 /// One attempt to create an object. `None` if it must be repeated.
@@ -146,22 +162,22 @@ fn takeover_check(
     Err(Diagnostic::new(summary, detail).at(&attribute.name))
 }
 
-/// Edits the object of a resource, and returns its state.
+/// Edits the object of a resource, and returns its state. `known` starts as `prior`, and is the state after a failure.
 pub(crate) async fn update(
     session: &Session,
     kind: Kind,
     prior: &Value,
     planned: &Value,
+    known: &mut Value,
 ) -> Result<Value, Failure> {
     let mut remote = Remote::of(session, kind, prior)?;
     let steps = reshape::steps(kind, prior, planned);
     // A claim is also recognized by its owner and generation, which a step changes.
-    let mut known = prior.clone();
     for step in &steps {
-        take_step(&mut remote, step, &mut known).await?;
+        take_step(&mut remote, step, known).await?;
     }
     for _ in 0..ATTEMPTS_MAX {
-        let object = read_own(&mut remote, &known).await?;
+        let object = read_own(&mut remote, known).await?;
         let current = remote.flatten(&as_configured(&object, prior));
         // A resize also adjusts exclusions, the subnet and the gateway.
         let before = if steps.is_empty() { prior } else { &current };
@@ -171,6 +187,9 @@ pub(crate) async fn update(
             patch
                 .as_object_mut()
                 .and_then(|fields| fields.remove("cidrs"));
+        }
+        if !object["annotations"][marker::NEXT_OWNER].is_null() {
+            patch["annotations"][marker::NEXT_OWNER] = Value::Null;
         }
         if patch == json!({}) {
             return Ok(completed(planned, &current));
@@ -184,7 +203,13 @@ pub(crate) async fn update(
 
 async fn take_step(remote: &mut Remote<'_>, step: &Step, known: &mut Value) -> Result<(), Failure> {
     for _ in 0..ATTEMPTS_MAX {
-        read_own(remote, known).await?;
+        let object = read_own(remote, known).await?;
+        if let Step::Handover(owner) = step {
+            let patch = json!({ "annotations": { marker::NEXT_OWNER: marker::next_owner(owner) } });
+            if repeatable(remote.edit(&object, &patch).await)?.is_none() {
+                continue;
+            }
+        }
         if let Some(generation) = repeatable(remote.step(step, known).await)? {
             if let Step::Handover(owner) = step {
                 known["owner"] = owner.as_str().into();

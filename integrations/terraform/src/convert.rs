@@ -104,7 +104,10 @@ pub(crate) fn flatten(kind: Kind, tenant: &Name, object: &Value) -> Value {
     }
     let annotations = resource["annotations"].as_object_mut();
     resource["marker"] = annotations
-        .and_then(|all| all.remove(marker::ANNOTATION))
+        .and_then(|all| {
+            all.remove(marker::NEXT_OWNER);
+            all.remove(marker::ANNOTATION)
+        })
         .into();
     if kind == Kind::Tenant {
         resource["id"] = object["name"].clone();

@@ -8,11 +8,15 @@
 //!    `create_before_destroy` is replacing. The old resource's destroy then finds another marker, and leaves the block alone.
 //! 3. A plan refuses two resources with one name, and a resource whose object was taken over.
 
-use allocator::name::Name;
+use allocator::name::{LABEL_VALUE_BYTES_MAX, Name};
 use serde_json::Value;
 
 /// The annotation that holds the marker.
 pub(crate) const ANNOTATION: &str = "terraform.ipamd/marker";
+
+/// The annotation that names the next owner while a resource hands its claim over. After an interrupted apply, it tells that
+/// handover from one outside Terraform.
+pub(crate) const NEXT_OWNER: &str = "terraform.ipamd/next-owner";
 
 /// The length of the random part of a marker or a generated name.
 pub(crate) const SUFFIX_DIGITS: usize = 16;
@@ -48,8 +52,13 @@ pub(crate) fn generated_owner(workspace: &str, name: &str) -> String {
     format!("terraform/{workspace}/{name}")
 }
 
-/// Compares the state of a resource with the attributes of the current object.
-pub(crate) fn relation(state: &Value, current: &Value) -> Relation {
+/// As much of an owner as fits into [`NEXT_OWNER`].
+pub(crate) fn next_owner(owner: &str) -> &str {
+    owner.get(..LABEL_VALUE_BYTES_MAX).unwrap_or(owner)
+}
+
+/// Compares the state of a resource with an object and its current attributes.
+pub(crate) fn relation(state: &Value, object: &Value, current: &Value) -> Relation {
     let same = |name: &str| state[name] == current[name];
     let is_own = match workspace_of(current) {
         Some(_) => same("marker"),
@@ -58,7 +67,8 @@ pub(crate) fn relation(state: &Value, current: &Value) -> Relation {
     };
     if is_own {
         // After a handover outside Terraform, another holder uses the block.
-        if same("owner") {
+        let owner = current["owner"].as_str().map(next_owner);
+        if same("owner") || owner.is_some_and(|it| object["annotations"][NEXT_OWNER] == it) {
             Relation::Own
         } else {
             Relation::Foreign

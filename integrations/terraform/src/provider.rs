@@ -172,7 +172,8 @@ impl Provider {
                 }
             }
         } else {
-            outcome.state = apply::update(&session, kind, prior, planned).await?;
+            outcome.state =
+                apply::update(&session, kind, prior, planned, &mut outcome.state).await?;
         }
         Ok(())
     }

@@ -122,8 +122,9 @@ impl<'a> Remote<'a> {
             self.name = name_at("name", renamed)?;
             found = self.find().await?;
             // A pool that has absorbed this one has not taken over its resource.
-            let is_own =
-                |object: &Value| marker::relation(state, &self.flatten(object)) == Relation::Own;
+            let is_own = |object: &Value| {
+                marker::relation(state, object, &self.flatten(object)) == Relation::Own
+            };
             return Ok(found.map(|object| {
                 let relation = if is_own(&object) {
                     Relation::Own
@@ -135,7 +136,7 @@ impl<'a> Remote<'a> {
         }
         Ok(found.map(|object| {
             let relation = match self.alias_check(&object) {
-                Ok(()) => marker::relation(state, &self.flatten(&object)),
+                Ok(()) => marker::relation(state, &object, &self.flatten(&object)),
                 Err(_) => Relation::Foreign,
             };
             (object, relation)

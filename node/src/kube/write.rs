@@ -6,6 +6,7 @@
 use allocator::answer::Outcome;
 use allocator::command::{ClaimSpec, Command};
 use allocator::view::ClaimView;
+use api::fields::LONG_ANNOTATION_BYTES_MAX;
 use api::kube::metadata::{self, ClaimIdentity};
 use api::kube::options::{self, Deletion};
 use api::kube::translate::Paths;
@@ -213,10 +214,10 @@ async fn created(request: &Request<'_>, object: &Value) -> Result<Record, Status
         let subject = request.subject(subject.name.get(..253).unwrap_or(subject.name));
         return Err(subject.invalid_field("metadata.name", "is missing or not valid", allowed));
     }
-    let (command, paths) =
+    let (mut command, paths) =
         commands::create(request.target.resource, subject, &request.tenant, object)?;
     let (mut claim, mut is_of_class) = (None, false);
-    if let Command::ClaimCreate(spec) = &command {
+    if let Command::ClaimCreate(spec) = &mut command {
         require_not_retained(request, subject, spec).await?;
         claim = Some(spec.name.clone());
         is_of_class = spec.class().is_some();
@@ -260,7 +261,7 @@ fn retained(request: &Request<'_>, subject: Subject<'_>, detail: &str) -> Status
 async fn require_not_retained(
     request: &Request<'_>,
     subject: Subject<'_>,
-    spec: &ClaimSpec,
+    spec: &mut ClaimSpec,
 ) -> Result<(), Status> {
     let applied = request.server.replica().applied();
     let Some(retained) = applied.read(|state| state.released_claim(&spec.tenant, &spec.name))
@@ -268,6 +269,16 @@ async fn require_not_retained(
         return Ok(());
     };
     require_same_namespace(request, subject, &retained)?;
+    // `ipamctl apply` makes `spec.ownerRef` the owner, and a block returns only to its owner.
+    if retained.spec.owner.is_some() && ClaimIdentity::of(&retained.spec).is_managed {
+        let mut owned = spec.clone();
+        owned.owner.clone_from(&retained.spec.owner);
+        let tried = send(request, Command::ClaimCreate(Box::new(owned.clone())), true).await;
+        if matches!(tried, Ok(Outcome::ClaimCreated(view)) if view.block == retained.block) {
+            *spec = owned;
+            return Ok(());
+        }
+    }
     // A block in a grace period goes by itself.
     if retained.reclaim_at_ms.is_some() {
         return Ok(());
@@ -452,6 +463,12 @@ async fn send(
 fn checked(request: &Request<'_>, object: &mut Value) -> Result<Vec<String>, Status> {
     let target = &request.target;
     let unknown = schema::check(target.resource.kind(), object)?;
+    // They could not be stored anyway, and their parsed form can be thousands of times larger.
+    if object["metadata"]["managedFields"].to_string().len() > 2 * LONG_ANNOTATION_BYTES_MAX {
+        let allowed = format!("at most {LONG_ANNOTATION_BYTES_MAX} bytes");
+        let subject = request.subject(name_of(object));
+        return Err(subject.invalid_field("metadata.managedFields", "is too large", &allowed));
+    }
     if request.query.is_strict()? && !unknown.is_empty() {
         return Err(Status::bad_request(format!(
             "strict decoding error: {}",

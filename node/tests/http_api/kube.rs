@@ -331,3 +331,49 @@ async fn an_edit_keeps_the_settings_that_an_ippool_does_not_show() {
         assert_eq!(after[field], before[field], "{field}");
     }
 }
+
+#[tokio::test]
+async fn oversized_managed_fields_are_refused_before_they_are_parsed() {
+    let node = with_claims(&[]).await;
+    let leaves: serde_json::Map<_, _> = (0..8_000).map(|n| (format!("f:{n}"), json!({}))).collect();
+    let mut object = claim("web");
+    object["metadata"]["managedFields"] = json!([{
+        "manager": "m", "operation": "Update", "fieldsV1": { format!("f:{}", "x".repeat(60_000)): leaves },
+    }]);
+    let refused = node.post(&claims(""), &object).await;
+    let text = String::from_utf8_lossy(&refused.bytes);
+    assert_eq!(refused.status, 422);
+    assert!(
+        text.contains("metadata.managedFields") && text.contains("is too large"),
+        "{text}"
+    );
+}
+
+#[tokio::test]
+async fn a_claim_that_ipamctl_gave_an_owner_gets_its_retained_block_back() {
+    let node = with_claims(&[]).await;
+    let pool = json!({ "name": "kept", "cidrs": ["10.99.0.0/24"], "reclaimPolicy": "Retain" });
+    assert_eq!(node.post("/v1/tenants/acme/pools", &pool).await.status, 201);
+    for name in ["team.other", "team.web"] {
+        let applied = json!({
+            "name": name, "pool": "kept", "owner": "Project/acme", "annotations": { "ipamd/namespace": "team" },
+        });
+        assert_eq!(
+            node.post("/v1/tenants/acme/claims", &applied).await.status,
+            201
+        );
+        let release =
+            json!({ "atomic": true, "operations": [{ "releaseClaim": { "name": name } }] });
+        if name == "team.web" {
+            assert_eq!(
+                node.post("/v1/tenants/acme/batch", &release).await.status,
+                200
+            );
+        }
+    }
+    let mut object = claim("web");
+    object["spec"]["poolRef"]["name"] = "kept".into();
+    let made = node.post(&claims(""), &object).await;
+    assert_eq!(made.status, 201, "{made:?}");
+    assert!(String::from_utf8_lossy(&made.bytes).contains("10.99.0.1/32"));
+}

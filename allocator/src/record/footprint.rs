@@ -8,8 +8,8 @@
 use alloc::sync::Arc;
 
 use crate::types::{
-    Bearer, ClassChoice, Grant, LabelRequirement, Labels, Name, NetworkConfig, PoolSelector,
-    Sharing, count,
+    Bearer, ClaimFrom, ClaimSpec, ClassChoice, Grant, LabelRequirement, Labels, Name,
+    NetworkConfig, PoolSelector, Sharing, count,
 };
 
 use super::{
@@ -104,7 +104,7 @@ impl Footprint for Pool {
             sharing(&spec.shared_with),
             sum(aliases),
             sum(exclusions),
-            network_config(&spec.network_config),
+            network_config_footprint(&spec.network_config),
             // The index for selectors has a copy of each label, and a set of pools for it.
             map(&spec.labels).saturating_mul(2),
             each(spec.labels.len(), 384),
@@ -230,7 +230,7 @@ fn selector(selector: &PoolSelector) -> u64 {
     sum([64, tenant, sum(requirements)])
 }
 
-fn network_config(network_config: &NetworkConfig) -> u64 {
+pub(crate) fn network_config_footprint(network_config: &NetworkConfig) -> u64 {
     let dns = network_config.dns.as_deref().map_or(0, |dns| {
         let texts = dns.domain.iter().chain(&dns.search).chain(&dns.options);
         let texts = sum(texts.map(|text| listed(text)));
@@ -246,9 +246,18 @@ fn network_config(network_config: &NetworkConfig) -> u64 {
     ])
 }
 
-/// The memory of the labels, annotations and description in a view.
-pub(crate) fn metadata_footprint(labels: &Labels, annotations: &Labels, description: &str) -> u64 {
-    sum([map(labels), map(annotations), owned(description)])
+/// The memory of a claim's labels, annotations, description and selector in a view.
+pub(crate) fn metadata_footprint(spec: &ClaimSpec) -> u64 {
+    let from = match &spec.from {
+        ClaimFrom::Selector(asked) => selector(asked),
+        ClaimFrom::Pool(_) | ClaimFrom::Class(_) => 0,
+    };
+    sum([
+        map(&spec.labels),
+        map(&spec.annotations),
+        owned(&spec.description),
+        from,
+    ])
 }
 
 fn packed(labels: &PackedLabels) -> u64 {

@@ -264,4 +264,15 @@ fn a_batch_result_has_only_as_much_metadata_as_the_budget_allows() {
         let complete = complete(&mut harness, operation);
         assert!((150..200).contains(&complete), "{complete}");
     }
+    let values = (0..64).map(|value| format!("{value:v<255}").into());
+    let requirements = vec![LabelRequirement::NotIn("key".into(), values.collect())];
+    let mut spec = claim("selected", "p", "");
+    spec.labels = labels(&[("a", "b")]);
+    spec.from = ClaimFrom::Selector(Box::new(PoolSelector {
+        labels: LabelSelector { requirements },
+        tenant: None,
+        family: None,
+    }));
+    harness.claim(spec);
+    assert!(complete(&mut harness, release_claim("selected", None)) < 300);
 }

@@ -4,19 +4,20 @@
 //! the first rejection rolls all of them back. In a non-atomic batch each operation is a separate change.
 //!
 //! A short request can name a thousand large claims, and every node builds the result. So the result has their labels,
-//! annotations and descriptions only up to a share of the memory budget.
+//! annotations, descriptions and selectors only up to a share of the memory budget.
 
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::record::{Footprint, metadata_footprint};
+use crate::record::{Footprint, metadata_footprint, network_config_footprint};
 use crate::rules::Rule;
 use crate::state::State;
 use crate::state::memory::Growth;
 use crate::state::store::Actor;
 use crate::state::validation::{invalid, number_check};
 use crate::types::{
-    BATCH_OPERATIONS_MAX, MemoryBudget, Name, Operation, Outcome, Rejection, count,
+    BATCH_OPERATIONS_MAX, ClaimFrom, MemoryBudget, Name, Operation, Outcome, PoolRef, Rejection,
+    count,
 };
 
 impl State {
@@ -65,7 +66,7 @@ impl State {
         Ok(Outcome::Batch(results))
     }
 
-    /// An estimate of the memory that the existing and released claims of a batch take in its result.
+    /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
     pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
         let sizes = operations.iter().filter_map(|operation| {
             let (tenant, name) = match operation {
@@ -88,7 +89,20 @@ impl State {
             }
         });
         let bytes = sizes.fold(0, u64::saturating_add);
-        bytes.min(self.batch_metadata_bytes_max())
+        let configs = operations.iter().filter_map(|operation| {
+            let Operation::CreateClaim(spec) = operation else {
+                return None;
+            };
+            let named = spec.pool()?;
+            let tenant = named.tenant.as_ref().unwrap_or(&spec.tenant);
+            let pool = self.pool_find(self.tenant_find(tenant).ok()?, &named.name)?;
+            let config = self.effective_network_config(self.tables.pool(pool));
+            Some(network_config_footprint(&config))
+        });
+        configs.fold(
+            bytes.min(self.batch_metadata_bytes_max()),
+            u64::saturating_add,
+        )
     }
 
     /// There is no limit before state version 4, which has the first budgets.
@@ -146,11 +160,16 @@ fn abridged(mut result: Result<Outcome, Rejection>, room: &mut u64) -> Result<Ou
     }) = &mut result
     {
         let spec = &mut view.spec;
-        let bytes = metadata_footprint(&spec.labels, &spec.annotations, &spec.description);
-        if let Some(left) = room.checked_sub(bytes) {
+        if let Some(left) = room.checked_sub(metadata_footprint(spec)) {
             *room = left;
         } else {
             (spec.labels, spec.annotations, spec.description) = Default::default();
+            if let ClaimFrom::Selector(_) = spec.from {
+                spec.from = ClaimFrom::Pool(PoolRef {
+                    tenant: Some(view.pool_tenant.clone()).filter(|it| *it != spec.tenant),
+                    name: view.pool.clone(),
+                });
+            }
             view.abridged = true;
         }
     }

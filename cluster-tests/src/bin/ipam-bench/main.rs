@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use benchmarks::{
     access, batches, claims, compare_builds, endurance, expiry, full, high_latency, kubernetes,
-    leader_kill, overload, pods, reads, search, users, watchers,
+    leader_kill, overload, plans, pods, reads, search, users, watchers,
 };
 use machine::Processors;
 use peers::Peer;
@@ -73,6 +73,8 @@ enum Benchmark {
     Full,
     /// Searches through a million claims, and their effect on concurrent claims
     Search,
+    /// How long claims wait for the largest changes of the address plan
+    Plans,
     /// Throughput, memory and disk use over several minutes, with a million allocations
     Endurance,
     /// Failover time after the leader is killed
@@ -136,6 +138,7 @@ async fn main() -> Result<()> {
             Benchmark::Batches => vec![batches::measure(rounds).await?],
             Benchmark::Reads => vec![reads::measure(rounds, etcd).await?],
             Benchmark::Full => vec![full::measure(rounds, program(Peer::HostLocal)).await?],
+            Benchmark::Plans => vec![plans::measure().await?],
             Benchmark::Search => vec![search::measure(rounds).await?],
             Benchmark::Endurance => endurance::measure(arguments.minutes).await?,
             Benchmark::LeaderKill => vec![leader_kill::measure().await?],

@@ -11,6 +11,7 @@ pub(crate) mod high_latency;
 pub(crate) mod kubernetes;
 pub(crate) mod leader_kill;
 pub(crate) mod overload;
+pub(crate) mod plans;
 pub(crate) mod pods;
 pub(crate) mod reads;
 pub(crate) mod search;

@@ -206,6 +206,13 @@ async fn an_export_carries_a_changed_plan_and_repeats_in_its_own_cluster() -> Re
         "pool create sized --parent site --length 24",
         "pool create two --parent site --cidr 10.1.9.0/24 --gateway first",
         "pool resize two --to 10.1.8.0/23 --to 10.1.20.0/24",
+        "pool create top --cidr 10.2.0.0/16 --default-length 24 --gateway first",
+        "pool create first --parent top --length 24",
+        "pool insert region --parent top --cidr 10.2.0.0/20",
+        "pool create routed --cidr 10.3.0.0/24 --gateway first",
+        "pool create kid --parent routed --cidr 10.3.0.64/26",
+        "pool split routed --length 26 --routed",
+        "pool merge routed-1 routed-2 --yes",
         grown,
         "claim grow wide --length 29",
     ] {

@@ -1,6 +1,6 @@
 //! The last stage of an import: creates the pools, and sends the claims in batches whose rows succeed or fail independently.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::command::BATCH_OPERATIONS_MAX;
 use allocator::name::Name;
@@ -9,7 +9,7 @@ use api::Problem;
 use api::plural::counted;
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClassCreate, PoolCreate};
-use api::views::Claim;
+use api::views::{Claim, Pool};
 use client::Client;
 use serde_json::{Map, Value, json};
 use tokio::task::JoinSet;
@@ -17,8 +17,8 @@ use tokio::task::JoinSet;
 use super::plan::Plan;
 use super::report::{Outcome, Report};
 use super::sanitize_names::{WRITTEN_NAME, behind_name};
-use super::split;
 use super::step::{RowRef, Step, is_name_of_row};
+use super::{nested, split};
 use crate::args::Import;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -52,6 +52,7 @@ pub(crate) async fn apply<'a>(
         plan,
         planned: BTreeSet::new(),
         planned_classes: BTreeSet::new(),
+        new_pools: BTreeMap::new(),
         drained: Vec::new(),
         batch: Pending::default(),
         sent: JoinSet::new(),
@@ -92,6 +93,8 @@ struct Run<'a> {
     planned: BTreeSet<String>,
     /// Classes that exist only in a dry run.
     planned_classes: BTreeSet<String>,
+    /// The pools that this run has created.
+    new_pools: BTreeMap<String, Pool>,
     /// New pools that are drained once they have their claims.
     drained: Vec<Name>,
     batch: Pending,
@@ -225,8 +228,22 @@ impl Run<'_> {
         if !is_dry {
             self.plan.pools_changed();
         }
-        match answer {
-            Ok(answer) if answer.is_new() => {}
+        let parent = pool
+            .parent
+            .as_ref()
+            .filter(|_| !place.is_of_sheet && !is_dry);
+        let parent = parent.and_then(|parent| self.new_pools.get(&parent.to_string()));
+        let nested = match (&answer, parent) {
+            (Err(client::Error::Refused(problem)), Some(parent)) => {
+                let tenant = self.context.tenant()?;
+                nested::over_reservation(&self.client, tenant, (parent, pool), problem).await?
+            }
+            _ => None,
+        };
+        match nested.map_or(answer, Ok) {
+            Ok(answer) if answer.is_new() => {
+                self.new_pools.insert(pool.name.clone(), answer.body);
+            }
             Ok(_) => {
                 self.report.count(place, Outcome::Unchanged);
                 return Ok(());

@@ -19,6 +19,7 @@ mod formula_escape;
 mod grid;
 mod headings;
 mod native_format;
+mod nested;
 mod octets;
 mod parsed_row;
 mod plan;

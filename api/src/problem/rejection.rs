@@ -350,10 +350,10 @@ fn pool_is_alias(alias: &Name, pools: &[Name], is_new_name: bool) -> Problem {
     };
     if is_new_name {
         // Released clients know this code, and then read the pool.
-        return problem!(AlreadyExists, "The name {alias} is an alias of {of}. `ipamctl pool unalias {alias}` frees it.";
+        return problem!(AlreadyExists, "The name {alias} is an alias of {of}. Once no host uses it, `ipamctl pool unalias {alias}` frees it.";
             "kind": "pool", "name": alias, "field": "name");
     }
-    problem!(PoolIsAlias, "The name {alias} is an alias of {of}, and does not serve this request.";
+    problem!(PoolIsAlias, "The name {alias} is an alias of {of}, and serves only claims and reads.";
         "alias": alias, "pools": pools)
 }
 

@@ -183,11 +183,19 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
             "{field}"
         );
     }
-    let elsewhere = json!({ "space": "red" });
-    let refused = connection
-        .post(&tenant.path("pools/a/move"), &elsewhere)
-        .await?;
-    ensure!(refused.code() == "pool_closed", "{refused:?}");
+    // A move that the backup lacks must be repeated before the recovery.
+    change(&cluster, "pool move site --space red", ("", ""))?;
+    let ctl = binary::ipamctl()?;
+    std::fs::write(&file, ipamctl(&ctl, &cluster, "export pools")?)?;
+    let recover = format!("cluster recover {}", file.path().display());
+    let refused = ipamctl_output(&ctl, &other, &recover)?;
+    let told = String::from_utf8(refused.stdout)?;
+    ensure!(
+        !refused.status.success() && told.contains("repeat the move"),
+        "{told}"
+    );
+    change(&other, "pool move site --space red", ("", ""))?;
+    ipamctl(&ctl, &other, &recover)?;
     Ok(())
 }
 

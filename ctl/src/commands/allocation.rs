@@ -93,7 +93,9 @@ pub(super) async fn lookup(
         Some(at) => client.lookup_at(tenant, cidr, space, at).await?.body,
         None => client.lookup_show(tenant, cidr, space).await?.body,
     };
-    if let Some(space) = space.filter(|_| found.pools.is_empty()) {
+    if let Some(space) =
+        space.filter(|_| found.pools.is_empty() && (at.is_none() || found.elsewhere.is_empty()))
+    {
         let filter = Filter::new().by("space", space.as_str()).limit(1);
         if client
             .pool_list(tenant, &filter)

@@ -127,7 +127,7 @@ impl State {
             plan.newer = 1;
             return Ok((id, plan));
         }
-        self.kept_gateways_check(id, |_| false)?;
+        self.kept_gateways_check(id, id)?;
         plan.deleted = self.cascade_pool(&mut plan, id) == Left::Nothing;
         // If the search stopped at the limit on pools, the rest of the plan is incomplete.
         number_check("pools", plan.pools.into(), CASCADE_POOLS_MAX.into())?;
@@ -138,6 +138,11 @@ impl State {
                 children: plan.foreign.1,
                 holders: plan.shown,
             });
+        }
+        for end in &plan.ends {
+            if let End::Child(child) = end {
+                self.kept_gateways_check(*child, id)?;
+            }
         }
         if asked.limit.is_none() && plan.remaining > 0 {
             return Err(Rejection::TooMany {

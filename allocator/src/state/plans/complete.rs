@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::iter;
 use core::mem::take;
 
-use crate::record::{Closure, Pool, PoolBlock, PoolId};
+use crate::record::{Closure, Holder, Pool, PoolBlock, PoolId};
 use crate::state::State;
 use crate::state::layout::{self, gateway_of, is_counted, singles, widest};
 use crate::state::pools::aliases::clipped;
@@ -246,9 +246,18 @@ impl State {
             let near = withheld.range(..=address).next_back();
             near.is_some_and(|(near, _)| near.contains(address))
         };
-        let sources = draft.sources.iter().map(|id| self.tables.pool(*id));
+        let sources = draft.sources.iter().flat_map(|id| {
+            let special = special_addresses(self.tables.pool(*id)).into_iter();
+            // The pool has not reserved an address that a child pool had first.
+            special.filter(|(address, _)| {
+                let trie = self.pool_index(*id).trie(*address);
+                let held = trie.and_then(|trie| trie.covering(&self.index.nodes, *address));
+                !held.is_some_and(|held| {
+                    matches!(self.tables.allocation(held).holder, Holder::Child { .. })
+                })
+            })
+        });
         sources
-            .flat_map(special_addresses)
             .filter(|(address, _)| {
                 let mut blocks = fields.blocks.iter();
                 blocks.any(|block| block.cidr.contains(*address)) && !is_withheld(*address)

@@ -104,6 +104,12 @@ impl State {
         })
     }
 
+    /// Whether the pool has claims of single addresses, whose holders use its subnets and gateways.
+    pub(super) fn has_hosts(&self, id: PoolId) -> bool {
+        let bits = self.tables.pool(id).family.bits();
+        self.pool_index(id).policy.has_holder_of(bits)
+    }
+
     /// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
     /// its own subnet if the pool only contains other networks.
     pub(super) fn part_of(&self, id: PoolId, whole: &PoolBlock, cidr: Prefix) -> PoolBlock {

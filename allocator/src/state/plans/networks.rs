@@ -12,7 +12,7 @@ use crate::state::pools::closing::CNI_NETWORK_LABEL;
 use crate::state::validation::blocked;
 use crate::types::{Name, NetworkConfig, Prefix, Rejection};
 
-use super::draft::listed;
+use super::draft::{Draft, listed};
 use super::placement::Checked;
 
 impl State {
@@ -27,10 +27,45 @@ impl State {
                     self.next_hops_check(checked, *id, source)?;
                 }
             }
+            self.foreign_gateways_check(checked, *id, draft)?;
         }
         let drafts = checked.redraft.pools.values();
         let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
         (sources.into_iter()).try_for_each(|id| self.shared_gateways_check(checked, id))
+    }
+
+    /// Checks that a gateway which is new to a pool's hosts, or new to its space, cannot be allocated by another pool.
+    fn foreign_gateways_check(
+        &self,
+        checked: &Checked,
+        id: PoolId,
+        draft: &Draft,
+    ) -> Result<(), Rejection> {
+        let after = self.pool_after(checked, id);
+        for gateway in after.blocks.iter().filter_map(|block| block.gateway) {
+            let single = Prefix::single(gateway);
+            let is_new = draft.sources.iter().any(|id| {
+                let source = self.tables.pool(*id);
+                let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
+                (self.has_hosts(*id) || source.spec.usable_only)
+                    && (!had_it || source.space != after.space)
+            });
+            if !is_new {
+                continue;
+            }
+            let (around, _) = self.chain(after.tenant, &after.space, single);
+            let other = around.last().filter(|other| !draft.sources.contains(other));
+            // A new ancestor cannot allocate what this pool takes from it.
+            let is_below = around.iter().any(|it| draft.sources.contains(it));
+            let other = other.filter(|_| is_below || after.block_of(single).is_none());
+            if let Some(other) = other.filter(|other| self.could_allocate(**other, gateway)) {
+                let (pool, other) = (&after.spec.name, self.pool_names(*other).1);
+                return Err(blocked(format!(
+                    "{gateway} would be the gateway of the pool {pool}, but it lies in the pool {other}, which does not reserve it. Exclude it there first."
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the gateways which a pool reserves for other pools stay in a pool of their space.

@@ -25,6 +25,19 @@ impl State {
         let pool = self.tables.pool(id);
         let parts = self.split_parts(id, length, routed)?;
         let names = self.split_names(id, parts.len(), names)?;
+        let shares_gateway = |part: &PoolBlock| part.subnet != part.cidr && part.gateway.is_some();
+        let is_inherited = pool
+            .parent_id()
+            .is_some_and(|parent| self.tables.pool(parent).blocks.iter().all(|it| it.flat));
+        if pool.spec.keep_empty_seconds.is_some()
+            && !is_inherited
+            && parts.iter().any(shares_gateway)
+        {
+            return Err(blocked(format!(
+                "The part with the shared gateway would be deleted when it is empty. Remove keepEmptySeconds from the pool {} first.",
+                pool.spec.name
+            )));
+        }
         let aliases = aliases_left_by(pool);
         for alias in &aliases {
             let others = self.index.aliases.pools(pool.tenant, &alias.name);

@@ -77,6 +77,8 @@ impl State {
             ..self.draft_with(id, pool.blocks.clone())
         };
         let mut redraft = Redraft::of(EventKind::PoolMoved, pool, id, draft);
+        redraft.stays_closed = (ids().chain([id]).chain(pool.parent_id()).chain(parent))
+            .all(|id| self.tables.pool(id).is_closed());
         for (above, draft) in resized {
             redraft
                 .events

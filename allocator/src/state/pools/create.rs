@@ -341,7 +341,7 @@ impl State {
                 holders: self.first_holders(id),
             });
         }
-        self.kept_gateways_check(id, |_| false)?;
+        self.kept_gateways_check(id, id)?;
         Ok(id)
     }
 

@@ -102,10 +102,7 @@ impl State {
         check_network_config(&spec.network_config, fields.family)?;
         self.pool_classes_check(pool.tenant, &spec, pool.family, Some(&pool.spec))?;
         let withheld = fields::withheld(&spec, &fields)?;
-        self.kept_gateways_check(id, |gateway| {
-            withheld.keys().any(|it| it.contains_address(gateway))
-        })?;
-        self.new_gateways_check(id, &fields.blocks)?;
+        self.shared_gateways_edit_check(id, &spec, &fields.blocks, &withheld)?;
         if pool.parent.is_none() {
             for block in &fields.blocks {
                 self.root_conflict(pool.tenant, &pool.space, block.cidr, id)?;

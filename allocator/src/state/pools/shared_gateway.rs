@@ -3,14 +3,16 @@
 //! Only the part that contains the gateway's address reserves it. So that part may not give the address up while other
 //! pools use it, and no part may choose a gateway that another part could allocate.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::iter;
 
 use crate::record::{Pool, PoolBlock, PoolId};
 use crate::state::State;
 use crate::state::validation::blocked;
-use crate::types::{Address, PLAN_POOLS_MAX, Prefix, Rejection};
+use crate::types::{Address, PLAN_POOLS_MAX, PoolSpec, Prefix, Rejection};
 
 impl State {
     /// The gateways of other pools that this pool keeps from being allocated, each with a pool that uses it.
@@ -32,52 +34,65 @@ impl State {
         kept
     }
 
-    /// Checks that a pool goes on reserving the gateways of the hosts in other pools.
-    pub(crate) fn kept_gateways_check(
-        &self,
-        id: PoolId,
-        stays_reserved: impl Fn(Address) -> bool,
-    ) -> Result<(), Rejection> {
-        let reserved = &self.pool_index(id).withheld;
+    /// Checks that a pool may be deleted, together with the rest of `top` and its descendants.
+    pub(crate) fn kept_gateways_check(&self, id: PoolId, top: PoolId) -> Result<(), Rejection> {
+        let above = |id: &PoolId| self.tables.pool(*id).parent_id();
+        let stays = |user: PoolId| !iter::successors(Some(user), above).any(|it| it == top);
         let mut kept = self.gateways_kept_for(id).into_iter();
-        let lost = kept.find(|(gateway, user)| {
-            self.has_hosts(*user)
-                && reserved.keys().any(|it| it.contains_address(*gateway))
-                && !stays_reserved(*gateway)
-        });
+        let lost = kept.find(|(_, user)| stays(*user));
         lost.map_or(Ok(()), |lost| Err(self.gateway_in_use(id, lost)))
     }
 
-    /// Checks that no new gateway of a pool is free in another part of its subnet.
-    pub(crate) fn new_gateways_check(
+    /// Checks that an edited pool goes on keeping the gateways of other pools, and that others keep its new ones.
+    pub(super) fn shared_gateways_edit_check(
         &self,
         id: PoolId,
+        spec: &PoolSpec,
         blocks: &[PoolBlock],
+        reserved: &BTreeMap<Prefix, Arc<str>>,
     ) -> Result<(), Rejection> {
         let pool = self.tables.pool(id);
+        for (gateway, user) in self.gateways_kept_for(id) {
+            let has_it = |it: &Prefix| it.contains_address(gateway);
+            let subnet = pool.block_of(Prefix::single(gateway)).map(|it| it.subnet);
+            let after = blocks.iter().find(|block| has_it(&block.cidr));
+            let is_shared = after
+                .zip(subnet)
+                .is_some_and(|(it, was)| it.subnet.contains(was));
+            let is_freed =
+                self.pool_index(id).withheld.keys().any(has_it) && !reserved.keys().any(has_it);
+            let goes_if_empty =
+                spec.keep_empty_seconds.is_some() && pool.spec.keep_empty_seconds.is_none();
+            if !is_shared || is_freed || goes_if_empty {
+                return Err(self.gateway_in_use(id, (gateway, user)));
+            }
+        }
         for before in self.shared_blocks(pool) {
             let after = blocks.iter().find(|block| block.cidr == before.cidr);
             let gateway = after.and_then(|block| block.gateway);
             let Some(gateway) = gateway.filter(|_| gateway != before.gateway) else {
                 continue;
             };
-            let single = Prefix::single(gateway);
-            let is_free_in = |other: &PoolId| {
-                let trie = self.pool_index(*other).trie(single);
-                trie.is_some_and(|trie| trie.overlapping(&self.index.nodes, single).is_none())
-            };
-            if let Some(other) = self
-                .neighbours(id, before.subnet)
-                .into_iter()
-                .find(is_free_in)
-            {
+            let mut others = self.neighbours(id, before.subnet).into_iter();
+            if let Some(other) = others.find(|other| self.could_allocate(*other, gateway)) {
                 let other = self.pool_names(other).1;
                 return Err(blocked(format!(
-                    "The gateway {gateway} is free in the pool {other}, which could allocate it. Give {other} this gateway first."
+                    "The gateway {gateway} lies in the pool {other}, which does not reserve it. Give {other} this gateway first."
                 )));
             }
         }
         Ok(())
+    }
+
+    /// Whether an address is free in a pool, or becomes free when its claim is released.
+    pub(crate) fn could_allocate(&self, id: PoolId, address: Address) -> bool {
+        let single = Prefix::single(address);
+        let block = self.tables.pool(id).block_of(single);
+        let trie = self.pool_index(id).trie(single);
+        let held = trie.and_then(|trie| trie.overlapping(&self.index.nodes, single));
+        let claim = held.map(|held| self.tables.allocation(held).claim());
+        block.is_some_and(|block| block.gateway != Some(address))
+            && claim.is_none_or(|claim| claim.is_some_and(|claim| !claim.asked.reservation))
     }
 
     /// The rejection of a change after which a pool would not reserve another pool's gateway.
@@ -90,12 +105,6 @@ impl State {
         blocked(format!(
             "The pool {pool} reserves {gateway}, the gateway of the pool {user}. Merge the two, give {user} another gateway, or delete {user} first."
         ))
-    }
-
-    /// Whether the pool has claims of single addresses, whose holders use its subnets and gateways.
-    pub(crate) fn has_hosts(&self, id: PoolId) -> bool {
-        let bits = self.tables.pool(id).family.bits();
-        self.pool_index(id).policy.has_holder_of(bits)
     }
 
     /// The blocks that a change of the plan has left as part of a wider subnet. If the parent has that subnet too, any new child

@@ -129,6 +129,7 @@ fn a_restored_state_has_the_changes_and_gives_no_address_up_while_it_is_closed()
     harness.ok(merge("lan-1", "lan-2"));
     harness.ok(resize("lan-1", "10.0.0.0/23"));
     harness.ok(change("lan-1", PlanAction::Rename(name("wide"))));
+    harness.ok(moved("wide", space("red"), false));
     harness.ok(split("wide", 24, false));
     harness.refuses(claim("b", "wide-2", ""), "pool_closed");
     harness.claim(ClaimSpec {
@@ -252,14 +253,14 @@ fn the_gateway_that_the_parts_of_a_split_share_stays_reserved() {
             alias: name("lan"),
         });
         harness.take("host", "lan-2", "");
-        let cascade = Command::PoolCascade(PoolCascade {
-            tenant: name(TENANT),
-            pool: name("lan-1"),
-            as_of_revision: harness.state.revision(),
-            limit: None,
-            if_revision: None,
-        });
-        for command in [pool_delete("lan-1"), cascade, move_to("lan-2", 200)] {
+        harness.take("other", "lan-3", &format!("{}/32", at(130)));
+        for command in [
+            pool_delete("lan-1"),
+            cascade(&harness, "lan-1"),
+            move_to("lan-2", 200),
+            move_to("lan-2", 130),
+            pool_edit("lan-1", vec![PoolChange::Subnet(None)]),
+        ] {
             harness.refuses(command, "plan_blocked");
         }
         harness.refuses(moved("lan-1", space("red"), false), "plan_blocked");
@@ -270,9 +271,55 @@ fn the_gateway_that_the_parts_of_a_split_share_stays_reserved() {
         harness.refuses(pool_edit("lan-1", vec![exclusions(&[])]), "plan_blocked");
         harness.refuses(resize("lan-1", &format!("{}/27", at(32))), "plan_blocked");
         harness.ok(move_to("lan-2", 200));
+        harness.refuses(pool_delete("lan-1"), "plan_blocked");
+        harness.ok(move_to("lan-3", 200));
         harness.ok(pool_delete("lan-1"));
         harness.refuses(pool_delete("lan-4"), "plan_blocked");
-        harness.release("host");
-        harness.ok(pool_delete("lan-4"));
     }
+}
+
+fn cascade(harness: &Harness, pool: &str) -> Command {
+    Command::PoolCascade(PoolCascade {
+        tenant: name(TENANT),
+        pool: name(pool),
+        as_of_revision: harness.state.revision(),
+        limit: None,
+        if_revision: None,
+    })
+}
+
+#[test]
+fn the_part_with_the_gateway_goes_neither_by_time_nor_with_an_ancestor() {
+    let mut harness = Harness::newest();
+    harness.pool(root("site", "10.1.0.0/16"));
+    harness.pool(gateway(child("lan", "site", "10.1.0.0/24"), Gateway::First));
+    let keep_empty = |pool, seconds| pool_edit(pool, vec![PoolChange::KeepEmptySeconds(seconds)]);
+    harness.ok(keep_empty("lan", Some(60)));
+    harness.refuses(split("lan", 25, false), "plan_blocked");
+    harness.ok(keep_empty("lan", None));
+    harness.ok(split("lan", 25, false));
+    harness.refuses(keep_empty("lan-1", Some(60)), "plan_blocked");
+    harness.ok(insert("mid", below("site"), "10.1.0.0/25"));
+    harness.refuses(cascade(&harness, "mid"), "plan_blocked");
+    harness.ok(cascade(&harness, "site"));
+}
+
+#[test]
+fn a_new_gateway_is_never_an_address_that_another_pool_could_allocate() {
+    let mut harness = Harness::newest();
+    harness.pool(gateway(root("lan", "10.0.0.0/24"), Gateway::First));
+    harness.pool(gateway(child("kid", "lan", "10.0.0.128/26"), Gateway::Last));
+    harness.take("host", "lan", "10.0.0.200/32");
+    harness.refuses(split("lan", 25, true), "plan_blocked");
+    harness.edit("kid", vec![exclusions(&[("10.0.0.129", "10.0.0.129")])]);
+    harness.ok(split("lan", 25, true));
+
+    harness.pool(root("red", "10.1.0.0/24"));
+    harness.ok(moved("red", space("red"), false));
+    harness.pool(gateway(root("net", "10.1.0.0/24"), Gateway::First));
+    harness.take("other", "net", "10.1.0.200/32");
+    harness.ok(split("net", 25, false));
+    harness.refuses(moved("net-2", below("red"), false), "plan_blocked");
+    harness.edit("red", vec![exclusions(&[("10.1.0.1", "10.1.0.1")])]);
+    harness.ok(moved("net-2", below("red"), false));
 }

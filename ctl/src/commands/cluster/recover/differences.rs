@@ -149,6 +149,29 @@ impl<'a> Differences<'a> {
         let blocks = pool.cidrs.iter().map(|one| one.cidr.clone());
         let blocks: Vec<String> = blocks.chain(pool.cidr.clone()).collect();
         let known = self.inventory.pools.get(&pool.name);
+        let parent = pool.parent.as_ref();
+        let parent = parent.and_then(|parent| self.inventory.pools.get(&parent.to_string()));
+        let space = (pool.space.as_deref()).or(parent.map(|it| it.status.space.as_str()));
+        if let Some((known, space)) = known.zip(space)
+            && known.status.space.as_str() != space
+        {
+            return self.lines.push(Difference {
+                change: Change::Conflict,
+                block: blocks.join(","),
+                pool: shown(pool.parent.as_ref()),
+                detail: format!(
+                    "the backup has it in space {}, not {space}; repeat the move with 'ipamctl pool move'",
+                    known.status.space
+                ),
+                name: pool.name,
+                owner: pool.owner,
+            });
+        }
+        let mut aliases = (self.inventory.pools.values()).flat_map(|known| &known.status.aliases);
+        if pool.exclude.is_empty() && !pool.drain && aliases.any(|alias| alias.name == pool.name) {
+            self.unchanged += 1;
+            return;
+        }
         let has_all = known.is_some_and(|known| {
             let has = &known.status.allocated_cidrs;
             let mut blocks = blocks.iter();

@@ -56,7 +56,7 @@ SUITES = {
         ["installing"],
         ["refusing_changes", "losing_power", "churning", "routing", "deleting_a_node", "renewing", "restoring"],
     ),
-    "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing"]),
+    "chart": ([], Chart, ["installing"], ["upgrading", "secondary_networks", "restoring", "growing", "aggregating"]),
     "manifests": (
         [],
         Cases,

@@ -1,5 +1,5 @@
 {{- if or (include "ipamd.hasCni" .) .Values.backup.enabled .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
-{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade,post-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $rules := list
   "resources: [secrets, configmaps], verbs: [create]"
   "resources: [configmaps], resourceNames: [ipamd-tenant], verbs: [get]"

@@ -6,7 +6,7 @@ import threading
 import time
 
 import images
-from kube import CHECKOUT, NODES, get, helm_upgrade, kubectl, on, refused, run
+from kube import CHECKOUT, NODES, attempt, get, helm_upgrade, kubectl, on, refused, run
 
 from .cases import wait
 from .installation import (
@@ -105,6 +105,23 @@ class Chart:
         for node in ("node-1", "node-2"):
             on(node, f"CNI_COMMAND=DEL {call}; ip netns delete c1", network)
         wait("they are released", lambda: not any(name.startswith("cni.") for name in self._claims()), PATIENCE, 1)
+
+    def aggregating(self) -> None:
+        """kubectl claims through the API server once `aggregatedApi` is enabled, and after a rollback to that revision"""
+        self._use_this_version()
+        manifests = run(CHECKOUT / ".ci/commands", "docs/kubectl.md", "Claim a block", "yaml")
+        file = self._context.reader.folder / "aggregated.yaml"
+        file.write_text(manifests)
+
+        def has_claim() -> bool:
+            attempt("kubectl", "apply", "--namespace=default", "--filename", file)
+            return "10.32.0.0/24" in attempt("kubectl", "get", "ipclaims", "--namespace=default").stdout
+
+        run(*helm_upgrade("aggregatedApi.enabled=true"))
+        wait("the claim has its block", has_claim, PATIENCE, 2)
+        run(*helm_upgrade("aggregatedApi.enabled=false"))
+        run("helm", "rollback", "ipamd", "--namespace=ipam", "--wait")
+        wait("the claim is back", has_claim, PATIENCE, 2)
 
     def restoring(self) -> None:
         """The newest nightly backup is restored into new volumes, and the next one works"""

@@ -16,6 +16,7 @@ use std::path::PathBuf;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
+use api::fields::METADATA_ANNOTATION;
 use api::kube::metadata::NAMESPACE_ANNOTATION;
 use api::problem::field_told;
 use serde::Serialize;
@@ -173,6 +174,15 @@ impl Document {
             && self.paths.of("owner") == "spec.ownerRef"
         {
             patch.remove("owner");
+        }
+        // This annotation also holds what kubectl has recorded about its own applies.
+        let parsed = |all: &Value| serde_json::from_str(all[METADATA_ANNOTATION].as_str()?).ok();
+        if let Some(annotations) = patch.get_mut("annotations")
+            && let Some((mut merged, stated)) =
+                parsed(&shown["annotations"]).zip(parsed(annotations))
+        {
+            api::kube::patch::merge(&mut merged, &stated);
+            annotations[METADATA_ANNOTATION] = Value::to_string(&merged).into();
         }
         patch
     }

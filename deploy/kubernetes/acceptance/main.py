@@ -66,13 +66,7 @@ SUITES = {
     "documents": ([], Documents, ["open"], ["restoring", "machines", "securing"]),
     "external": (["--no-pod-network"], External, [], ["installing"]),
 }
-QUICK = [
-    "control-plane",
-    "kubectl/using_verbs",
-    "kubectl/refusing_strangers",
-    "kubectl/collecting_garbage",
-    "pod-network/installing",
-]
+QUICK = ["control-plane", "kubectl", "pod-network/installing"]
 COMPOSE = ["forming", "claiming", "rolling", "upgrading"]
 
 

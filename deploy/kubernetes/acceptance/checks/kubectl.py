@@ -100,6 +100,14 @@ class KubernetesApi:
         expect(moved(columns), self._admin(columns), "the objects after the move")
         moved("label ipclaim leaf moved=yes")
 
+        owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": "1"}
+        owned = claim("owned", "moved", 24, {"ownerReferences": [owner], "namespace": "team"})
+        moved("apply -f -", owned)
+        (reader.folder / "owned.json").write_text(json.dumps(owned))
+        before = moved.get("ipclaim owned")
+        self._ipamctl("apply", "--tenant=datum", f"--filename={reader.folder}/owned.json")
+        expect(moved.get("ipclaim owned"), before, "a claim of kubectl after ipamctl has applied the same manifest")
+
     def claiming_by_class(self) -> None:
         """The situations of Milo's end-to-end tests for classes, directly and through the API server"""
         for way in (self._tenant("classes"), self._aggregated):
@@ -110,6 +118,13 @@ class KubernetesApi:
         (reader.folder / "classes.yaml").write_text(manifests)
         output = reader.follow("docs/kubectl-classes.md", "Claim from a class", 1, known)
         expect("fd42:aa::/64" in output, True, "the block in the output")
+        self._ipamctl("tenant", "create", "datum-classes")
+        into = "".join(f"export {name}={value}\n" for name, value in self._environment().items())
+        into += 'ipamctl() { command ipamctl "${@/#datum/datum-classes}"; }\n'
+        reader.follow("docs/recipes/milo.md", "Replace Milo's server", 2, into + known)
+        columns = "get ipclaims -A -o custom-columns=:.metadata.name,:.spec.className,:.status.allocatedCIDR"
+        moved, source = (self._kubeconfig(tenant, HOSTS[0])(columns) for tenant in ("datum-classes", "reader"))
+        expect(moved, source, "the claims after the move")
         reader.follow("docs/kubectl-classes.md", "Claim from a class", 2, known)
 
     def refusing_strangers(self) -> None:

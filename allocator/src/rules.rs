@@ -5,7 +5,7 @@
 //! | 1 | The first release. |
 //! | 2 | `Rule::OpenFieldsMatch`, `Rule::GatewaysStay`, `Rule::RefusalsTellWhatWas`. A claim can say explicitly that it is not a reservation. Any command can be conditional on a revision. The state records when a version was activated. |
 //! | 3 | Access control: `Command::CredentialCreate` and the commands after it. A command carries its credential. Claims from per-host blocks; child pools that are deleted when they stay empty. |
-//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `Rule::ResolvedFieldsMatch`. |
+//! | 4 | Recovery after a restore: closed pools and recovery claims. `Rule::NodeRoleListsFields`, `Rule::RecoveryTokenOnce`. `Rule::WallTimeIsCorrected`. The memory alarm, and `Rule::HistoryCountsMemory`. Changes of the plan, aliases, child pools with several blocks, sparse pools; preferred addresses, growth and handover of claims. Classes. `Rule::ResolvedFieldsMatch`. `Gateway::Off`. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -15,7 +15,8 @@
 //! a binary that knows it is released.
 
 use crate::types::{
-    ClaimChange, ClaimEdit, ClaimSpec, Command, Conditional, Operation, PoolChange,
+    ClaimChange, ClaimEdit, ClaimSpec, Command, Conditional, Gateway, Operation, PoolChange,
+    PoolSource, PoolSpec,
 };
 
 /// The version of a state before the first entry.
@@ -78,6 +79,7 @@ impl Command {
             Self::IfRevision { .. } => 2,
             Self::ClaimEdit(edit) => edit.since(),
             Self::ClaimCreate(spec) => spec.since(),
+            Self::PoolCreate(spec) => spec.since(),
             Self::Batch { operations, .. } => {
                 let versions = operations.iter().map(|operation| match operation {
                     Operation::CreateClaim(spec) => spec.since(),
@@ -114,7 +116,6 @@ impl Command {
             | Self::TenantCreate(_)
             | Self::TenantDelete { .. }
             | Self::TenantEdit(_)
-            | Self::PoolCreate(_)
             | Self::PoolDelete { .. }
             | Self::PoolCascade(_)
             | Self::ClaimRelease(_)
@@ -142,6 +143,22 @@ impl Command {
                     spec.ordinary = false;
                 }
             }
+        }
+    }
+}
+
+impl PoolSpec {
+    /// The first state version that has its gateway rules.
+    fn since(&self) -> u32 {
+        let listed = match &self.source {
+            PoolSource::Root { cidrs, .. } => cidrs,
+            PoolSource::Child { .. } => &self.child_cidrs,
+        };
+        let mut rules = listed.iter().map(|one| one.gateway).chain([self.gateway]);
+        if rules.any(|rule| rule == Some(Gateway::Off)) {
+            4
+        } else {
+            FIRST
         }
     }
 }

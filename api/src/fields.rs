@@ -182,7 +182,7 @@ pub struct PoolCidr {
     pub cidr: String,
     /// The on-link prefix for this CIDR.
     pub subnet: Option<String>,
-    /// The gateway for this CIDR: `first`, `last` or an address.
+    /// The gateway for this CIDR: `first`, `last`, `off` or an address.
     pub gateway: Option<String>,
 }
 

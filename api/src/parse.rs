@@ -49,8 +49,9 @@ pub(crate) fn gateway(text: &str) -> Result<Gateway, Wrong> {
     match (text, text.parse()) {
         ("first", _) => Ok(Gateway::First),
         ("last", _) => Ok(Gateway::Last),
+        ("off", _) => Ok(Gateway::Off),
         (_, Ok(address)) => Ok(Gateway::Address(address)),
-        (_, Err(_)) => Err(Wrong::new(text, "first, last or an address")),
+        (_, Err(_)) => Err(Wrong::new(text, "first, last, off or an address")),
     }
 }
 

@@ -135,7 +135,7 @@ fn root_pools() {
                 422 invalid_field
                   cidrs[0].cidr is "10.0.0.1/16", which has host bits set; allowed: 10.0.0.0/16
                   cidrs[0].subnet is "10.0.0.5/8", which has host bits set; allowed: 10.0.0.0/8
-                  cidrs[0].gateway is "middle"; allowed: first, last or an address
+                  cidrs[0].gateway is "middle"; allowed: first, last, off or an address
             {"name":"p","cidrs":[{"cidr":"10.0.0.0/16","gatewy":"first"}]}
                 422 invalid_field
                   cidrs[0].gatewy is not a field; allowed: cidr, subnet, gateway
@@ -170,7 +170,7 @@ fn root_pools() {
                   space is "-"; allowed: 1 to 253 bytes of A-Z a-z 0-9 . _ : ~ -, the first one alphanumeric
                   owner is "a b"; allowed: 1 to 1024 bytes of printable ASCII without spaces, in segments divided by '/', none of them empty
                   subnet is "x"; allowed: a CIDR such as 10.0.1.0/24 or 2001:db8::/48
-                  gateway is "y"; allowed: first, last or an address
+                  gateway is "y"; allowed: first, last, off or an address
         "#]],
     );
 }

@@ -59,7 +59,7 @@ fn unusable(subnet: Prefix) -> impl Iterator<Item = (Address, &'static str)> {
 /// The first or last usable address of a subnet. In IPv4 the network and broadcast addresses are not
 /// usable, except in a /31 (RFC 3021) and a /32. In IPv6 the subnet-router anycast address, the first
 /// one (RFC 4291 §2.6.1), is not, except in a /127 (RFC 6164) and a /128.
-fn usable(subnet: Prefix, rule: Gateway) -> Address {
+fn usable(subnet: Prefix, rule: Gateway) -> Option<Address> {
     let family = subnet.family();
     let (first, last) = (
         address_number(subnet.first()),
@@ -67,13 +67,14 @@ fn usable(subnet: Prefix, rule: Gateway) -> Address {
     );
     let point_to_point = subnet.length() >= family.bits().saturating_sub(1);
     let number = match (rule, family) {
-        (Gateway::Address(address), _) => return address,
+        (Gateway::Address(address), _) => return Some(address),
+        (Gateway::Off, _) => return None,
         (Gateway::First, _) if point_to_point => first,
         (Gateway::First, _) => first.saturating_add(1),
         (Gateway::Last, Family::IPv4) if !point_to_point => last.saturating_sub(1),
         (Gateway::Last, _) => last,
     };
-    address_of_number(family, number).unwrap_or_else(|| subnet.first())
+    address_of_number(family, number)
 }
 
 /// 169.254.0.0/16 (RFC 3927) or `fe80::/10` (RFC 4291).
@@ -97,7 +98,7 @@ pub(super) fn is_counted(rule: Option<Gateway>) -> bool {
 
 /// Resolves a gateway rule for a subnet. An inherited address that does not fit this subnet yields `None`.
 pub(super) fn gateway_of(subnet: Prefix, rule: Option<Gateway>) -> Option<Address> {
-    let address = usable(subnet, rule?);
+    let address = usable(subnet, rule?)?;
     gateway_fits(address, subnet).then_some(address)
 }
 

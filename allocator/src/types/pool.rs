@@ -197,6 +197,8 @@ pub enum Gateway {
     Last,
     /// This one: in the subnet, or link-local.
     Address(Address),
+    /// No gateway, even if the parent has one. Since state version 4.
+    Off,
 }
 
 /// Blocks at the two ends of each of a pool's CIDRs that are never allocated.

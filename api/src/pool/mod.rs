@@ -95,7 +95,8 @@ resource! {
     exclude: Vec<Exclusion>,
     /// The on-link prefix that holders configure. Defaults to the CIDR itself.
     subnet: Option<String> as Option<Cidr>,
-    /// The gateway that holders configure: `first`, `last`, an address of the subnet or a link-local address.
+    /// The gateway that holders configure: `first`, `last`, an address of the subnet or a link-local address. `off`
+    /// means no gateway, even if the parent has one.
     gateway: Option<String>,
     /// The routes that holders add, in order; at most 64. If `routes`, `dns`, `mtu` or `parameters` is absent, it is inherited from
     /// the parent.
@@ -483,6 +484,7 @@ fn gateway_text(gateway: Gateway) -> String {
     match gateway {
         Gateway::First => "first".to_owned(),
         Gateway::Last => "last".to_owned(),
+        Gateway::Off => "off".to_owned(),
         Gateway::Address(address) => address.to_string(),
     }
 }

@@ -221,6 +221,9 @@ async fn an_export_carries_a_changed_plan_and_repeats_in_its_own_cluster() -> Re
         "pool create kid --parent routed --cidr 10.3.0.64/26",
         "pool split routed --length 26 --routed",
         "pool merge routed-1 routed-2 --yes",
+        "pool create bare --cidr 10.4.0.0/24",
+        "pool insert above --cidr 10.4.0.0/16",
+        "pool edit above --gateway last",
         grown,
         "claim grow wide --length 29",
     ] {
@@ -233,13 +236,23 @@ async fn an_export_carries_a_changed_plan_and_repeats_in_its_own_cluster() -> Re
             let file = files.path().join(format!("{what}.{format}"));
             let export = format!("export {what} --format {format}");
             std::fs::write(&file, ipamctl(&ctl, &cluster, &export)?)?;
-            for into in [&cluster, &other] {
+            for into in [&cluster, &other, &other] {
                 ipamctl(&ctl, into, &format!("import {}", file.display()))?;
             }
         }
+        ensure!(networks(&cluster).await? == networks(&other).await?);
         ensure!(ipamctl(&ctl, &other, grown)?.contains("10.1.0.16/29"));
     }
     Ok(())
+}
+
+/// The subnets, gateways and usage of all pools.
+async fn networks(cluster: &TestCluster) -> Result<Vec<Value>> {
+    let list = cluster.connection(1).get("/v1/tenants/acme/pools").await?;
+    let list = list.expect(200)?;
+    let pools = list["items"].as_array().context("items")?.iter();
+    let network = |pool: &Value| json!([pool["status"]["cidrs"], pool["status"]["capacity"]]);
+    Ok(pools.map(network).collect())
 }
 
 #[tokio::test]

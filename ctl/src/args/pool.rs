@@ -91,7 +91,7 @@ pub(crate) struct PoolCreate {
     /// On-link prefix that holders configure
     #[arg(long, value_name = "CIDR")]
     pub(crate) subnet: Option<String>,
-    /// Gateway that holders configure: first, last or an address
+    /// Gateway that holders configure: first, last, off or an address
     #[arg(long, value_name = "GATEWAY")]
     pub(crate) gateway: Option<String>,
     #[command(flatten)]

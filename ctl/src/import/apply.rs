@@ -18,7 +18,7 @@ use super::plan::Plan;
 use super::report::{Outcome, Report};
 use super::sanitize_names::{WRITTEN_NAME, behind_name};
 use super::step::{RowRef, Step, is_name_of_row};
-use super::{nested, split};
+use super::{exported_pool, split};
 use crate::args::Import;
 use crate::context::Context;
 use crate::failure::Failure;
@@ -224,23 +224,18 @@ impl Run<'_> {
             .parent
             .as_ref()
             .is_some_and(|parent| self.planned.contains(&parent.name));
-        let answer = self.client.pool_create(self.context.tenant()?, pool).await;
+        let (client, tenant) = (&self.client, self.context.tenant()?);
+        let answer = match &pool.parent {
+            Some(parent) if !is_dry && !place.networks.is_empty() => {
+                let parent = self.new_pools.get(&parent.to_string());
+                exported_pool::create(client, tenant, (pool, &place.networks), parent).await
+            }
+            _ => client.pool_create(tenant, pool).await,
+        };
         if !is_dry {
             self.plan.pools_changed();
         }
-        let parent = pool
-            .parent
-            .as_ref()
-            .filter(|_| !place.is_of_sheet && !is_dry);
-        let parent = parent.and_then(|parent| self.new_pools.get(&parent.to_string()));
-        let nested = match (&answer, parent) {
-            (Err(client::Error::Refused(problem)), Some(parent)) => {
-                let tenant = self.context.tenant()?;
-                nested::over_reservation(&self.client, tenant, (parent, pool), problem).await?
-            }
-            _ => None,
-        };
-        match nested.map_or(answer, Ok) {
+        match answer {
             Ok(answer) if answer.is_new() => {
                 self.new_pools.insert(pool.name.clone(), answer.body);
             }

@@ -98,6 +98,7 @@ pub(super) const POOLS: &[Column] = &[
     ("carvedFor", &["carvedFor"]),
     ("reservations", &["reservations"]),
     ("maxRetentionSeconds", &["maxRetentionSeconds"]),
+    ("resolvedCidrs", &["status", "cidrs"]),
 ];
 
 /// Columns of claims and allocations that an import ignores: the system assigned them.

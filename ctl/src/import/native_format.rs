@@ -207,7 +207,7 @@ fn cells(
                 list(cell).into()
             }
             "cidrs" | "sharedWith" | "exclude" | "routes" | "dns" | "classes" | "reservations"
-            | "aliases" => serde_json::from_str(cell)
+            | "aliases" | "resolvedCidrs" => serde_json::from_str(cell)
                 .map_err(|error| wrong(format!("is not JSON: {error}")))?,
             "cidr" => one_block(cell)?.into(),
             field if matches!(field, "ttlSeconds" | "grownFrom") || has_type(field, "integer") => {

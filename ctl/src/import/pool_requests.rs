@@ -21,13 +21,16 @@ impl NewPool {
     /// Checks the fields.
     pub(super) fn new(
         place: &RowRef,
-        fields: Map<String, Value>,
+        mut fields: Map<String, Value>,
         tenant: &Name,
     ) -> Result<Self, Problem> {
+        let mut place = place.clone();
+        if let Some(networks) = fields.remove("resolvedCidrs") {
+            place.networks = serde_json::from_value(networks).map_err(Problem::invalid_json)?;
+        }
         let document = Value::Object(fields);
         let read = PoolCreate::parse(document.to_string().as_bytes(), tenant)
             .and_then(|_| serde_json::from_value(document).map_err(Problem::invalid_json));
-        let place = place.clone();
         Ok(Self { place, pool: read? })
     }
 

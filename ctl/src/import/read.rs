@@ -401,8 +401,12 @@ fn document(item: Value, tenant: &Name) -> ParsedRow {
 fn pool(mut fields: Map<String, Value>) -> ParsedRow {
     let status = fields.remove("status").unwrap_or_default();
     fields.remove("tenant");
-    if let Some(aliases) = status.get("aliases") {
-        fields.insert("aliases".to_owned(), aliases.clone());
+    for (there, here) in [("aliases", "aliases"), ("cidrs", "resolvedCidrs")] {
+        fields.extend(
+            status
+                .get(there)
+                .map(|value| (here.to_owned(), value.clone())),
+        );
     }
     if let (true, Some(block)) = (
         fields.contains_key("parent") && !fields.contains_key("cidrs"),

@@ -6,6 +6,7 @@ use allocator::name::Name;
 use api::Problem;
 use api::problem::{Code, field_told};
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate};
+use api::views::ResolvedCidr;
 
 use super::sanitize_names::is_of_row;
 use crate::failure::code_of_status;
@@ -104,6 +105,8 @@ pub(crate) struct RowRef {
     pub(super) apart: Option<Name>,
     /// The claim's generation, if the row is from an export of ipamd.
     pub(crate) generation: Option<u64>,
+    /// The pool's subnets and gateways, if the row is from an export of ipamd.
+    pub(super) networks: Vec<ResolvedCidr>,
 }
 
 impl RowRef {
@@ -120,6 +123,7 @@ impl RowRef {
             is_implied: false,
             apart: None,
             generation: None,
+            networks: Vec::new(),
         }
     }
 

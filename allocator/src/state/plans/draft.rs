@@ -12,7 +12,9 @@ use crate::state::pools::constraints::family_check;
 use crate::state::pools::fields::CIDRS_MAX;
 use crate::state::validation::invalid;
 use crate::types::prefix_set::coalesced;
-use crate::types::{Alias, EventKind, Family, Name, ObjectKind, PoolSpec, Prefix, Rejection};
+use crate::types::{
+    Alias, EventKind, Family, Gateway, Name, ObjectKind, PoolSpec, Prefix, Rejection,
+};
 
 /// The pools that a command changes. The pools below them follow by themselves.
 pub(super) struct Redraft {
@@ -136,7 +138,7 @@ pub(super) fn own_subnet(cidr: Prefix, base: &PoolBlock) -> PoolBlock {
     let stays = base.gateway.filter(|gateway| gateway_fits(*gateway, cidr));
     let rule = base
         .rule
-        .filter(|_| stays.is_some() || is_counted(base.rule));
+        .filter(|rule| stays.is_some() || is_counted(base.rule) || *rule == Gateway::Off);
     PoolBlock {
         cidr,
         subnet: cidr,
@@ -172,7 +174,7 @@ pub(super) fn additional(cidr: Prefix, spec: &PoolSpec, parent: Option<&Pool>) -
     let subnet = stated.unwrap_or(cidr);
     let own_rule = spec
         .gateway
-        .filter(|rule| gateway_of(subnet, Some(*rule)).is_some());
+        .filter(|rule| *rule == Gateway::Off || gateway_of(subnet, Some(*rule)).is_some());
     let rule = own_rule.or(above.and_then(|above| above.rule));
     PoolBlock {
         cidr,

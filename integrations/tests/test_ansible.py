@@ -148,7 +148,7 @@ def test_a_module_has_a_documented_option_for_every_field_of_the_api(kind, ansib
     schema = json.loads((ROOT / "api/openapi.json").read_text())["components"]["schemas"][f"{kind.title()}Create"]
     fields = {re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", field) for field in schema["properties"]}
     # Only `ipamctl` sets these, in a recovery or an import.
-    fields -= {"recovery", "aliases", "carved_for"}
+    fields -= {"recovery", "aliases", "carved_for", "grown_from"}
     assert fields == {"name", *module["OPTIONS"]}
     documented = yaml.safe_load(module["DOCUMENTATION"])["options"]
     assert documented.keys() == fields | {"state"}

@@ -73,7 +73,7 @@ def test_a_claim_handed_over_outside_terraform_is_not_released(tofu, tenant):
 def test_an_update_that_fails_after_its_handover_keeps_the_claim(tofu, tenant):
     tofu.apply(claim("web", owner="h1"))
     before, state = tenant.claims(), (tofu.directory / "terraform.tfstate").read_text()
-    assert "graceSeconds" in tofu.write(claim("web", owner="h2", grace_seconds=999)).run("apply", status=1)
+    assert "above the pool" in tofu.write(claim("web", owner="h2", grace_seconds=999)).run("apply", status=1)
     # As if the provider had been killed before Terraform saved the new owner.
     (tofu.directory / "terraform.tfstate").write_text(state)
     assert tofu.apply(claim("web", owner="h2", description="moved")) == {"web": "update"}

@@ -205,7 +205,7 @@ class KubernetesApi:
         (process / "clear_refs").write_text("5")
         before = mebibytes("VmRSS")
         expect(len(set(many("get ipclaims -o name").split())), 100_000, "claims in pages")
-        whole = many(f"get --raw /kube/many/apis/{API_VERSION}/ipclaims")
+        whole = many(f"get --raw /apis/{API_VERSION}/ipclaims")
         expect(len(json.loads(whole)["items"]), 100_000, "claims in one response")
         growth = mebibytes("VmHWM") - before
         expect(growth < len(whole) >> 21, True, f"the node grew by {growth} MiB, less than half of the response")

@@ -153,6 +153,8 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
     }
     let held = tenant.claim(&mut connection, &claim).await?.expect(200)?;
     let plan = tenant.pool(&mut connection, "a").await?;
+    let ctl = binary::ipamctl()?;
+    ipamctl(&ctl, &cluster, "claim create vm --pool a --owner former")?;
 
     let file = tempfile::NamedTempFile::new()?;
     let backup = connection.get("/v1/cluster/backup?consistency=linearizable");
@@ -185,7 +187,6 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
     }
     // A move that the backup lacks must be repeated before the recovery.
     change(&cluster, "pool move site --space red", ("", ""))?;
-    let ctl = binary::ipamctl()?;
     std::fs::write(&file, ipamctl(&ctl, &cluster, "export pools")?)?;
     let recover = format!("cluster recover {}", file.path().display());
     let refused = ipamctl_output(&ctl, &other, &recover)?;
@@ -196,6 +197,13 @@ async fn a_backup_restores_a_changed_plan_with_its_aliases() -> Result<()> {
     );
     change(&other, "pool move site --space red", ("", ""))?;
     ipamctl(&ctl, &other, &recover)?;
+
+    // The export of a claim without an owner does not get the backup's.
+    ipamctl(&ctl, &cluster, "claim release vm --yes")?;
+    ipamctl(&ctl, &cluster, "claim create vm --pool a")?;
+    std::fs::write(&file, ipamctl(&ctl, &cluster, "export claims")?)?;
+    ipamctl(&ctl, &other, &recover)?;
+    ipamctl(&ctl, &other, "claim create vm --pool a")?;
     Ok(())
 }
 

@@ -121,6 +121,13 @@ pub(crate) fn lookup(directory: &Path, question: &LookupRequest) -> Result<Looku
         )));
     }
     let position = timeline.position();
+    if let Position::Inside(segment, _) = &position
+        && places.keys.is_moved_in_recovery(&segment.seqs)
+    {
+        let cidr = question.cidr;
+        let text = format!("the holder of {cidr} at that moment is unknown: {DISPUTED}");
+        return Err(Failure::NotThere(text));
+    }
     let mut spaces: BTreeMap<Name, Vec<(Prefix, Verdict)>> = BTreeMap::new();
     for kept in places.all.into_values() {
         let mut evidence = kept
@@ -318,8 +325,9 @@ fn verdict_inside(evidence: &[Evidence], segment: &Segment, seq: u64) -> Verdict
         (None, None) => inside(Slot::Row).next().cloned(),
     };
     // After a restore the state may be wrong until the recovery: it is only believed if nothing contradicts it.
-    let is_recovered_later =
-        after.is_some_and(|after| after.recovery && (after.begins() || after.frees));
+    let is_recovered_later = after.is_some_and(|after| {
+        after.recovery && (after.begins() || after.frees || after.kind == Some(WatchType::Released))
+    });
     let lost = evidence
         .iter()
         .filter(|one| one.seq < *segment.seqs.start() && one.slot != Slot::Begin);

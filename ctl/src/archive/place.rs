@@ -4,6 +4,7 @@
 //! child pool. Its space is the one that the block was in before all moves: a move swaps the two spaces for its addresses.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
@@ -24,6 +25,7 @@ pub(super) struct PlaceKeys {
 struct Move {
     seq: u64,
     is_after: bool,
+    in_recovery: bool,
     moved: LoggedMove,
 }
 
@@ -39,10 +41,17 @@ impl PlaceKeys {
             let new = Move {
                 seq,
                 is_after,
+                in_recovery: event.recovery,
                 moved,
             };
             self.moves.insert(index, new);
         }
+    }
+
+    /// Whether one of these records, after the moment, repeats a move that a restored backup lacked.
+    pub(super) fn is_moved_in_recovery(&self, seqs: &RangeInclusive<u64>) -> bool {
+        let mut moves = self.moves.iter();
+        moves.any(|one| one.is_after && one.in_recovery && seqs.contains(&one.seq))
     }
 
     /// Writes the key of a line's allocation. `None` if the line has none.

@@ -296,3 +296,24 @@ fn wrong_dates_are_unknown_until_they_are_corrected() {
     std::fs::remove_file(archive.0.path().join("checkpoint.json")).unwrap();
     assert_eq!(archive.holders(1, &[50, 150]), "c1 c2");
 }
+
+#[test]
+fn a_recovery_that_releases_or_moves_later_makes_the_holder_unknown() {
+    let held = restored(allocation(1, 1, 10), 200);
+    let (mut released, mut moved) = (
+        event(300, "released", &held),
+        event(300, "poolMoved", &Value::Null),
+    );
+    // The block has a grace period.
+    released["frees"] = json!(false);
+    moved["moved"] =
+        json!({ "tenants": ["t"], "cidrs": ["10.0.0.0/24"], "from": "default", "to": "red" });
+    for mut later in [released, moved] {
+        let first = event(10, "allocated", &allocation(1, 1, 10));
+        let archive = Archive::new(&[first, gap("restored", 100, 200)], 200);
+        archive.snapshot(std::slice::from_ref(&held), 260);
+        later["recovery"] = json!(true);
+        archive.add(&[later], 400);
+        assert_eq!(archive.holders(1, &[20, 250]), "c1 ?");
+    }
+}

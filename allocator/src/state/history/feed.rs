@@ -23,8 +23,15 @@ impl State {
 
     fn feed_event(&self, event: &Event) -> FeedEvent {
         let allocation = self.allocation_as_of(event);
-        let in_recovery = allocation.as_ref().is_some_and(|view| {
-            let pool = self.pool_get(&view.tenant, &view.pool).ok();
+        let mut moves = self.space_moves(event.revision..event.revision.saturating_add(1));
+        let moved = moves.next().filter(|_| event.kind == EventKind::PoolMoved);
+        let pool = match (&allocation, moved) {
+            (Some(view), _) => Some((view.tenant.clone(), view.pool.clone())),
+            (None, Some(_)) => Some((self.text_name(event.tenant), self.text_name(event.pool))),
+            (None, None) => None,
+        };
+        let in_recovery = pool.is_some_and(|(tenant, pool)| {
+            let pool = self.pool_get(&tenant, &pool).ok();
             let closure = pool.map(|id| self.tables.pool(id).closure);
             let restore = self.meta.restores.last();
             restore.is_some_and(|restore| event.revision >= restore.revision)
@@ -35,8 +42,6 @@ impl State {
                     Some(Closure::Reopened { at_ms, .. }) => event.now_ms <= at_ms,
                 }
         });
-        let mut moves = self.space_moves(event.revision..event.revision.saturating_add(1));
-        let moved = moves.next().filter(|_| event.kind == EventKind::PoolMoved);
         FeedEvent {
             moved: moved.cloned(),
             change: self.change_view(event),

@@ -105,9 +105,11 @@ impl State {
         at: At,
     ) -> Option<&Restore> {
         let restore = self.meta.restores.last()?;
-        let (pools, _) = self.chain(self.tenant_find(tenant).ok()?, space, query);
+        let tenant = self.tenant_find(tenant).ok()?;
+        let mut spaces = self.spaces_since(space, query, at.revision).into_iter();
+        let pool = spaces.find_map(|space| self.chain(tenant, space, query).0.pop())?;
         let was_closed = at.revision >= restore.revision
-            && match self.tables.pool(*pools.last()?).closure {
+            && match self.tables.pool(pool).closure {
                 Closure::Never => false,
                 Closure::Closed { .. } => true,
                 Closure::Reopened { revision, .. } => at.revision < revision,

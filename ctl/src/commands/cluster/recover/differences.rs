@@ -290,7 +290,10 @@ impl<'a> Differences<'a> {
             }
             in_the_way.retain(|other| other.name != name);
             in_the_way.insert(0, held);
-            claim.owner = claim.owner.or_else(|| held.owner.clone());
+            // In an export, an empty owner means none.
+            if place.generation.is_none() {
+                claim.owner = claim.owner.or_else(|| held.owner.clone());
+            }
         }
         self.accounted
             .extend(in_the_way.iter().map(|held| held.name.as_str()));

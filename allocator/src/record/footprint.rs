@@ -8,8 +8,9 @@
 use alloc::sync::Arc;
 
 use crate::types::{
-    Bearer, ClaimFrom, ClaimSpec, ClassChoice, Grant, LabelRequirement, Labels, Name,
-    NetworkConfig, PoolSelector, Sharing, count,
+    AllocationView, Bearer, ChangeView, ClaimFrom, ClaimView, ClassChoice, Grant, HoldingView,
+    LabelRequirement, Labels, Name, NetworkConfig, PoolSelector, PoolView, Sharing, ViewBytes,
+    count,
 };
 
 use super::{
@@ -184,6 +185,48 @@ impl Footprint for Credential {
     }
 }
 
+impl ViewBytes for ClaimView {
+    fn view_bytes(&self) -> u64 {
+        let spec = &self.spec;
+        let from = match &spec.from {
+            ClaimFrom::Selector(asked) => selector(asked),
+            ClaimFrom::Pool(_) | ClaimFrom::Class(_) => 0,
+        };
+        let config = network_config_footprint(&self.network_config);
+        sum([
+            map(&spec.labels),
+            map(&spec.annotations),
+            owned(&spec.description),
+            from,
+            config,
+        ])
+    }
+}
+
+impl ViewBytes for PoolView {
+    fn view_bytes(&self) -> u64 {
+        let spec = &self.spec;
+        let configs = [&spec.network_config, &self.network_config].map(network_config_footprint);
+        let excluded = each(spec.exclude.len(), 128);
+        sum([
+            map(&spec.labels),
+            map(&spec.annotations),
+            excluded,
+            sum(configs),
+        ])
+    }
+}
+
+impl ViewBytes for HoldingView {
+    fn view_bytes(&self) -> u64 {
+        sum([map(&self.labels), owned(&self.description)])
+    }
+}
+
+impl ViewBytes for AllocationView {}
+
+impl ViewBytes for ChangeView {}
+
 fn sharing(sharing: &Sharing) -> u64 {
     match sharing {
         Sharing::With(tenants) => sum(tenants.iter().map(|name| listed(name.as_str()))),
@@ -243,20 +286,6 @@ pub(crate) fn network_config_footprint(network_config: &NetworkConfig) -> u64 {
             .map_or(0, |it| each(it.len(), 112)),
         dns,
         network_config.parameters.as_deref().map_or(0, map),
-    ])
-}
-
-/// The memory of a claim's labels, annotations, description and selector in a view.
-pub(crate) fn metadata_footprint(spec: &ClaimSpec) -> u64 {
-    let from = match &spec.from {
-        ClaimFrom::Selector(asked) => selector(asked),
-        ClaimFrom::Pool(_) | ClaimFrom::Class(_) => 0,
-    };
-    sum([
-        map(&spec.labels),
-        map(&spec.annotations),
-        owned(&spec.description),
-        from,
     ])
 }
 

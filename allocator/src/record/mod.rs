@@ -22,7 +22,7 @@ pub(crate) use class::Class;
 pub(crate) use credential::Credential;
 pub(crate) use ended::{Ended, EndedHolder};
 pub(crate) use event::{EVENT_WEIGHT, Event, TextId, low_half};
-pub(crate) use footprint::{Footprint, metadata_footprint, network_config_footprint};
+pub(crate) use footprint::{Footprint, network_config_footprint};
 pub(crate) use labels::PackedLabels;
 pub(crate) use lifecycle::{Kept, Lease, Lifecycle, Past, ms};
 pub(crate) use meta::Meta;

@@ -16,10 +16,16 @@ pub struct MemoryBudget {
 pub struct MemoryUse {
     /// Bytes of everything but history.
     pub objects_bytes: u64,
-    /// How many allocations, pools and other objects that is.
-    pub objects: u64,
     /// Bytes of events and ended allocations.
     pub history_bytes: u64,
+}
+
+/// A view whose size depends on what users have stored. Responses with many views are bounded by this size.
+pub trait ViewBytes {
+    /// An estimate of the memory of its metadata and its network configuration.
+    fn view_bytes(&self) -> u64 {
+        0
+    }
 }
 
 impl MemoryBudget {
@@ -39,8 +45,8 @@ impl MemoryBudget {
         used.objects_bytes >= self.objects_bytes_max()
     }
 
-    /// The most memory that the metadata of existing claims may take in the result of one batch.
-    pub(crate) fn batch_metadata_bytes_max(self) -> u64 {
+    /// The most [`ViewBytes`] that the claims may have in the result of one batch.
+    pub(crate) fn batch_bytes_max(self) -> u64 {
         (self.bytes >> 4_u32).max(2 << 20_u32)
     }
 

@@ -282,7 +282,7 @@ pub struct ClaimView {
     /// The prefix length that it had before it first grew.
     #[serde(with = "crate::versioned::v4")]
     pub grown_from: Option<u8>,
-    /// Its labels, annotations, description and selector are omitted, because a batch's result would be too large.
+    /// Its metadata, selector and network configuration are omitted, because a batch's result would be too large.
     #[serde(with = "crate::versioned::v4")]
     pub abridged: bool,
 }

@@ -275,4 +275,12 @@ fn a_batch_result_has_only_as_much_metadata_as_the_budget_allows() {
     }));
     harness.claim(spec);
     assert!(complete(&mut harness, release_claim("selected", None)) < 300);
+    let parameters = (0..16).map(|key| (format!("{key:k<63}").into(), "v".repeat(255).into()));
+    let mut configured = root("configured", "10.1.0.0/24");
+    configured.network_config.parameters = Some(parameters.collect::<Labels>().into());
+    harness.pool(configured);
+    let mut spec = claim("plain", "configured", "");
+    spec.labels = labels(&[("a", "b")]);
+    harness.claim(spec);
+    assert!(complete(&mut harness, create_claim("plain", "configured", "")) < 700);
 }

@@ -24,8 +24,8 @@ pub struct BatchResult {
     /// The claim, or its last state if it was released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Box<Claim>>,
-    /// The claim's labels, annotations, description and pool selector are omitted, because the response would be too
-    /// large for the nodes' memory.
+    /// The claim's labels, annotations, description, pool selector, routes, DNS, MTU and parameters are omitted, because
+    /// the response would be too large for the nodes' memory. Read the claim to get them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub abridged: bool,

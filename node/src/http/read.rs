@@ -2,6 +2,7 @@
 
 use allocator::State;
 use allocator::answer::Rejection;
+use allocator::memory::ViewBytes;
 use allocator::view::Page;
 use api::headers::IF_MIN_REVISION;
 use api::problem::{Problem, Viewer};
@@ -76,7 +77,7 @@ pub(super) async fn read_reached<T>(
 /// be included. The stamp is that of the first step, so a watch from its revision misses nothing.
 ///
 /// The page ends early after a short step: `look` has then examined as many rows as it may.
-pub(super) async fn read_page<T, K>(
+pub(super) async fn read_page<T: ViewBytes, K>(
     server: &Server,
     call: &Call,
     reading: Reading,
@@ -84,7 +85,7 @@ pub(super) async fn read_page<T, K>(
     wanted: Wanted<K>,
     look: impl Fn(&State, Option<&K>, usize) -> Result<Page<T, K>, Rejection>,
 ) -> Result<(Page<T, K>, Stamp), Failure> {
-    let limit = page_size(wanted.limit).min(items_that_fit(server).max(wanted.step));
+    let limit = page_size(wanted.limit);
     let step = limit.min(wanted.step);
     let (mut page, stamp) = read(server, call, reading, viewer, |state| {
         look(state, wanted.after.as_ref(), step)
@@ -92,7 +93,9 @@ pub(super) async fn read_page<T, K>(
     .await?;
     let mut left = limit.saturating_sub(step);
     let mut is_full = page.items.len() >= step;
-    while is_full && left > 0 && page.next.is_some() {
+    // A page is in memory twice, as views and as JSON, and many clients may list at once.
+    let (mut bytes, bytes_max) = (bytes_of(&page.items), server.limits().bodies_bytes_max / 4);
+    while is_full && left > 0 && bytes < bytes_max && page.next.is_some() {
         let step = left.min(wanted.step);
         let applied = server.replica().applied();
         // What is gone meanwhile has nothing more to be listed.
@@ -102,19 +105,15 @@ pub(super) async fn read_page<T, K>(
         };
         left = left.saturating_sub(step);
         is_full = more.items.len() >= step;
+        bytes += bytes_of(&more.items);
         page.items.extend(more.items);
         page.next = more.next;
     }
     Ok((page, stamp))
 }
 
-/// While memory is tight, a page of large objects ends early: it is in memory twice, as views and as JSON.
-fn items_that_fit(server: &Server) -> usize {
-    let Some(used) = server.replica().memory_if_tight() else {
-        return usize::MAX;
-    };
-    let item_bytes = used.objects_bytes / used.objects.max(1);
-    server.limits().bodies_bytes_max / page_size(item_bytes).max(1)
+fn bytes_of(items: &[impl ViewBytes]) -> usize {
+    page_size(items.iter().map(ViewBytes::view_bytes).sum())
 }
 
 /// Waits until the local state is as fresh as the request requires.

@@ -55,9 +55,10 @@ pub(super) struct MemoryWatch {
 }
 
 impl MemoryWatch {
-    fn use_if_tight(&self) -> Option<MemoryUse> {
-        let report = (*self.report.lock())?;
-        (report.used.total_bytes() > report.budget.bytes / 2).then_some(report.used)
+    /// Whether the state took more than half of the budget at the last look.
+    fn is_tight(&self) -> bool {
+        let report = *self.report.lock();
+        report.is_some_and(|report| report.used.total_bytes() > report.budget.bytes / 2)
     }
 }
 
@@ -115,11 +116,6 @@ impl Replica {
             sleep(LOOK_EVERY).await;
         }
     }
-
-    /// The memory of the state at the last look, if it is more than half of the budget.
-    pub(crate) fn memory_if_tight(&self) -> Option<MemoryUse> {
-        self.inner.memory.use_if_tight()
-    }
 }
 
 impl Inner {
@@ -148,7 +144,7 @@ impl Inner {
 
     /// Whether memory is tight, and the command is a batch that releases or repeats many large claims.
     pub(super) fn has_large_answer(&self, command: &EncodedCommand) -> bool {
-        if command.size() < LARGE_ANSWER_COMMAND_BYTES_MIN || self.memory.use_if_tight().is_none() {
+        if command.size() < LARGE_ANSWER_COMMAND_BYTES_MIN || !self.memory.is_tight() {
             return false;
         }
         let Ok(Command::Batch { operations, .. }) = command.decode().map(|it| it.command) else {
@@ -394,7 +390,6 @@ mod tests {
         ] {
             let used = MemoryUse {
                 objects_bytes: state * MIB,
-                objects: 1,
                 history_bytes: 0,
             };
             process.measured(limit, resident * MIB, used);

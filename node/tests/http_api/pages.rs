@@ -79,3 +79,33 @@ async fn a_page_has_as_many_as_asked_for_in_order_however_many_steps_it_is_read_
     let (most, next) = page(&node, "pools?limit=71", "name").await;
     assert_eq!((&most[2..], next.is_some()), (&pools[..69], true));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_ends_early_if_its_claims_repeat_a_large_network_configuration() {
+    let node = TestNode::start_with(node::http::Limits {
+        bodies_bytes_max: 4 << 20,
+        ..Default::default()
+    })
+    .await;
+    node.with_pool("acme").await;
+    let routes: Vec<Value> = (0..64)
+        .map(|n| json!({ "dst": format!("10.{n}.0.0/16") }))
+        .collect();
+    let pool = json!({ "name": "routed", "cidrs": ["10.1.0.0/16"], "routes": routes });
+    assert_eq!(
+        node.post(&format!("{TENANT}/pools"), &pool).await.status,
+        201
+    );
+    let claim = |n| json!({ "createClaim": { "name": format!("c{n}"), "pool": "routed" } });
+    let batch = json!({ "atomic": true, "operations": (0..500).map(claim).collect::<Value>() });
+    assert_eq!(
+        node.post(&format!("{TENANT}/batch"), &batch).await.status,
+        200
+    );
+    let (names, next) = page(&node, "claims?limit=1000", "name").await;
+    assert!(
+        (50..=200).contains(&names.len()) && next.is_some(),
+        "{}",
+        names.len()
+    );
+}

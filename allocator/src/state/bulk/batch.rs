@@ -3,21 +3,21 @@
 //! An atomic batch is a single revision: its operations run in order, each sees the effects of the earlier ones, and
 //! the first rejection rolls all of them back. In a non-atomic batch each operation is a separate change.
 //!
-//! A short request can name a thousand large claims, and every node builds the result. So the result has their labels,
-//! annotations, descriptions and selectors only up to a share of the memory budget.
+//! A short request can name a thousand large claims, and every node builds the result. So the result has their metadata and
+//! network configurations only up to a share of the memory budget.
 
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::record::{Footprint, metadata_footprint, network_config_footprint};
+use crate::record::{Footprint, network_config_footprint};
 use crate::rules::Rule;
 use crate::state::State;
 use crate::state::memory::Growth;
 use crate::state::store::Actor;
 use crate::state::validation::{invalid, number_check};
 use crate::types::{
-    BATCH_OPERATIONS_MAX, ClaimFrom, MemoryBudget, Name, Operation, Outcome, PoolRef, Rejection,
-    count,
+    BATCH_OPERATIONS_MAX, ClaimFrom, MemoryBudget, Name, NetworkConfig, Operation, Outcome,
+    PoolRef, Rejection, ViewBytes, count,
 };
 
 impl State {
@@ -30,7 +30,7 @@ impl State {
         self.batch_check(tenant, operations)?;
         let savepoint = self.savepoint();
         let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.batch_metadata_bytes_max();
+        let mut room = self.batch_bytes_max();
         for operation in operations {
             match abridged(self.operation(who, operation), &mut room) {
                 Ok(outcome) => results.push(Ok(outcome)),
@@ -58,7 +58,7 @@ impl State {
     ) -> Result<Outcome, Rejection> {
         self.batch_check(tenant, operations)?;
         let mut results = Vec::with_capacity(operations.len());
-        let mut room = self.batch_metadata_bytes_max();
+        let mut room = self.batch_bytes_max();
         for operation in operations {
             self.revision_open = false;
             results.push(abridged(self.operation(who, operation), &mut room));
@@ -68,6 +68,8 @@ impl State {
 
     /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
     pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+        let config =
+            |pool| network_config_footprint(&self.effective_network_config(self.tables.pool(pool)));
         let sizes = operations.iter().filter_map(|operation| {
             let (tenant, name) = match operation {
                 Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
@@ -75,8 +77,18 @@ impl State {
             };
             let tenant = self.tenant_find(tenant).ok()?;
             match (self.claim_find(tenant, name), operation) {
-                (Some(id), _) => Some(self.tables.allocation(id).footprint()),
-                (None, Operation::CreateClaim(_)) => None,
+                (Some(id), _) => {
+                    let allocation = self.tables.allocation(id);
+                    Some(
+                        allocation
+                            .footprint()
+                            .saturating_add(config(allocation.pool)),
+                    )
+                }
+                (None, Operation::CreateClaim(spec)) => self
+                    .pool_resolve((tenant, &spec.tenant), spec.pool()?)
+                    .ok()
+                    .map(config),
                 (None, Operation::ReleaseClaim(_)) => {
                     let serial = self.tables.tenant(tenant).serial;
                     Some(
@@ -89,26 +101,13 @@ impl State {
             }
         });
         let bytes = sizes.fold(0, u64::saturating_add);
-        let configs = operations.iter().filter_map(|operation| {
-            let Operation::CreateClaim(spec) = operation else {
-                return None;
-            };
-            let named = spec.pool()?;
-            let tenant = named.tenant.as_ref().unwrap_or(&spec.tenant);
-            let pool = self.pool_find(self.tenant_find(tenant).ok()?, &named.name)?;
-            let config = self.effective_network_config(self.tables.pool(pool));
-            Some(network_config_footprint(&config))
-        });
-        configs.fold(
-            bytes.min(self.batch_metadata_bytes_max()),
-            u64::saturating_add,
-        )
+        bytes.min(self.batch_bytes_max())
     }
 
     /// There is no limit before state version 4, which has the first budgets.
-    fn batch_metadata_bytes_max(&self) -> u64 {
+    fn batch_bytes_max(&self) -> u64 {
         let budget = self.memory_budget();
-        budget.map_or(u64::MAX, MemoryBudget::batch_metadata_bytes_max)
+        budget.map_or(u64::MAX, MemoryBudget::batch_bytes_max)
     }
 
     pub(crate) fn operation(
@@ -147,32 +146,34 @@ impl State {
     }
 }
 
-/// Takes the metadata of an existing claim from `room`, or omits it if it does not fit. That of a new claim is bounded by
-/// the request.
+/// Takes the size of a claim's view from `room`, or abridges the view if it does not fit.
 fn abridged(mut result: Result<Outcome, Rejection>, room: &mut u64) -> Result<Outcome, Rejection> {
-    if let Ok(
-        Outcome::ClaimRepeated(view)
-        | Outcome::ClaimReleased(view)
-        | Outcome::ClaimAlreadyReleased(view),
-    )
-    | Err(Rejection::ClaimNotFound {
-        ended: Some(view), ..
-    }) = &mut result
-    {
-        let spec = &mut view.spec;
-        if let Some(left) = room.checked_sub(metadata_footprint(spec)) {
-            *room = left;
-        } else {
-            (spec.labels, spec.annotations, spec.description) = Default::default();
-            if let ClaimFrom::Selector(_) = spec.from {
-                spec.from = ClaimFrom::Pool(PoolRef {
-                    tenant: Some(view.pool_tenant.clone()).filter(|it| *it != spec.tenant),
-                    name: view.pool.clone(),
-                });
-            }
-            view.abridged = true;
-        }
+    let (bytes, view) = match &mut result {
+        // The request bounds the rest.
+        Ok(Outcome::ClaimCreated(view)) => (network_config_footprint(&view.network_config), view),
+        Ok(
+            Outcome::ClaimRepeated(view)
+            | Outcome::ClaimReleased(view)
+            | Outcome::ClaimAlreadyReleased(view),
+        )
+        | Err(Rejection::ClaimNotFound {
+            ended: Some(view), ..
+        }) => (view.view_bytes(), view),
+        _ => return result,
+    };
+    if let Some(left) = room.checked_sub(bytes) {
+        *room = left;
+        return result;
     }
+    let spec = &mut view.spec;
+    (spec.labels, spec.annotations, spec.description) = Default::default();
+    if let ClaimFrom::Selector(_) = spec.from {
+        spec.from = ClaimFrom::Pool(PoolRef {
+            tenant: Some(view.pool_tenant.clone()).filter(|it| *it != spec.tenant),
+            name: view.pool.clone(),
+        });
+    }
+    (view.network_config, view.abridged) = (NetworkConfig::default(), true);
     result
 }
 

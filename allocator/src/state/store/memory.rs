@@ -11,7 +11,6 @@ use super::tables::Tables;
 pub(crate) struct MemoryCounts {
     /// Tenants, pools, classes, allocations, scopes, suspects and credentials.
     pub(crate) objects_bytes: u64,
-    objects: u64,
     /// Interned texts. They are apart from the objects, since any command may add its actor.
     texts_bytes: u64,
     pub(crate) history_bytes: u64,
@@ -38,13 +37,9 @@ impl MemoryCounts {
     /// Counts a record that is added or removed.
     pub(crate) fn change(&mut self, table: u8, record: &impl Footprint, step: Step) {
         let sum = match table {
-            table::CONTENTS => &mut self.objects_bytes,
             table::TEXTS => &mut self.texts_bytes,
             table::EVENTS | table::ENDED => &mut self.history_bytes,
-            _ => {
-                step.number(&mut self.objects, 1);
-                &mut self.objects_bytes
-            }
+            _ => &mut self.objects_bytes,
         };
         step.number(sum, record.footprint());
     }
@@ -52,7 +47,6 @@ impl MemoryCounts {
     pub(crate) fn used(self) -> MemoryUse {
         MemoryUse {
             objects_bytes: self.objects_bytes.saturating_add(self.texts_bytes),
-            objects: self.objects,
             history_bytes: self.history_bytes,
         }
     }

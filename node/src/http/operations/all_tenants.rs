@@ -2,6 +2,7 @@
 
 use allocator::State;
 use allocator::filter::TenantKey;
+use allocator::memory::ViewBytes;
 use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{self, AllocationListAll, ClaimListAll, PageKey, PoolListAll};
@@ -39,7 +40,7 @@ pub(super) async fn allocation_list_all(server: &Server, call: Call) -> Answered
 }
 
 /// The page that `look` finds, some items at a time, and its items as `shown`.
-async fn list<F, K, V, T: Serialize>(
+async fn list<F, K, V: ViewBytes, T: Serialize>(
     server: &Server,
     call: &Call,
     asked: &query::List<F, TenantKey<K>>,

@@ -63,6 +63,13 @@ impl StoreTasks {
 }
 
 impl Store {
+    /// Keeps answers only for the entries that this node proposes from now on. Nobody reads the others, and the answers to a
+    /// megabyte of replayed entries can take more memory than the node has.
+    pub fn keep_answers_only_of(&self, node: u64) {
+        let last = self.control.log.last();
+        self.applied.keep_answers_only_of(node, last);
+    }
+
     /// Applies the committed entries that the state lacks. Openraft would do so, too, but 64 entries at a time, which with
     /// their answers can take more memory than the state.
     ///

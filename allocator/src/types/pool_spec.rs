@@ -385,9 +385,9 @@ impl PoolChange {
     pub(crate) fn since(&self) -> u32 {
         match self {
             Self::KeepEmptySeconds(_) => 3,
-            Self::Gateway(Some(Gateway::Off)) => 4,
             Self::Cidrs(cidrs) if cidrs.iter().any(|one| one.gateway == Some(Gateway::Off)) => 4,
-            Self::Sparse(_)
+            Self::Gateway(Some(Gateway::Off))
+            | Self::Sparse(_)
             | Self::Classes(_)
             | Self::Scope(_)
             | Self::CarvedFor(_)

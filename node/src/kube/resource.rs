@@ -1,4 +1,4 @@
-//! How each kind is read from the state: its objects, and the changes that events mean for them.
+//! Reads each kind from the state: its objects, and the changes that events mean for them.
 //!
 //! Views are taken under the state's lock, and rendered as objects afterwards.
 

@@ -111,7 +111,7 @@ async fn start(
             first: first.unwrap_or(1),
         });
     }
-    store.applied.keep_answers_only_of(options.node_id);
+    store.keep_answers_only_of(options.node_id);
     let replayed = store.replay_committed().await;
     replayed.map_err(|error| StartError::Raft(error.to_string()))?;
     let listener = listen(net.as_ref(), options.peer_listen).await?;

@@ -12,8 +12,8 @@ mod digests;
 mod replay;
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allocator::State;
@@ -92,8 +92,8 @@ pub struct AppliedState {
     access_lost: AtomicU64,
     applied_bytes: AtomicU64,
     replaced: AtomicU64,
-    /// The node whose entries keep their answers; 0 for all.
-    proposer: AtomicU64,
+    /// The node whose entries keep their answers, and the last entry that it had at startup. If unset, all entries do.
+    proposer: OnceLock<(u64, Option<LogId>)>,
     env: Arc<dyn Env>,
     observer: Arc<dyn StoreObserver>,
 }
@@ -143,7 +143,7 @@ impl AppliedState {
             at: watch::Sender::new(at),
             applied_bytes: AtomicU64::new(0),
             replaced: AtomicU64::new(0),
-            proposer: AtomicU64::new(0),
+            proposer: OnceLock::new(),
             env,
             observer,
         })
@@ -202,14 +202,14 @@ impl AppliedState {
         inner.state.snapshot()
     }
 
-    /// Keeps answers only for the entries that this node proposed. Nobody reads the others, and they can be large.
-    pub fn keep_answers_only_of(&self, node: u64) {
-        self.proposer.store(node, Ordering::Relaxed);
+    /// Keeps answers only for the entries that a node proposes after this one.
+    pub(crate) fn keep_answers_only_of(&self, node: u64, after: Option<LogId>) {
+        self.proposer.get_or_init(|| (node, after));
     }
 
     fn keeps_answers_of(&self, id: LogId) -> bool {
-        let proposer = self.proposer.load(Ordering::Relaxed);
-        proposer == 0 || proposer == id.leader_id.node_id
+        let proposer = self.proposer.get();
+        proposer.is_none_or(|(node, after)| *node == id.leader_id.node_id && Some(id) > *after)
     }
 
     /// Subscribes to the applied position.

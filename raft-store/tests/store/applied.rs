@@ -216,3 +216,18 @@ fn a_digest_is_the_same_on_every_node_and_after_a_restart() {
         );
     });
 }
+
+#[test]
+fn only_entries_that_the_node_has_proposed_since_its_start_keep_their_answers() {
+    let world = World::new(1);
+    simulate(async {
+        let mut store = world.open().expect("a new directory opens");
+        append(&mut store, [many(1, 1)]).await;
+        store.keep_answers_only_of(1);
+        let applied = store.machine.apply([many(1, 1), many(2, 1)]).await;
+        let applied = applied.expect("they can be applied");
+        let done = Ok(allocator::answer::Outcome::Done);
+        assert_eq!(applied[0].answers[0].result, done);
+        assert_ne!(applied[1].answers[0].result, done);
+    });
+}

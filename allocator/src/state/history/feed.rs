@@ -23,8 +23,10 @@ impl State {
 
     fn feed_event(&self, event: &Event) -> FeedEvent {
         let allocation = self.allocation_as_of(event);
-        let mut moves = self.space_moves(event.revision..event.revision.saturating_add(1));
-        let moved = moves.next().filter(|_| event.kind == EventKind::PoolMoved);
+        let mut recorded = self.space_moves(event.revision..event.revision.saturating_add(1));
+        let moved = recorded
+            .next()
+            .filter(|_| event.kind == EventKind::PoolMoved);
         let pool = match (&allocation, moved) {
             (Some(view), _) => Some((view.tenant.clone(), view.pool.clone())),
             (None, Some(_)) => Some((self.text_name(event.tenant), self.text_name(event.pool))),

@@ -12,10 +12,10 @@ use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 
 impl State {
     /// Adds a move, and forgets those that are older than the retained events.
-    pub(crate) fn space_move_record(&mut self, moved: SpaceMove) {
+    pub(crate) fn space_move_record(&mut self, latest: SpaceMove) {
         let oldest = self.meta.dropped.map_or(0, |dropped| dropped.revision);
         let mut moves: Vec<SpaceMove> = self.space_moves(oldest..u64::MAX).cloned().collect();
-        moves.push(moved);
+        moves.push(latest);
         moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
         self.meta.space_moves = Some(moves.into());
     }

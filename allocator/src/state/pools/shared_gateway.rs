@@ -22,7 +22,7 @@ impl State {
         for block in self.shared_blocks(pool) {
             let is_inside = |gateway: &Address| block.cidr.contains_address(*gateway);
             // A former gateway is an exclusion.
-            if block.gateway.filter(is_inside).is_none() && pool.spec.exclude.is_empty() {
+            if !block.gateway.iter().any(is_inside) && pool.spec.exclude.is_empty() {
                 continue;
             }
             for other in self.neighbours(id, block.subnet) {

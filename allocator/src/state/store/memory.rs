@@ -8,6 +8,7 @@ use super::tables::Tables;
 
 /// Sums of [`Footprint`]s.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[expect(clippy::struct_field_names, reason = "units go last")]
 pub(crate) struct MemoryCounts {
     /// Tenants, pools, classes, allocations, scopes, suspects and credentials.
     pub(crate) objects_bytes: u64,

@@ -159,9 +159,11 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
         Arc::new(sled.with_memory(background_options.checkpoint_memory_bytes))
     });
     let instance = directory.get().instance;
+    // The log is read first, so that the buffer for a whole segment and the state are not in memory together.
+    let examined = wal::examine(&place, &wal_options);
     // Do this before any other check can fail: a store that was opened but not confirmed counts as corrupt.
     let opened = open_checkpoint(backend.as_ref(), instance);
-    let examined = wal::examine(&place, &wal_options).map_err(log_error)?;
+    let examined = examined.map_err(log_error)?;
     let snapshots = Arc::new(Snapshots::open(env, dir.join("snapshots"))?);
     let (store, checkpoint) = opened?;
     let chosen = choose(node, &examined, checkpoint, &snapshots)?;

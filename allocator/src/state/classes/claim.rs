@@ -7,7 +7,9 @@ use alloc::vec::Vec;
 use crate::record::{Allocation, Claim, PoolId, TenantId};
 use crate::state::State;
 use crate::state::claims::create::claim_check_alone;
-use crate::state::claims::lifecycle::{not_for_ranges, range_lifecycle_check};
+use crate::state::claims::lifecycle::{
+    claim_lifecycle_check, not_for_ranges, range_lifecycle_check,
+};
 use crate::state::claims::recover::needs_cidr;
 use crate::state::store::Actor;
 use crate::state::validation::{Problems, difference, invalid};
@@ -42,6 +44,14 @@ impl State {
             let class = state.class_chosen(tenant, spec, choice)?;
             let resolved = state.claim_resolved(tenant, spec, choice, class)?;
             let (name, parent) = (class.name.clone(), class.parent.clone());
+            if let (Some(pool), false) = (&choice.pool, spec.recovery || choice.range) {
+                // Only a pool that serves the class allows what the class allows.
+                let pool = &state.tables.pool(state.pool_get(&spec.tenant, pool)?).spec;
+                if !pool.classes.contains(&name) && (parent.is_none() || pool.carved_for != parent)
+                {
+                    claim_lifecycle_check(spec.reservation, &resolved.lifecycle, &pool.lifecycle)?;
+                }
+            }
             let place = Placement {
                 tenant,
                 scope: &choice.scope,

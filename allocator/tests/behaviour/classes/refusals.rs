@@ -109,3 +109,26 @@ fn a_claim_must_fit_its_class() {
         harness.refuses(spec, told);
     }
 }
+
+#[test]
+fn a_class_allows_retain_only_in_a_pool_that_serves_it() {
+    let mut harness = Harness::newest();
+    harness.ok(Command::ClassCreate(Box::new(ClassSpec {
+        reclaim_policy: Some(ReclaimPolicy::Retain),
+        ..class("keep", 32, "", "")
+    })));
+    harness.pool(root("other", "10.0.0.0/24"));
+    harness.pool(offering("serving", "10.0.1.0/24", "keep", ""));
+    let in_pool = |pool: &str, cidr: &str| {
+        let mut spec = at(cidr, of_class("a", "keep", ""));
+        if let ClaimFrom::Class(choice) = &mut spec.from {
+            choice.pool = Some(name(pool));
+        }
+        spec
+    };
+    harness.refuses(
+        in_pool("other", "10.0.0.9/32"),
+        "invalid_field reclaimPolicy",
+    );
+    harness.claim(in_pool("serving", "10.0.1.9/32"));
+}

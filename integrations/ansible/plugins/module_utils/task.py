@@ -59,7 +59,8 @@ class Task:
         try:
             return self.write("POST", self.collection, self.create_request())
         except IpamdError as error:
-            if not self.module.check_mode or error.code not in ("pool_not_found", "no_pool_matches"):
+            lacks_pool = error.code in ("pool_not_found", "no_pool_matches", "no_offering_pool")
+            if not self.module.check_mode or not lacks_pool:
                 raise
             self.module.warn(f"{error} Check mode assumes that an earlier task creates the pool.")
             return self.create_request()

@@ -70,6 +70,13 @@ pub(crate) struct PoolBlock {
     pub(crate) gateway: Option<Address>,
 }
 
+impl PoolBlock {
+    /// Whether it is configured as a link, with a gateway or a subnet.
+    pub(crate) fn is_link(&self) -> bool {
+        self.flat || self.rule.is_some_and(|rule| rule != Gateway::Off)
+    }
+}
+
 /// The fields of a pool that change with each claim. They are separate from the pool's record, which can be large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Content {

@@ -103,7 +103,7 @@ operations! {
         "Creates a root pool, or a child pool carved from its parent."
         201 Pool "The pool was created."
         200 Pool "An identical pool already exists."
-        fails QuotaExceeded TenantNotFound PoolNotFound ClassNotFound AlreadyExists CidrOverlap AddressTaken PoolDraining PoolClosed TooMany
+        fails QuotaExceeded TenantNotFound PoolNotFound ClassNotFound AlreadyExists CidrOverlap AddressTaken PlanBlocked PoolDraining PoolClosed TooMany
             PrefixLengthOutOfBounds FamilyMismatch GatewayNotInSubnet NotPrivate PoolExhausted MemoryFull;
     pool_list Get "/v1/tenants/{tenant}/pools" needs Read takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."

@@ -247,6 +247,11 @@ async fn an_export_carries_a_changed_plan_and_repeats_in_its_own_cluster() -> Re
             for into in [&cluster, &other, &other] {
                 ipamctl(&ctl, into, &format!("import {}", file.display()))?;
             }
+            ipamctl(
+                &ctl,
+                &other,
+                &format!("import --dry-run {}", file.display()),
+            )?;
         }
         ensure!(networks(&cluster).await? == networks(&other).await?);
         ensure!(ipamctl(&ctl, &other, grown)?.contains("10.1.0.16/29"));

@@ -294,7 +294,7 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
 /// A pool with a gateway is a network of hosts, unless it allocates larger blocks. Its first host must not get the network address.
 fn hands_out_hosts(create: &PoolCreate) -> bool {
     let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
-    let hosts = create.gateway.is_some()
+    let hosts = create.gateway.as_ref().is_some_and(|rule| rule != "off")
         && !create.hosts.all_addresses
         && is_single(create.default_length)
         && is_single(create.max_length);

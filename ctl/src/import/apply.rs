@@ -226,8 +226,8 @@ impl Run<'_> {
             .is_some_and(|parent| self.planned.contains(&parent.name));
         let (client, tenant) = (&self.client, self.context.tenant()?);
         let answer = match &pool.parent {
-            Some(parent) if !is_dry && !place.networks.is_empty() => {
-                let parent = self.new_pools.get(&parent.to_string());
+            Some(parent) if !place.networks.is_empty() => {
+                let parent = self.new_pools.get(&parent.to_string()).filter(|_| !is_dry);
                 exported_pool::create(client, tenant, (pool, &place.networks), parent).await
             }
             _ => client.pool_create(tenant, pool).await,
@@ -237,6 +237,15 @@ impl Run<'_> {
         }
         match answer {
             Ok(answer) if answer.is_new() => {
+                if let (None, Some(gateway), [_, ..]) =
+                    (&pool.gateway, &answer.body.gateway, &*place.networks)
+                {
+                    let (at, why) = (place.at(), "as in resolvedCidrs, instead of inheriting");
+                    self.note(&format!(
+                        "{at}: {} gets gateway {gateway}, {why}",
+                        pool.name
+                    ));
+                }
                 self.new_pools.insert(pool.name.clone(), answer.body);
             }
             Ok(_) => {

@@ -130,7 +130,8 @@ export function createPool(tenant, parent, cidr) {
       const cidrs = parent ? undefined : lines(values.cidrs);
       // As with `ipamctl pool create`, a pool of single addresses with a gateway reserves those that no host can use.
       const lengths = [body.defaultPrefixLength, body.maxPrefixLength];
-      if (values.gateway && lengths.every((length) => !length || length === 32 || length === 128)) body.usableOnly = true;
+      const hasGateway = values.gateway && values.gateway !== "off";
+      if (hasGateway && lengths.every((length) => !length || length === 32 || length === 128)) body.usableOnly = true;
       const placement = { parent: parent?.name, cidr: cidrs ?? cidr, length: prefixLength, space };
       return {
         method: "POST",

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{PoolId, TenantId};
+use crate::record::{PoolBlock, PoolId, TenantId};
 use crate::state::State;
 use crate::state::store::Actor;
 use crate::state::validation::{Problems, invalid};
@@ -115,10 +115,7 @@ impl State {
         Ok(PoolSpec {
             owner: Some(owner_of(&node.node)),
             strategy: Strategy::NextFit,
-            usable_only: record
-                .blocks
-                .iter()
-                .any(|block| block.rule.is_some() || block.flat),
+            usable_only: record.blocks.iter().any(PoolBlock::is_link),
             lifecycle: record.spec.lifecycle,
             max_retention_seconds: record.spec.max_retention_seconds,
             keep_empty_seconds: Some(node.keep_empty_seconds),

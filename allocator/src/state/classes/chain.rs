@@ -7,7 +7,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::digest::Digester;
-use crate::record::{PoolId, TenantId, table};
+use crate::record::{PoolBlock, PoolId, TenantId, table};
 use crate::state::State;
 use crate::state::pools::closing::open_check;
 use crate::state::store::Actor;
@@ -121,13 +121,12 @@ impl State {
         // Only a pool of single addresses reserves its gateway, which would block the first pool of the next level.
         let children = self.child_classes(place.tenant, &class.name);
         let below = children.map(|child| child.length().unwrap_or(bits)).max();
-        let mut links = parent.blocks.iter();
         let scope = self.pool_scope(place.tenant, class, place.scope);
         let name = self.carved_name(place.tenant, &class.name, &scope);
         Ok(PoolSpec {
             default_prefix_length: below,
             usable_only: below.is_none_or(|below| below == bits)
-                && links.any(|it| it.rule.is_some() || it.flat),
+                && parent.blocks.iter().any(PoolBlock::is_link),
             lifecycle: parent.spec.lifecycle,
             max_retention_seconds: parent.spec.max_retention_seconds,
             carved_for: Some(class.name.clone()),

@@ -16,8 +16,8 @@ use crate::state::pools::fields::{self, Bounds, DEPTH_MAX, Resolved};
 use crate::state::pools::gateways::former_exclusion;
 use crate::state::validation::{blocked, number_check};
 use crate::types::{
-    Alias, ChildBlock, Exclusion, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef, PoolSource, PoolSpec,
-    Prefix, Range, Rejection, Route, address_number, count,
+    Alias, ChildBlock, Exclusion, Gateway, Name, PLAN_POOLS_MAX, PoolCidr, PoolRef, PoolSource,
+    PoolSpec, Prefix, Range, Rejection, Route, address_number, count,
 };
 
 use super::draft::{Draft, Redraft};
@@ -343,8 +343,10 @@ fn stated(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -> PoolCidr {
     PoolCidr {
         cidr: block.cidr,
         subnet: (!follows).then_some(block.subnet),
-        gateway: (block.rule)
-            .filter(|_| rule != block.rule && gateway_of(block.subnet, block.rule).is_some()),
+        gateway: (block.rule).filter(|own| {
+            rule != block.rule
+                && (*own == Gateway::Off || gateway_of(block.subnet, block.rule).is_some())
+        }),
     }
 }
 

@@ -208,6 +208,7 @@ impl State {
         let withheld = fields::withheld(spec, &fields)?;
         for block in &fields.blocks {
             self.exact_check("cidr", parent_id, block.cidr)?;
+            self.new_gateway_check(parent_id, block)?;
         }
         self.pool_quota_check(tenant)?;
         Ok(Make {

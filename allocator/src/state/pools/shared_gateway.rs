@@ -67,13 +67,22 @@ impl State {
                 return Err(self.gateway_in_use(id, (gateway, user)));
             }
         }
-        for before in self.shared_blocks(pool) {
-            let after = blocks.iter().find(|block| block.cidr == before.cidr);
-            let gateway = after.and_then(|block| block.gateway);
-            let Some(gateway) = gateway.filter(|_| gateway != before.gateway) else {
-                continue;
-            };
-            let mut others = self.neighbours(id, before.subnet).into_iter();
+        let is_new = |block: &&PoolBlock| pool.blocks.iter().all(|it| it.gateway != block.gateway);
+        let mut new = blocks.iter().filter(is_new);
+        new.try_for_each(|block| self.new_gateway_check(id, block))
+    }
+
+    /// Checks that no other part of a split network could allocate the gateway of a block in or below this pool.
+    pub(super) fn new_gateway_check(&self, id: PoolId, block: &PoolBlock) -> Result<(), Rejection> {
+        let Some(gateway) = block.gateway else {
+            return Ok(());
+        };
+        for part in iter::successors(Some(id), |id| self.tables.pool(*id).parent_id()) {
+            let mut shared = self.shared_blocks(self.tables.pool(part));
+            let shared =
+                shared.find(|it| it.cidr.contains(block.cidr) && it.gateway != block.gateway);
+            let others = shared.map(|shared| self.neighbours(part, shared.subnet));
+            let mut others = others.into_iter().flatten();
             if let Some(other) = others.find(|other| self.could_allocate(*other, gateway)) {
                 let other = self.pool_names(other).1;
                 return Err(blocked(format!(

@@ -299,6 +299,10 @@ fn the_part_with_the_gateway_goes_neither_by_time_nor_with_an_ancestor() {
     harness.ok(keep_empty("lan", None));
     harness.ok(split("lan", 25, false));
     harness.refuses(keep_empty("lan-1", Some(60)), "plan_blocked");
+    harness.refuses(
+        gateway(child("kid", "lan-1", "10.1.0.32/27"), Gateway::Last),
+        "plan_blocked",
+    );
     harness.ok(insert("mid", below("site"), "10.1.0.0/25"));
     harness.refuses(cascade(&harness, "mid"), "plan_blocked");
     harness.ok(cascade(&harness, "site"));

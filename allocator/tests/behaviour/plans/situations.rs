@@ -346,3 +346,14 @@ fn a_past_lookup_finds_a_holder_in_the_space_that_it_was_in() {
         "default default>red default red>blue default>red blue"
     );
 }
+
+#[test]
+fn a_network_without_a_gateway_gets_none_from_a_merge_or_a_later_edit() {
+    let mut harness = Harness::newest();
+    harness.pool(gateway(root("routed", "10.0.0.0/24"), Gateway::First));
+    harness.pool(gateway(root("closed", "10.0.8.0/24"), Gateway::Off));
+    harness.take("host", "closed", "10.0.8.1/32");
+    harness.plan(merge("routed", "closed"));
+    harness.edit("routed", vec![PoolChange::Description("edited".into())]);
+    assert_eq!(harness.held("host").gateway, None);
+}

@@ -51,7 +51,7 @@ options:
     type: list
     elements: raw
   subnet: {type: str, description: The on-link prefix that holders configure.}
-  gateway: {type: str, description: "V(first), V(last) or an address."}
+  gateway: {type: str, description: "V(first), V(last), an address, or V(off) in quotes for none."}
   routes: {type: list, elements: dict, description: "Routes for holders, each with C(dst) and optionally C(gw)."}
   dns: {type: dict, description: "C(nameservers), C(domain), C(search) and C(options) for holders."}
   mtu: {type: int, description: The MTU for holders.}

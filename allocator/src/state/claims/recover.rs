@@ -132,7 +132,13 @@ impl State {
         cidr: Prefix,
     ) -> Result<Option<PoolId>, Rejection> {
         let pools = self.claim_pools(spec)?.into_iter().rev();
-        let around = pools.filter(|id| self.tables.pool(*id).block_of(cidr).is_some());
+        // A pool of an alias may have the same block in another space, or from another pool.
+        let named = spec.pool().filter(|_| spec.node_block.is_none());
+        let around = pools.filter(|id| {
+            let pool = self.tables.pool(*id);
+            pool.block_of(cidr).is_some()
+                && named.is_none_or(|named| pool.spec.answers_to(&named.name, cidr))
+        });
         Ok(around.max_by_key(|id| self.tables.pool(*id).depth))
     }
 

@@ -327,3 +327,23 @@ fn a_new_gateway_is_never_an_address_that_another_pool_could_allocate() {
     harness.edit("red", vec![exclusions(&[("10.1.0.1", "10.1.0.1")])]);
     harness.ok(moved("net-2", below("red"), false));
 }
+
+#[test]
+fn a_recovery_claim_through_an_alias_finds_the_part_that_the_alias_stands_for() {
+    let mut harness = Harness::newest();
+    harness.pool(root("lan", "10.0.0.0/24"));
+    harness.ok(split("lan", 25, false));
+    harness.ok(moved("lan-1", space("red"), false));
+    harness.ok(resize("lan-1", "10.0.0.0/24"));
+    harness.state = State::from_pages(harness.state.snapshot().pages()).unwrap();
+    harness.state.restore(RestoreOptions {
+        keep_tokens: false,
+        random: 1,
+        wall_ms: 2_000_000,
+    });
+    let recovered = harness.claim(ClaimSpec {
+        recovery: true,
+        ..claim("a", "lan", "10.0.0.200/32")
+    });
+    assert_eq!(recovered.pool, name("lan-2"));
+}

@@ -27,6 +27,7 @@ mod state_machine;
 mod store;
 pub mod types;
 mod wal;
+mod zeros;
 
 pub use self::applied::{AppliedAt, AppliedState, DigestAnswer, DigestMark};
 pub use self::background::BackgroundOptions;

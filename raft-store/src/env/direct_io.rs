@@ -11,6 +11,8 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
+use crate::zeros::resize_with_zeros;
+
 /// The alignment of offsets and sizes, which nearly all disks accept.
 const SECTOR_BYTES: u64 = 512;
 /// The alignment of the source buffer.
@@ -71,7 +73,7 @@ fn reopen_for_direct_io(file: &File) -> io::Result<File> {
 fn copy_to_aligned_buffer<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
     let needed = bytes.len() + BUFFER_ALIGNMENT_BYTES;
     if buffer.len() < needed {
-        buffer.resize(needed, 0);
+        resize_with_zeros(buffer, needed);
     }
     let start = buffer.as_ptr().align_offset(BUFFER_ALIGNMENT_BYTES);
     let target = &mut buffer[start..][..bytes.len()];

@@ -18,6 +18,7 @@ use crate::applied::{DigestMark, LoadedState};
 use crate::codec::{self, DecodeError, Record, STATE_VERSION, SnapshotMetaRecord};
 use crate::env::File;
 use crate::types::SnapshotMeta;
+use crate::zeros::resize_with_zeros;
 
 const SNAPSHOT_MAGIC: [u8; 8] = *b"IPAMsnp\x02";
 /// The first bytes of compressed files, with the format's name and the command that unpacks it.
@@ -235,7 +236,7 @@ impl<'a> SnapshotReader<'a> {
             self.buffer.drain(..self.start);
             self.start = 0;
             let have = self.buffer.len();
-            self.buffer.resize(have + READ_CHUNK_BYTES.max(size), 0);
+            resize_with_zeros(&mut self.buffer, have + READ_CHUNK_BYTES.max(size));
             let read = self.file.read_at(self.offset, &mut self.buffer[have..]);
             let read = read.map_err(|source| SnapshotError::Io {
                 action: "reading",

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::format::Position;
 use crate::env::File;
+use crate::zeros::resize_with_zeros;
 
 /// Writes are padded with zeros to a multiple of this: 256 KiB.
 const PADDING_ALIGNMENT_BYTES: u64 = 256 << 10;
@@ -48,7 +49,7 @@ impl WalTail {
         if end > self.written_end {
             self.written_end = padded_end_offset(end, size, self.capacity);
             let zeros = usize::try_from(self.written_end - end).unwrap_or(0);
-            bytes.resize(bytes.len() + zeros, 0);
+            resize_with_zeros(bytes, bytes.len() + zeros);
         }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::SimRng;
+use crate::zeros::resize_with_zeros;
 
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -244,7 +245,7 @@ impl DirEntryChange {
 impl FileContentChange {
     pub(super) fn apply(&self, bytes: &mut Vec<u8>) {
         match self {
-            Self::Size(size) => bytes.resize(*size, 0),
+            Self::Size(size) => resize_with_zeros(bytes, *size),
             Self::Write {
                 offset,
                 bytes: written,
@@ -256,7 +257,7 @@ impl FileContentChange {
 fn write_at_offset(bytes: &mut Vec<u8>, offset: usize, written: &[u8]) {
     let end = offset + written.len();
     if bytes.len() < end {
-        bytes.resize(end, 0);
+        resize_with_zeros(bytes, end);
     }
     bytes[offset..end].copy_from_slice(written);
 }

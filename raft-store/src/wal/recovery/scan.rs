@@ -9,6 +9,7 @@ use super::super::format::{
 use super::super::{WalError, WalLocation, WalOwner};
 use crate::env::File;
 use crate::wal::io_error;
+use crate::zeros::resize_with_zeros;
 
 /// What a segment's headers show, without decoding its records.
 pub(super) struct SegmentScan {
@@ -222,7 +223,7 @@ pub(super) fn read_whole_file(
 ) -> Result<Arc<dyn File>, WalError> {
     let file = wal.fs.open(path).map_err(io_error("opening", path))?;
     let size = file.size().map_err(io_error("reading", path))?;
-    bytes.resize(usize::try_from(size).unwrap_or(usize::MAX), 0);
+    resize_with_zeros(bytes, usize::try_from(size).unwrap_or(usize::MAX));
     file.read_exact_at(0, bytes)
         .map_err(io_error("reading", path))?;
     Ok(file)

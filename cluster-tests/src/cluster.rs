@@ -216,6 +216,7 @@ impl TestCluster {
             .args(&self.extra_flags)
             // Stop at once. Tests of the graceful wait pass the flag.
             .env("IPAMD_STOP_WAIT_MS", "0");
+        command.envs(crate::size(Some(("IPAM_SMALL_WAL_SEGMENTS", "1")), None));
         Ok(command)
     }
 

@@ -228,6 +228,10 @@ fn build_replica_options(settings: &Settings, shares: Shares) -> ReplicaOptions 
     let mut store = raft_store::StoreOptions::new(settings.data_dir.clone(), settings.node_id);
     store.wal.cache_size = at_most(store.wal.cache_size, shares.log_cache_bytes);
     store.background.checkpoint_memory_bytes = shares.checkpoint_bytes;
+    // A node reads its last segment whole when it starts, and the tests start hundreds of nodes.
+    if cfg!(debug_assertions) && std::env::var_os("IPAM_SMALL_WAL_SEGMENTS").is_some() {
+        store.wal.segment_size = 4 << 20;
+    }
     ReplicaOptions {
         node_id: settings.node_id,
         store,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,13 @@ use tokio::task::JoinHandle;
 
 /// How long anything may take before a test gives up.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Options with small log segments, because a node reads its last segment whole when it starts.
+pub(crate) fn store_options(dir: PathBuf, node_id: u64) -> StoreOptions {
+    let mut options = StoreOptions::new(dir, node_id);
+    options.wal.segment_size = 4 << 20;
+    options
+}
 
 /// A node that serves.
 pub(crate) struct TestNode {
@@ -74,7 +82,7 @@ impl TestNode {
         let env = Arc::new(RealEnv::new());
         let options = ReplicaOptions {
             node_id: 1,
-            store: StoreOptions::new(directory.path().join("data"), 1),
+            store: store_options(directory.path().join("data"), 1),
             peer_listen: PeerListen::Bound(peers),
             cluster,
             http_url: format!("http://{address}"),

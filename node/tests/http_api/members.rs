@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use node::peers::TokioNet;
 use node::replica::{PeerListen, Placement, Replica, ReplicaOptions, Timers};
-use raft_store::StoreOptions;
 use raft_store::env::RealEnv;
 use serde_json::{Value, json};
 
@@ -31,7 +30,7 @@ async fn growing_a_single_node_cluster_advises_listing_all_members() {
         let address = peers.local_addr().unwrap().to_string();
         let options = ReplicaOptions {
             node_id: id,
-            store: StoreOptions::new(directory.path().join(id.to_string()), id),
+            store: crate::harness::store_options(directory.path().join(id.to_string()), id),
             peer_listen: PeerListen::Bound(peers),
             cluster: BTreeMap::from([(1, "127.0.0.1:1".to_owned())]),
             http_url: String::new(),

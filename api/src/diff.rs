@@ -63,8 +63,8 @@ pub(crate) enum MergeStrategy {
 }
 
 /// The type of a resource's field in a request.
-pub(crate) trait FieldType {
-    const MERGE: MergeStrategy = MergeStrategy::Replace;
+pub(crate) trait PatchableField {
+    const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Replace;
     /// Whether an absent value differs from an empty one.
     const IS_OPTIONAL: bool = false;
 }
@@ -159,12 +159,12 @@ impl Fields {
 }
 
 impl FieldDescriptor {
-    pub(crate) const fn of<T: FieldType + DeserializeOwned + Default + PartialEq>(
+    pub(crate) const fn of<T: PatchableField + DeserializeOwned + Default + PartialEq>(
         identifier: &'static str,
     ) -> Self {
         Self {
             identifier,
-            merge: T::MERGE,
+            merge: T::MERGE_STRATEGY,
             is_optional: T::IS_OPTIONAL,
             are_equal: |one, other| {
                 let read = |value| Option::<T>::deserialize(value).map(Option::unwrap_or_default);
@@ -232,17 +232,17 @@ fn differing_members<'a>(
     })
 }
 
-impl<T: FieldType> FieldType for Option<T> {
-    const MERGE: MergeStrategy = T::MERGE;
+impl<T: PatchableField> PatchableField for Option<T> {
+    const MERGE_STRATEGY: MergeStrategy = T::MERGE_STRATEGY;
     const IS_OPTIONAL: bool = true;
 }
 
-impl<T> FieldType for Vec<T> {}
-impl FieldType for String {}
-impl FieldType for bool {}
-impl FieldType for u8 {}
-impl FieldType for u16 {}
-impl FieldType for u32 {}
-impl FieldType for Family {}
-impl FieldType for ReclaimPolicy {}
-impl FieldType for Strategy {}
+impl<T> PatchableField for Vec<T> {}
+impl PatchableField for String {}
+impl PatchableField for bool {}
+impl PatchableField for u8 {}
+impl PatchableField for u16 {}
+impl PatchableField for u32 {}
+impl PatchableField for Family {}
+impl PatchableField for ReclaimPolicy {}
+impl PatchableField for Strategy {}

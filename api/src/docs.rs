@@ -14,7 +14,7 @@ pub fn page() -> String {
             tag = operation.tag;
             push_formatted(&mut page, format_args!("<h2>{}</h2>\n", escape_html(tag)));
         }
-        push_operation(&mut page, operation);
+        append_operation_html(&mut page, operation);
     }
     page.push_str("<h2 id=\"problems\">Problems</h2>\n<p>Every error response is <code>application/problem+json</code>.</p>\n");
     page.push_str("<table><tr><th>status</th><th>code</th><th>retry</th><th>meaning</th></tr>\n");
@@ -32,7 +32,7 @@ pub fn page() -> String {
     page
 }
 
-fn push_operation(page: &mut String, operation: &Operation) {
+fn append_operation_html(page: &mut String, operation: &Operation) {
     let (id, method, path) = (
         operation.id,
         operation.method.as_str(),

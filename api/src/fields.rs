@@ -13,7 +13,7 @@ use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, SchemaType, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::diff::{FieldType, MergeStrategy};
+use crate::diff::{MergeStrategy, PatchableField};
 
 /// Node blocks: child pools that one host owns in a parent pool. If they are all full, the claim carves another one in the same
 /// write.
@@ -65,8 +65,8 @@ pub const LONG_ANNOTATION_BYTES_MAX: usize = 16 << 10;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Labels(pub BTreeMap<String, String>);
 
-impl FieldType for Labels {
-    const MERGE: MergeStrategy = MergeStrategy::Map;
+impl PatchableField for Labels {
+    const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Map;
 }
 
 impl Labels {
@@ -143,7 +143,7 @@ pub struct PoolRef {
     pub name: String,
 }
 
-impl FieldType for PoolRef {}
+impl PatchableField for PoolRef {}
 
 impl PoolRef {
     /// `tenant`'s pool `name` as a reference for a caller in tenant `own`.
@@ -311,8 +311,8 @@ macro_rules! short_or_long {
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                struct ShortOrLong;
-                impl<'de> Visitor<'de> for ShortOrLong {
+                struct StringOrObjectVisitor;
+                impl<'de> Visitor<'de> for StringOrObjectVisitor {
                     type Value = $type;
 
                     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -328,7 +328,7 @@ macro_rules! short_or_long {
                         Ok($type { $first: long.$first, $($rest: long.$rest),* })
                     }
                 }
-                deserializer.deserialize_any(ShortOrLong)
+                deserializer.deserialize_any(StringOrObjectVisitor)
             }
         }
 
@@ -360,7 +360,7 @@ pub enum ClaimPurpose {
     Reservation,
 }
 
-impl FieldType for ClaimPurpose {}
+impl PatchableField for ClaimPurpose {}
 
 impl ClaimPurpose {
     /// The value in a response: absent for the default purpose.
@@ -379,7 +379,7 @@ pub enum ClaimTarget {
     ScopeRange,
 }
 
-impl FieldType for ClaimTarget {}
+impl PatchableField for ClaimTarget {}
 
 /// Blocks at the two ends of a pool that are never allocated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
@@ -396,8 +396,8 @@ pub struct Reservations {
     pub unit_prefix_length: Option<u8>,
 }
 
-impl FieldType for Reservations {
-    const MERGE: MergeStrategy = MergeStrategy::Struct;
+impl PatchableField for Reservations {
+    const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Struct;
 }
 
 impl From<Reservations> for command::EndReservations {

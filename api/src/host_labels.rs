@@ -92,11 +92,12 @@ mod tests {
     use super::*;
 
     /// For each label: texts, and their stored notation or a part of the error.
-    type Cases = BTreeMap<String, BTreeMap<String, BTreeMap<String, String>>>;
+    type LabelTestCases = BTreeMap<String, BTreeMap<String, BTreeMap<String, String>>>;
 
     #[test]
     fn dns_name_and_mac_labels_are_normalized_or_rejected_with_a_reason() {
-        let cases: Cases = serde_json::from_str(include_str!("../tests/host_labels.json")).unwrap();
+        let cases: LabelTestCases =
+            serde_json::from_str(include_str!("../tests/host_labels.json")).unwrap();
         for (label, parse) in [
             (DNS_NAME_LABEL, parse_dns_name as fn(&str) -> _),
             (MAC_LABEL, parse_mac),

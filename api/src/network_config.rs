@@ -8,7 +8,7 @@ use allocator::prefix::Address;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::diff::{FieldType, MergeStrategy};
+use crate::diff::{MergeStrategy, PatchableField};
 use crate::parse;
 use crate::validation::{Checked, RequestValidator, validate_each};
 
@@ -61,8 +61,8 @@ pub struct Dns {
     pub options: Option<Vec<String>>,
 }
 
-impl FieldType for Dns {
-    const MERGE: MergeStrategy = MergeStrategy::Struct;
+impl PatchableField for Dns {
+    const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Struct;
 }
 
 impl From<&network_config::Route> for Route {
@@ -91,7 +91,7 @@ impl From<&network_config::Dns> for Dns {
 }
 
 /// Converts a pool's routes, keeping their order; `None` if it sets none.
-pub(crate) fn routes_of(network_config: &NetworkConfig) -> Option<Vec<Route>> {
+pub(crate) fn routes_for_response(network_config: &NetworkConfig) -> Option<Vec<Route>> {
     let routes = network_config.routes.as_deref()?;
     Some(routes.iter().map(Route::from).collect())
 }

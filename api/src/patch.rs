@@ -16,7 +16,7 @@ use allocator::name::Labels;
 use serde::de::DeserializeOwned;
 
 use crate::diff::{Fields, MergeStrategy};
-use crate::json::{self, Tree};
+use crate::json::{self, JsonTree};
 use crate::parse::quote_truncated;
 use crate::problem::Problem;
 
@@ -103,11 +103,11 @@ impl PatchKeys {
         self.0.iter().filter(move |key| key.field == field)
     }
 
-    fn add(&mut self, field: &str, below: Option<&str>, value: &Tree<'_>) {
+    fn add(&mut self, field: &str, below: Option<&str>, value: &JsonTree<'_>) {
         self.0.push(PatchKey {
             field: field.to_owned(),
             subfield: below.map(str::to_owned),
-            is_null: *value == Tree::Null,
+            is_null: *value == JsonTree::Null,
         });
     }
 }
@@ -118,26 +118,26 @@ pub(crate) fn decode_merge_patch<T: DeserializeOwned>(
     fields: Fields,
     required: &[&'static str],
 ) -> Result<(T, PatchKeys), Problem> {
-    let mut tree = json::parse(body)?;
+    let mut tree = json::parse_tree(body)?;
     let mut stated = PatchKeys::default();
-    if let Tree::Object(pairs) = &mut tree {
+    if let JsonTree::Object(pairs) = &mut tree {
         for (field, value) in &mut *pairs {
             stated.add(field, None, value);
-            if let Tree::Object(keys) = value {
+            if let JsonTree::Object(keys) = value {
                 for (key, value) in &*keys {
                     stated.add(field, Some(key), value);
                 }
                 if fields.merge_strategy(field) == MergeStrategy::Map {
                     require_unique_keys(field, keys)?;
-                    keys.retain(|(_, value)| *value != Tree::Null);
+                    keys.retain(|(_, value)| *value != JsonTree::Null);
                 }
             }
         }
         for field in required {
-            let nothing = Tree::Text("".into());
+            let nothing = JsonTree::Text("".into());
             match pairs.iter_mut().find(|(key, _)| key == field) {
                 None => pairs.push(((*field).into(), nothing)),
-                Some((_, value)) if *value == Tree::Null => *value = nothing,
+                Some((_, value)) if *value == JsonTree::Null => *value = nothing,
                 Some(_) => {}
             }
         }
@@ -145,7 +145,7 @@ pub(crate) fn decode_merge_patch<T: DeserializeOwned>(
     Ok((json::deserialize_tree(tree)?, stated))
 }
 
-fn require_unique_keys(field: &str, keys: &[(Cow<'_, str>, Tree<'_>)]) -> Result<(), Problem> {
+fn require_unique_keys(field: &str, keys: &[(Cow<'_, str>, JsonTree<'_>)]) -> Result<(), Problem> {
     let mut seen = BTreeSet::new();
     match keys.iter().find(|(key, _)| !seen.insert(key)) {
         None => Ok(()),

@@ -9,11 +9,11 @@ use allocator::prefix::Family;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::diff::FieldType;
+use crate::diff::PatchableField;
 use crate::fields::Labels;
 use crate::parse::{self, quote_truncated};
 use crate::problem::Problem;
-use crate::selector::{self, REQUIREMENTS_MAX};
+use crate::selector::{self, LABEL_REQUIREMENTS_MAX};
 use crate::validation::{Checked, RequestValidator, validate_each};
 
 /// Selects the pools that may serve a claim. They are tried by `priority`, then by name, skipping those that cannot serve it.
@@ -61,7 +61,7 @@ pub enum MatchOperator {
     DoesNotExist,
 }
 
-impl FieldType for PoolSelector {}
+impl PatchableField for PoolSelector {}
 
 impl PoolSelector {
     /// Parses the `labelSelector` syntax: `app=web,tier!=db,zone in (a,b)`.
@@ -131,7 +131,7 @@ impl PoolSelector {
         let tenant = check.parse_optional_field("poolSelector.tenant", tenant, parse::name);
         let labels = check.validate_labels("poolSelector.matchLabels", &self.match_labels);
         let field = "poolSelector.matchExpressions";
-        check.validate_list_length(field, self.match_expressions.len(), REQUIREMENTS_MAX)?;
+        check.validate_list_length(field, self.match_expressions.len(), LABEL_REQUIREMENTS_MAX)?;
         let expressions = validate_each(&self.match_expressions, |index, expression| {
             expression.parse_requirement(check, &format!("{field}[{index}]"))
         });
@@ -162,7 +162,7 @@ impl MatchExpression {
         }
         let mut values: Vec<Box<str>> = self.values.iter().map(|one| one.as_str().into()).collect();
         let takes_values = matches!(self.operator, MatchOperator::In | MatchOperator::NotIn);
-        let is_valid = values.len() <= REQUIREMENTS_MAX
+        let is_valid = values.len() <= LABEL_REQUIREMENTS_MAX
             && values.is_empty() != takes_values
             && values
                 .iter()
@@ -170,7 +170,9 @@ impl MatchExpression {
         if !is_valid {
             let problem = format!("has {} entries", values.len());
             let allowed = if takes_values {
-                format!("1 to {REQUIREMENTS_MAX} values of at most {LABEL_VALUE_BYTES_MAX} bytes")
+                format!(
+                    "1 to {LABEL_REQUIREMENTS_MAX} values of at most {LABEL_VALUE_BYTES_MAX} bytes"
+                )
             } else {
                 format!("no values with the operator {:?}", self.operator)
             };

@@ -405,7 +405,7 @@ pub(crate) fn enum_schema(words: &[&str]) -> Object {
 mod tests {
     use super::*;
 
-    fn round_trip<T: FromStr + fmt::Display>(text: &str) -> String {
+    fn parse_and_format<T: FromStr + fmt::Display>(text: &str) -> String {
         match text.parse::<T>() {
             Ok(value) => value.to_string(),
             Err(_) => "refused".to_owned(),
@@ -419,7 +419,7 @@ mod tests {
             "2026-03-01T12:00:00.007Z",
             "9999-12-30T22:00:00.000Z",
         ] {
-            assert_eq!(round_trip::<Time>(text), text);
+            assert_eq!(parse_and_format::<Time>(text), text);
         }
         for text in [
             "0",
@@ -427,16 +427,16 @@ mod tests {
             "340282366920938463463374607431768211455",
             "340282366920938463463374607431768211456",
         ] {
-            assert_eq!(round_trip::<Decimal>(text), text);
+            assert_eq!(parse_and_format::<Decimal>(text), text);
         }
         for text in ["0.0000", "0.0001", "0.2500", "1.0000"] {
-            assert_eq!(round_trip::<Ratio>(text), text);
+            assert_eq!(parse_and_format::<Ratio>(text), text);
         }
         for text in ["10.0.0.0/8", "2001:db8::1/128", "::/0"] {
-            assert_eq!(round_trip::<Cidr>(text), text);
+            assert_eq!(parse_and_format::<Cidr>(text), text);
         }
         assert_eq!(
-            round_trip::<Hex128>(&Hex128(7).to_string()),
+            parse_and_format::<Hex128>(&Hex128(7).to_string()),
             "00000000000000000000000000000007"
         );
     }
@@ -494,7 +494,7 @@ mod tests {
     #[test]
     fn non_canonical_scalar_is_rejected() {
         for text in ["", "yesterday", "1969-12-31T23:59:59.999Z"] {
-            assert_eq!(round_trip::<Time>(text), "refused", "{text}");
+            assert_eq!(parse_and_format::<Time>(text), "refused", "{text}");
         }
         for text in [
             "",
@@ -503,13 +503,13 @@ mod tests {
             "1e3",
             "340282366920938463463374607431768211457",
         ] {
-            assert_eq!(round_trip::<Decimal>(text), "refused", "{text}");
+            assert_eq!(parse_and_format::<Decimal>(text), "refused", "{text}");
         }
         for text in ["1", "0.25", "0.25000", "-0.2500", "0.+250"] {
-            assert_eq!(round_trip::<Ratio>(text), "refused", "{text}");
+            assert_eq!(parse_and_format::<Ratio>(text), "refused", "{text}");
         }
-        assert_eq!(round_trip::<Cidr>("10.0.0.1/8"), "refused");
-        assert_eq!(round_trip::<Hex128>("7"), "refused");
+        assert_eq!(parse_and_format::<Cidr>("10.0.0.1/8"), "refused");
+        assert_eq!(parse_and_format::<Hex128>("7"), "refused");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
 use crate::parse::ParseError;
 
 /// Maximum requirements in one selector.
-pub(crate) const REQUIREMENTS_MAX: usize = 64;
+pub(crate) const LABEL_REQUIREMENTS_MAX: usize = 64;
 
 /// Parses the parameter `labelSelector`; an empty one matches everything.
 pub(crate) fn parse_label_selector(text: &str) -> Result<LabelSelector, ParseError> {
@@ -26,7 +26,7 @@ pub(crate) fn parse_label_selector(text: &str) -> Result<LabelSelector, ParseErr
             Some(after) => rest = after,
         }
     }
-    if requirements.len() > REQUIREMENTS_MAX {
+    if requirements.len() > LABEL_REQUIREMENTS_MAX {
         return Err(invalid_selector_error(text));
     }
     Ok(LabelSelector { requirements })
@@ -34,7 +34,7 @@ pub(crate) fn parse_label_selector(text: &str) -> Result<LabelSelector, ParseErr
 
 fn invalid_selector_error(text: &str) -> ParseError {
     let allowed = format!(
-        "at most {REQUIREMENTS_MAX} of: key=value, key!=value, key in (a,b), key notin (a,b), key, !key"
+        "at most {LABEL_REQUIREMENTS_MAX} of: key=value, key!=value, key in (a,b), key notin (a,b), key, !key"
     );
     ParseError::new(text, allowed)
 }

@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::validation::RequestValidator;
 
 /// Maximum length of each field of a [`SignInExchange`]. Entra ID's codes have about 2,000 bytes.
-const FIELD_BYTES_MAX: usize = 8_192;
+const SIGN_IN_FIELD_BYTES_MAX: usize = 8_192;
 
 /// The providers at which users can sign in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -71,9 +71,9 @@ impl SignInExchange {
         ];
         let misfit = fields
             .into_iter()
-            .find(|(_, text)| !(1..=FIELD_BYTES_MAX).contains(&text.len()));
+            .find(|(_, text)| !(1..=SIGN_IN_FIELD_BYTES_MAX).contains(&text.len()));
         let checked = if let Some((field, text)) = misfit {
-            let allowed = format!("1 to {FIELD_BYTES_MAX} bytes");
+            let allowed = format!("1 to {SIGN_IN_FIELD_BYTES_MAX} bytes");
             check.reject_field(field, format!("has {} bytes", text.len()), allowed)
         } else if is_console_url(&document.redirect_uri, site) {
             Ok(())

@@ -6,13 +6,19 @@ use std::ops::Range;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::http::Connection;
-use cluster_tests::terminal::{Terminal, same_contents};
+use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
 
-use crate::fuzz::commands::{self, GUEST, OWNER, Options, Request};
+use crate::fuzz::commands::{
+    self, CommandHistoryOptions, GUEST_TENANT, OWNER_TENANT, TenantRequest,
+};
 
 /// Copies the tenant of each history as CSV and as JSON. Returns what went wrong, by seed.
-pub async fn copy(cluster: &TestCluster, seeds: Range<u64>, version: u32) -> Result<Vec<String>> {
-    let terminal = Terminal::new(cluster)?;
+pub async fn check_export_round_trips(
+    cluster: &TestCluster,
+    seeds: Range<u64>,
+    version: u32,
+) -> Result<Vec<String>> {
+    let terminal = IpamctlTerminal::new(cluster)?;
     let mut failures = Vec::new();
     for seed in seeds {
         replay_requests(
@@ -21,21 +27,25 @@ pub async fn copy(cluster: &TestCluster, seeds: Range<u64>, version: u32) -> Res
             &generate_requests(seed, version),
         )
         .await?;
-        let (owner, guest) = (format!("{OWNER}{seed}"), format!("{GUEST}{seed}"));
+        let (owner, guest) = (
+            format!("{OWNER_TENANT}{seed}"),
+            format!("{GUEST_TENANT}{seed}"),
+        );
         let check = async {
-            terminal.copy(&owner, "csv").await?;
-            terminal.copy(&owner, "json").await?;
+            terminal.check_export_round_trip(&owner, "csv").await?;
+            terminal.check_export_round_trip(&owner, "json").await?;
             // Neither its own export nor its own list changes a tenant.
-            let before = terminal.contents(&owner).await?;
+            let before = terminal.tenant_contents(&owner).await?;
             for tenant in [&owner, &guest] {
-                terminal.ok(
+                terminal.run_ok(
                     tenant,
                     &format!("import {}", terminal.export(tenant, "csv")?),
                 )?;
             }
-            let applied = terminal.ok(&owner, "pool list -o yaml > list.yaml; apply -f list.yaml");
+            let applied =
+                terminal.run_ok(&owner, "pool list -o yaml > list.yaml; apply -f list.yaml");
             ensure!(before.is_empty() || applied.is_ok(), "{applied:?}");
-            same_contents(&before, &terminal.contents(&owner).await?)
+            check_same_contents(&before, &terminal.tenant_contents(&owner).await?)
         };
         failures.extend(
             check
@@ -48,40 +58,46 @@ pub async fn copy(cluster: &TestCluster, seeds: Range<u64>, version: u32) -> Res
 }
 
 /// Takes a backup in the middle of each history, restores it, and recovers the rest from an export. Returns what went wrong.
-pub async fn recover(
+pub async fn check_recovery_from_exports(
     cluster: &TestCluster,
     seeds: Range<u64>,
     version: u32,
 ) -> Result<Vec<String>> {
-    let mut terminal = Terminal::new(cluster)?;
+    let mut terminal = IpamctlTerminal::new(cluster)?;
     let mut histories: Vec<_> = seeds
         .map(|seed| (seed, generate_requests(seed, version)))
         .collect();
     for (seed, requests) in &mut histories {
         // The blocks of other tenants and the classes are recovered by other means.
-        let is_early =
-            |request: &Request| request.path.is_empty() || request.path.starts_with("classes");
-        requests.retain(|request| request.tenant == OWNER);
+        let is_early = |request: &TenantRequest| {
+            request.path.is_empty() || request.path.starts_with("classes")
+        };
+        requests.retain(|request| request.tenant == OWNER_TENANT);
         requests.sort_by_key(|request| !is_early(request));
         let early = requests.iter().filter(|it| is_early(it)).count();
-        let before: Vec<Request> = requests.drain(..early.midpoint(requests.len())).collect();
+        let before: Vec<TenantRequest> = requests.drain(..early.midpoint(requests.len())).collect();
         replay_requests(&mut cluster.connection(1), *seed, &before).await?;
     }
-    terminal.ok(OWNER, "cluster backup backup")?;
+    terminal.run_ok(OWNER_TENANT, "cluster backup backup")?;
     let mut originals = Vec::new();
     for (seed, requests) in &histories {
         replay_requests(&mut cluster.connection(1), *seed, requests).await?;
-        let tenant = format!("{OWNER}{seed}");
+        let tenant = format!("{OWNER_TENANT}{seed}");
         let files = terminal.export(&tenant, if seed % 2 == 0 { "csv" } else { "json" })?;
-        originals.push((seed, files, terminal.contents(&tenant).await?, tenant));
+        originals.push((
+            seed,
+            files,
+            terminal.tenant_contents(&tenant).await?,
+            tenant,
+        ));
     }
-    let restored = terminal.restored("backup").await?;
+    let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
     let mut failures = Vec::new();
     for (seed, files, original, tenant) in originals {
         let check = async {
             let command = format!("cluster recover --release-unlisted {files}");
-            if let Err(error) = terminal.ok(&tenant, &command) {
+            if let Err(error) = terminal.run_ok(&tenant, &command) {
                 // An export without claims looks like one that failed, so no pool is replaced on its word.
                 let text = format!("{error:#}");
                 let is_empty = text.contains("it is empty") || text.contains("it has no rows");
@@ -89,7 +105,7 @@ pub async fn recover(
                 return if is_documented { Ok(()) } else { Err(error) };
             }
             // The backup's other pools and released blocks stay, and so more may be taken.
-            let mut recovered = terminal.contents(&tenant).await?;
+            let mut recovered = terminal.tenant_contents(&tenant).await?;
             let without_free = |line: &String| {
                 let Some((before, after)) = line.split_once(r#""free":""#) else {
                     return line.clone();
@@ -115,7 +131,7 @@ pub async fn recover(
             recovered.retain(|line| {
                 original.contains(line) || name(line).is_some_and(|it| lost.contains(&it))
             });
-            same_contents(&original, &recovered)
+            check_same_contents(&original, &recovered)
         };
         failures.extend(
             check
@@ -127,10 +143,10 @@ pub async fn recover(
     Ok(failures)
 }
 
-fn generate_requests(seed: u64, version: u32) -> Vec<Request> {
+fn generate_requests(seed: u64, version: u32) -> Vec<TenantRequest> {
     commands::history_from_seed(
         seed,
-        Options {
+        CommandHistoryOptions {
             version,
             is_for_export: true,
         },
@@ -142,7 +158,7 @@ fn generate_requests(seed: u64, version: u32) -> Vec<Request> {
 async fn replay_requests(
     connection: &mut Connection,
     seed: u64,
-    requests: &[Request],
+    requests: &[TenantRequest],
 ) -> Result<()> {
     for request in requests {
         let (tenant, mut body) = (format!("{}{seed}", request.tenant), request.body.clone());

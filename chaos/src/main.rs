@@ -14,15 +14,15 @@ use clap::{Parser, Subcommand};
 /// Inject faults into ipamd clusters and check their consistency guarantees
 #[derive(Debug, Parser)]
 #[command(name = "ipam-chaos", version)]
-struct Arguments {
+struct ChaosArgs {
     #[command(subcommand)]
-    command: Command,
+    command: ChaosSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum ChaosSubcommand {
     /// Run a deterministic simulation of a cluster, with simulated disks and network
-    Sim(Box<simulate::Arguments>),
+    Sim(Box<simulate::SimulateArgs>),
     /// Cut the power to the disks of three real nodes at once, under load (needs root)
     PowerLoss {
         /// Number of power losses
@@ -38,26 +38,26 @@ enum Command {
         html: Option<PathBuf>,
     },
     /// Inject faults into real nodes in network namespaces, under load (needs root)
-    Run(real::Options),
+    Run(real::FaultTestOptions),
 }
 
 fn main() -> Result<()> {
-    match Arguments::parse().command {
-        Command::Sim(arguments) => simulate::run_sim_command(&arguments),
-        Command::PowerLoss { rounds } => power_loss::run(rounds),
-        Command::Check { history, html } => check_history_file(&history, html.as_deref()),
-        Command::Run(options) => real::run(&options),
+    match ChaosArgs::parse().command {
+        ChaosSubcommand::Sim(arguments) => simulate::run_sim_command(&arguments),
+        ChaosSubcommand::PowerLoss { rounds } => power_loss::run_power_loss_test(rounds),
+        ChaosSubcommand::Check { history, html } => check_history_file(&history, html.as_deref()),
+        ChaosSubcommand::Run(options) => real::run_real_cluster_test(&options),
     }
 }
 
 fn check_history_file(path: &Path, html: Option<&Path>) -> Result<()> {
     let name = path.display();
     let file = File::open(path).with_context(|| format!("{name}"))?;
-    let lines = history::read(BufReader::new(file)).with_context(|| format!("{name}"))?;
-    let verdict = checkers::check(&lines);
-    report::print(&report::text(&lines, &verdict));
+    let lines = history::read_history(BufReader::new(file)).with_context(|| format!("{name}"))?;
+    let verdict = checkers::run_all_checkers(&lines);
+    report::print_result_line(&report::text_report(&lines, &verdict));
     if let Some(html) = html {
-        let page = report::html(&name.to_string(), &lines, &verdict);
+        let page = report::html_report(&name.to_string(), &lines, &verdict);
         std::fs::write(html, page).with_context(|| format!("{}", html.display()))?;
     }
     ensure!(verdict.is_ok(), "{name} failed the checks");

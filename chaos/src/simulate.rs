@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use allocator::planted_bugs::{Bug, choose};
 use anyhow::{Context, Result, anyhow, ensure};
-use chaos::report::print;
-use chaos::sim::{self, Failure, Outcome, Scenario, Stats};
+use chaos::report::print_result_line;
+use chaos::sim::{self, Scenario, SimulationFailure, SimulationOutcome, SimulationStats};
 use clap::Args;
 use cluster_tests::requirements::print_uncaptured;
 use tracing_subscriber::filter::Targets;
@@ -23,7 +23,7 @@ const TRACE_TAIL_LINES: usize = 40;
 
 /// Options of the simulation
 #[derive(Debug, Args)]
-pub(super) struct Arguments {
+pub(super) struct SimulateArgs {
     /// Seed of the first simulation [default: random]
     #[arg(long)]
     seed: Option<u64>,
@@ -69,7 +69,7 @@ thread_local! {
     static CURRENT_SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-pub(super) fn run_sim_command(arguments: &Arguments) -> Result<()> {
+pub(super) fn run_sim_command(arguments: &SimulateArgs) -> Result<()> {
     print_seed_on_panic();
     enable_planted_bug(arguments.planted.as_deref())?;
     if let Some(filter) = &arguments.log {
@@ -84,7 +84,7 @@ pub(super) fn run_sim_command(arguments: &Arguments) -> Result<()> {
     if arguments.worlds == 1 {
         return simulate_seed_and_print(first, arguments);
     }
-    print(&format!(
+    print_result_line(&format!(
         "seeds {first} to {}",
         first + (arguments.worlds - 1)
     ));
@@ -106,7 +106,7 @@ pub(super) fn run_sim_command(arguments: &Arguments) -> Result<()> {
                     match ended {
                         Ok(outcome) => total.add(&outcome.stats),
                         Err(failure) => {
-                            print(&format!(
+                            print_result_line(&format!(
                                 "{}\nFAILED {:#}",
                                 repro_command(seed, arguments),
                                 failure.error
@@ -126,7 +126,7 @@ pub(super) fn run_sim_command(arguments: &Arguments) -> Result<()> {
         }
     });
     let total = total.into_inner().unwrap_or_else(PoisonError::into_inner);
-    print(&format!(
+    print_result_line(&format!(
         "{} worlds of {} s\n{}\nfewest claims acknowledged in a world: {}",
         total.worlds,
         arguments.seconds,
@@ -161,26 +161,26 @@ fn has_any_seed_failed(total: &Mutex<SimulationTotals>) -> bool {
 struct SimulationTotals {
     worlds: u64,
     failed: Vec<u64>,
-    stats: Stats,
+    stats: SimulationStats,
     claims_min: Option<u64>,
 }
 
 impl SimulationTotals {
-    fn add(&mut self, stats: &Stats) {
+    fn add(&mut self, stats: &SimulationStats) {
         self.stats.add(stats);
         let least = self.claims_min.unwrap_or(u64::MAX);
         self.claims_min = Some(least.min(stats.claims));
     }
 }
 
-fn simulate_seed_and_print(seed: u64, arguments: &Arguments) -> Result<()> {
-    print(&repro_command(seed, arguments));
+fn simulate_seed_and_print(seed: u64, arguments: &SimulateArgs) -> Result<()> {
+    print_result_line(&repro_command(seed, arguments));
     match simulate_seed(seed, arguments) {
         Ok(outcome) => {
             if arguments.trace {
-                print(&outcome.trace.text());
+                print_result_line(&outcome.trace.text());
             }
-            print(&format!(
+            print_result_line(&format!(
                 "{}\ntrace of {} events {:016x}",
                 outcome.stats,
                 outcome.trace.len(),
@@ -196,15 +196,18 @@ fn simulate_seed_and_print(seed: u64, arguments: &Arguments) -> Result<()> {
             } else {
                 lines.len().saturating_sub(TRACE_TAIL_LINES)
             };
-            print(&lines[from..].join("\n"));
+            print_result_line(&lines[from..].join("\n"));
             Err(failure.error).context("an invariant was violated")
         }
     }
 }
 
-fn simulate_seed(seed: u64, arguments: &Arguments) -> Result<Outcome, Failure> {
+fn simulate_seed(
+    seed: u64,
+    arguments: &SimulateArgs,
+) -> Result<SimulationOutcome, SimulationFailure> {
     CURRENT_SEED.set(Some(seed));
-    let result = sim::run(&scenario_for_seed(seed, arguments));
+    let result = sim::run_simulation(&scenario_for_seed(seed, arguments));
     CURRENT_SEED.set(None);
     let outcome = result?;
     let (unknown, not_proposed) = outcome.stats.unanswered;
@@ -213,7 +216,7 @@ fn simulate_seed(seed: u64, arguments: &Arguments) -> Result<Outcome, Failure> {
             "seed {seed}: without faults everything is answered, but {unknown} outcomes are unknown and {not_proposed} commands were not proposed"
         );
         let trace = outcome.trace;
-        return Err(Failure { error, trace });
+        return Err(SimulationFailure { error, trace });
     }
     Ok(outcome)
 }
@@ -229,7 +232,7 @@ fn print_seed_on_panic() {
     }));
 }
 
-fn scenario_for_seed(seed: u64, arguments: &Arguments) -> Scenario {
+fn scenario_for_seed(seed: u64, arguments: &SimulateArgs) -> Scenario {
     let scenario = Scenario::from_seed(seed, Duration::from_secs(arguments.seconds));
     if arguments.calm {
         scenario.without_faults()
@@ -238,7 +241,7 @@ fn scenario_for_seed(seed: u64, arguments: &Arguments) -> Scenario {
     }
 }
 
-fn repro_command(seed: u64, arguments: &Arguments) -> String {
+fn repro_command(seed: u64, arguments: &SimulateArgs) -> String {
     let calm = if arguments.calm { " --calm" } else { "" };
     format!(
         "seed {seed} (again with: ipam-chaos sim --seed {seed} --seconds {}{calm})",

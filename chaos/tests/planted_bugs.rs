@@ -11,7 +11,7 @@ use allocator::planted_bugs::{Bug, choose};
 use allocator::rules;
 use anyhow::{Result, ensure};
 use chaos::exports;
-use chaos::fuzz::commands::{self, Options};
+use chaos::fuzz::commands::{self, CommandHistoryOptions};
 use cluster_tests::TestCluster;
 use cluster_tests::requirements::print_uncaptured;
 
@@ -54,7 +54,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - 
 ];
 
 /// Runs a simulation in its own process, since a node's panic ends it. Returns whether it succeeded, and its output.
-fn simulate(seed: u64, planted: Option<Bug>) -> Result<(bool, String)> {
+fn run_simulation_process(seed: u64, planted: Option<Bug>) -> Result<(bool, String)> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ipam-chaos"));
     command.args(["sim", "--seed", &seed.to_string()]);
     if let Some(bug) = planted {
@@ -79,22 +79,25 @@ fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
     // Two at a time; each world is a process of its own.
     let (one, other) = SIMULATION_BUGS.split_at(SIMULATION_BUGS.len() / 2);
     thread::scope(|scope| {
-        let find = |bugs: &[(Bug, u64, &str)]| bugs.iter().try_for_each(expect_detected);
+        let find = |bugs: &[(Bug, u64, &str)]| bugs.iter().try_for_each(expect_bug_detected);
         let both = [one, other].map(|bugs| scope.spawn(move || find(bugs)));
         both.into_iter()
             .try_for_each(|part| part.join().expect("it does not panic"))
     })?;
     let seeds: BTreeSet<u64> = SIMULATION_BUGS.iter().map(|(_, seed, _)| *seed).collect();
-    for seed in seeds.into_iter().take(cluster_tests::size(1, usize::MAX)) {
-        let (passed, printed) = simulate(seed, None)?;
+    for seed in seeds
+        .into_iter()
+        .take(cluster_tests::quick_or_full(1, usize::MAX))
+    {
+        let (passed, printed) = run_simulation_process(seed, None)?;
         ensure!(passed, "seed {seed} without a bug: {printed}");
     }
     Ok(())
 }
 
-fn expect_detected(&(bug, seed, expected): &(Bug, u64, &str)) -> Result<()> {
+fn expect_bug_detected(&(bug, seed, expected): &(Bug, u64, &str)) -> Result<()> {
     let name = bug.name();
-    let (passed, printed) = simulate(seed, Some(bug))?;
+    let (passed, printed) = run_simulation_process(seed, Some(bug))?;
     ensure!(
         !passed && printed.contains(expected),
         "{name} with seed {seed} must fail with: {expected}; output: {printed}"
@@ -106,7 +109,7 @@ fn expect_detected(&(bug, seed, expected): &(Bug, u64, &str)) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
 async fn random_histories_find_planted_bugs() -> Result<()> {
-    let options = Options {
+    let options = CommandHistoryOptions {
         version: rules::NEWEST,
         is_for_export: false,
     };
@@ -123,11 +126,13 @@ async fn random_histories_find_planted_bugs() -> Result<()> {
             1,
             vec!["env".to_owned(), format!("IPAM_PLANTED_BUG={}", bug.name())],
         );
-        let (cluster, mut failures) = (cluster.started().await?, Vec::new());
+        let (cluster, mut failures) = (cluster.start_and_wait().await?, Vec::new());
         // The test `random` copies the same histories without a bug.
         for seed in 0..12 {
             if failures.is_empty() {
-                failures = exports::copy(&cluster, seed..seed + 1, rules::NEWEST).await?;
+                failures =
+                    exports::check_export_round_trips(&cluster, seed..seed + 1, rules::NEWEST)
+                        .await?;
             }
         }
         ensure!(!failures.is_empty(), "{} was not found", bug.name());

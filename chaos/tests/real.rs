@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use chaos::history::{self, Event, Line, Stage};
-use chaos::real::REQUIREMENTS;
+use chaos::history::{self, FaultStage, HistoryEvent, HistoryLine};
+use chaos::real::SANDBOX_REQUIREMENTS;
 use cluster_tests::process::Process;
 use cluster_tests::requirements::{print_uncaptured, require};
 use cluster_tests::wait;
@@ -41,33 +41,33 @@ fn spawn_fault_test(folder: &TempDir, duration: &str, faults: &str) -> Result<Pr
 /// Waits until a run has injected a fault.
 async fn wait_for_fault(run: &Process) -> Result<()> {
     wait::until("a fault is injected", FIRST_FAULT_TIMEOUT, || async {
-        run.printed().contains("-one of [").then_some(())
+        run.output().contains("-one of [").then_some(())
     })
     .await
-    .with_context(|| run.printed())
+    .with_context(|| run.output())
 }
 
-async fn expect_success(run: &mut Process) -> Result<()> {
+async fn expect_successful_exit(run: &mut Process) -> Result<()> {
     let status = run.wait_for_exit(RUN_END_TIMEOUT).await?;
-    let printed = run.printed();
+    let printed = run.output();
     print_uncaptured(&printed);
     ensure!(status.success(), "{status}");
     Ok(())
 }
 
-fn read_recorded_history(folder: &TempDir) -> Result<Vec<Line>> {
+fn read_recorded_history(folder: &TempDir) -> Result<Vec<HistoryLine>> {
     let file = File::open(folder.path().join("history.jsonl"))?;
-    history::read(BufReader::new(file))
+    history::read_history(BufReader::new(file))
 }
 
 #[tokio::test]
 #[ignore = "needs root, loop devices and network namespaces"]
 async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
-    require(REQUIREMENTS)?;
+    require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
     let mut run = spawn_fault_test(&folder, "16s", "kill-leader,power-loss-all")?;
-    expect_success(&mut run).await?;
+    expect_successful_exit(&mut run).await?;
 
     let lines = read_recorded_history(&folder)?;
     ensure!(
@@ -77,9 +77,9 @@ async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
     let kinds: BTreeSet<&str> = lines
         .iter()
         .filter_map(|line| match &line.what {
-            Event::Fault {
+            HistoryEvent::Fault {
                 kind,
-                stage: Stage::Ends,
+                stage: FaultStage::Ends,
                 ..
             } => Some(kind.as_str()),
             _ => None,
@@ -89,41 +89,41 @@ async fn short_fault_run_passes_and_records_a_complete_history() -> Result<()> {
         kinds == BTreeSet::from(["kill-leader", "power-loss-all"]),
         "{kinds:?}"
     );
-    let count = |is: fn(&Event) -> bool| lines.iter().filter(|line| is(&line.what)).count();
-    ensure!(count(|what| matches!(what, Event::Run { .. })) == 1);
-    ensure!(count(|what| matches!(what, Event::Digest { .. })) == 3);
-    ensure!(count(|what| matches!(what, Event::Claims { .. })) == 3);
-    ensure!(count(|what| matches!(what, Event::Leader { .. })) >= 2);
-    ensure!(count(|what| matches!(what, Event::Watching { .. })) >= 3);
-    ensure!(count(|what| matches!(what, Event::Ok { .. })) >= 500);
+    let count = |is: fn(&HistoryEvent) -> bool| lines.iter().filter(|line| is(&line.what)).count();
+    ensure!(count(|what| matches!(what, HistoryEvent::Run { .. })) == 1);
+    ensure!(count(|what| matches!(what, HistoryEvent::Digest { .. })) == 3);
+    ensure!(count(|what| matches!(what, HistoryEvent::Claims { .. })) == 3);
+    ensure!(count(|what| matches!(what, HistoryEvent::Leader { .. })) >= 2);
+    ensure!(count(|what| matches!(what, HistoryEvent::Watching { .. })) >= 3);
+    ensure!(count(|what| matches!(what, HistoryEvent::Ok { .. })) >= 500);
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "needs root, loop devices and network namespaces"]
 async fn fault_run_heals_active_fault_on_sigterm() -> Result<()> {
-    require(REQUIREMENTS)?;
+    require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
     let mut run = spawn_fault_test(&folder, "1h", "pause-one,isolate-one")?;
     wait_for_fault(&run).await?;
     run.signal(Signal::TERM)?;
-    expect_success(&mut run).await?;
-    let stages = |wanted: Stage| {
+    expect_successful_exit(&mut run).await?;
+    let stages = |wanted: FaultStage| {
         let lines = read_recorded_history(&folder)?;
-        let of = lines
-            .iter()
-            .filter(|line| matches!(line.what, Event::Fault { stage, .. } if stage == wanted));
+        let of = lines.iter().filter(
+            |line| matches!(line.what, HistoryEvent::Fault { stage, .. } if stage == wanted),
+        );
         anyhow::Ok(of.count())
     };
-    ensure!(stages(Stage::Begins)? == 1 && stages(Stage::Ends)? == 1);
+    ensure!(stages(FaultStage::Begins)? == 1 && stages(FaultStage::Ends)? == 1);
     Ok(())
 }
 
 #[tokio::test]
 #[ignore = "needs root, loop devices and network namespaces"]
 async fn killed_fault_run_leaks_no_processes_devices_or_mounts() -> Result<()> {
-    require(REQUIREMENTS)?;
+    require(SANDBOX_REQUIREMENTS)?;
     let _serial = SERIAL_TEST_LOCK.lock().await;
     let folder = TempDir::new()?;
     let mut run = spawn_fault_test(&folder, "1h", "isolate-one")?;

@@ -117,7 +117,7 @@ impl Watch {
 fn take_events(buffer: &mut Vec<u8>) -> Result<Vec<(Option<String>, WatchEvent)>, String> {
     let mut events = Vec::new();
     let mut taken = 0;
-    while let Some(length) = end_of_event(&buffer[taken..]) {
+    while let Some(length) = find_sse_event_end(&buffer[taken..]) {
         let text = std::str::from_utf8(&buffer[taken..taken + length])
             .map_err(|error| error.to_string())?;
         taken += length;
@@ -130,7 +130,7 @@ fn take_events(buffer: &mut Vec<u8>) -> Result<Vec<(Option<String>, WatchEvent)>
     Ok(events)
 }
 
-fn end_of_event(bytes: &[u8]) -> Option<usize> {
+fn find_sse_event_end(bytes: &[u8]) -> Option<usize> {
     let end = bytes.windows(2).position(|pair| pair == b"\n\n")?;
     Some(end + 2)
 }

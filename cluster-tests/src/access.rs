@@ -8,25 +8,25 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cluster::{READY_WITHIN, TestCluster};
+use crate::cluster::{READY_TIMEOUT, TestCluster};
 use crate::http::Connection;
 use crate::{binary, wait};
 
-/// The bootstrap admin token of [`secured`].
+/// The bootstrap admin token of [`start_secured_cluster`].
 pub const ADMIN_TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef";
 
 /// Starts a cluster with access control and extra flags, and waits until it is ready. The directory contains the
 /// bootstrap token.
-pub async fn secured(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)> {
+pub async fn start_secured_cluster(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)> {
     let folder = TempDir::with_prefix("ipam-access-")?;
     let file = folder.path().join("token");
     fs::write(&file, format!("{ADMIN_TOKEN}\n"))?;
     let file = file.to_str().context("a path")?;
     let flags = [&["--bootstrap-token-file", file], extra].concat();
     let cluster = TestCluster::unstarted(size, &flags, None)?;
-    let cluster = cluster.started().await?;
+    let cluster = cluster.start_and_wait().await?;
     for id in cluster.ids() {
-        wait::until("access control is on", READY_WITHIN, || {
+        wait::until("access control is on", READY_TIMEOUT, || {
             let mut admin = cluster.connection(id).with_token(ADMIN_TOKEN);
             async move {
                 let known = admin.get("/v1/tokens").await.ok()?;
@@ -39,7 +39,7 @@ pub async fn secured(size: u64, extra: &[&str]) -> Result<(TestCluster, TempDir)
 }
 
 /// Creates a token, and returns its secret.
-pub async fn token(admin: &mut Connection, name: &str, roles: Value) -> Result<String> {
+pub async fn create_token(admin: &mut Connection, name: &str, roles: Value) -> Result<String> {
     let body = json!({ "name": name, "roles": roles });
     let made = admin.post("/v1/tokens", &body).await?.expect(201)?;
     let token = made["token"].as_str().context("a token")?;
@@ -79,7 +79,7 @@ impl Certificates {
     }
 
     fn run_ipamd_cert(&self, arguments: &[&str]) -> Result<()> {
-        let mut command = Command::new(binary::ipamd()?);
+        let mut command = Command::new(binary::ipamd_path()?);
         command.arg("cert").args(arguments).current_dir(&self.0);
         let output = command.output()?;
         ensure!(output.status.success(), "{output:?}");

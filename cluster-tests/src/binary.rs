@@ -11,13 +11,13 @@ use std::time::SystemTime;
 use anyhow::{Context, Result, bail, ensure};
 
 /// The environment variable that overrides the path of `ipamd`.
-pub const IPAMD: &str = "IPAMD_BIN";
+pub const IPAMD_PATH_ENV_VAR: &str = "IPAMD_BIN";
 
 /// The environment variable that overrides the path of `ipamctl`.
-pub const IPAMCTL: &str = "IPAMCTL_BIN";
+pub const IPAMCTL_PATH_ENV_VAR: &str = "IPAMCTL_BIN";
 
 /// The environment variable that overrides the path of `ipam-cni`.
-pub const IPAM_CNI: &str = "IPAM_CNI_BIN";
+pub const IPAM_CNI_PATH_ENV_VAR: &str = "IPAM_CNI_BIN";
 
 /// A binary of the workspace.
 struct WorkspaceBinary {
@@ -29,11 +29,11 @@ struct WorkspaceBinary {
 }
 
 /// The path of `ipamd`, which is built if necessary.
-pub fn ipamd() -> Result<PathBuf> {
+pub fn ipamd_path() -> Result<PathBuf> {
     static CACHED_BINARY_PATH: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamd",
-        variable: IPAMD,
+        variable: IPAMD_PATH_ENV_VAR,
         sources: &["allocator", "raft-store", "api", "node"],
     };
     CACHED_BINARY_PATH
@@ -47,11 +47,11 @@ pub fn ipamd() -> Result<PathBuf> {
 }
 
 /// The path of `ipamctl`, which is built if necessary.
-pub fn ipamctl() -> Result<PathBuf> {
+pub fn ipamctl_path() -> Result<PathBuf> {
     static CACHED_BINARY_PATH: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamctl",
-        variable: IPAMCTL,
+        variable: IPAMCTL_PATH_ENV_VAR,
         sources: &["allocator", "api", "client", "ctl"],
     };
     CACHED_BINARY_PATH
@@ -65,11 +65,11 @@ pub fn ipamctl() -> Result<PathBuf> {
 }
 
 /// The path of `ipam-cni`, which is built if necessary.
-pub fn ipam_cni() -> Result<PathBuf> {
+pub fn ipam_cni_path() -> Result<PathBuf> {
     static CACHED_BINARY_PATH: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipam-cni",
-        variable: IPAM_CNI,
+        variable: IPAM_CNI_PATH_ENV_VAR,
         sources: &["allocator", "api", "client", "cni"],
     };
     CACHED_BINARY_PATH

@@ -19,7 +19,7 @@ use crate::requirements::print_uncaptured;
 use crate::wait;
 
 /// The deadline for a cluster to form or a node to restart.
-pub const READY_WITHIN: Duration = Duration::from_secs(30);
+pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Set to keep the logs and data of every cluster, not only of one whose test panicked.
 pub const KEEP_FILES_ENV_VAR: &str = "IPAM_TESTS_KEEP";
@@ -54,7 +54,7 @@ struct TestNode {
 impl TestCluster {
     /// One node, started and ready. Tests that are not about replication use this.
     pub async fn single_node() -> Result<Self> {
-        Self::unstarted(1, &[], None)?.started().await
+        Self::unstarted(1, &[], None)?.start_and_wait().await
     }
 
     /// Three nodes, started and ready.
@@ -64,13 +64,13 @@ impl TestCluster {
 
     /// Three nodes with extra flags for `ipamd serve`, started and ready.
     pub async fn with_flags(extra: &[&str]) -> Result<Self> {
-        Self::unstarted(3, extra, None)?.started().await
+        Self::unstarted(3, extra, None)?.start_and_wait().await
     }
 
     /// Starts all nodes, and waits until they are ready.
-    pub async fn started(mut self) -> Result<Self> {
+    pub async fn start_and_wait(mut self) -> Result<Self> {
         self.start_all()?;
-        self.ready_all().await?;
+        self.wait_all_ready().await?;
         Ok(self)
     }
 
@@ -97,7 +97,7 @@ impl TestCluster {
         Ok(Self {
             nodes,
             extra_flags: extra.iter().map(|word| (*word).to_owned()).collect(),
-            initial_peers: (1..=size).map(|id| ports.peer(id)).collect(),
+            initial_peers: (1..=size).map(|id| ports.peer_address(id)).collect(),
             ports,
             peers: Vec::new(),
             folder: Some(folder),
@@ -141,14 +141,14 @@ impl TestCluster {
 
     /// The HTTP address of node `id`.
     pub fn address(&self, id: u64) -> SocketAddr {
-        self.ports.http(id)
+        self.ports.http_address(id)
     }
 
     /// The peer address of node `id`.
     pub fn peer_address(&self, id: u64) -> SocketAddr {
         let index = usize::try_from(id - 1).unwrap_or(usize::MAX);
         let configured = self.peers.get(index).copied();
-        configured.unwrap_or_else(|| self.ports.peer(id))
+        configured.unwrap_or_else(|| self.ports.peer_address(id))
     }
 
     /// The addresses of all nodes, by id.
@@ -181,12 +181,12 @@ impl TestCluster {
     }
 
     /// The output of node `id` since its first start.
-    pub fn printed(&self, id: u64) -> String {
+    pub fn node_output(&self, id: u64) -> String {
         std::fs::read_to_string(&self.node(id).log).unwrap_or_default()
     }
 
     /// The command that starts node `id`.
-    pub fn command(&self, id: u64) -> Result<Command> {
+    pub fn serve_command(&self, id: u64) -> Result<Command> {
         let configured: Vec<String> = self
             .ids()
             .iter()
@@ -194,7 +194,7 @@ impl TestCluster {
             .map(|(id, address)| format!("{id}={address}"))
             .collect();
         let program = self.node(id).program.clone();
-        let program = program.map_or_else(binary::ipamd, Ok)?;
+        let program = program.map_or_else(binary::ipamd_path, Ok)?;
         let mut command = match self.node(id).launcher.split_first() {
             None => Command::new(program),
             Some((launcher, arguments)) => {
@@ -216,13 +216,16 @@ impl TestCluster {
             .args(&self.extra_flags)
             // Stop at once. Tests of the graceful wait pass the flag.
             .env("IPAMD_STOP_WAIT_MS", "0");
-        command.envs(crate::size(Some(("IPAM_SMALL_WAL_SEGMENTS", "1")), None));
+        command.envs(crate::quick_or_full(
+            Some(("IPAM_SMALL_WAL_SEGMENTS", "1")),
+            None,
+        ));
         Ok(command)
     }
 
     /// Starts node `id`, without waiting for it.
     pub fn start(&mut self, id: u64) -> Result<()> {
-        let mut command = self.command(id)?;
+        let mut command = self.serve_command(id)?;
         let node = self.node_mut(id);
         ensure!(node.process.is_none(), "node {id} is already running");
         node.process = Some(Process::start(&mut command, &node.log)?);
@@ -243,7 +246,7 @@ impl TestCluster {
     /// Stops node `id` gracefully.
     pub async fn stop(&mut self, id: u64) -> Result<()> {
         let mut process = self.take_process(id)?;
-        let status = process.stop(READY_WITHIN).await?;
+        let status = process.stop(READY_TIMEOUT).await?;
         ensure!(status.success(), "node {id} ended with {status}");
         Ok(())
     }
@@ -284,12 +287,12 @@ impl TestCluster {
     }
 
     /// Waits until node `id` is ready.
-    pub async fn ready(&self, id: u64) -> Result<()> {
-        self.ready_within(id, READY_WITHIN).await
+    pub async fn wait_ready(&self, id: u64) -> Result<()> {
+        self.wait_ready_within(id, READY_TIMEOUT).await
     }
 
-    /// Like `ready`, with a longer deadline for a node that has much to load.
-    pub async fn ready_within(&self, id: u64, within: Duration) -> Result<()> {
+    /// Like `wait_ready`, with a longer deadline for a node that has much to load.
+    pub async fn wait_ready_within(&self, id: u64, within: Duration) -> Result<()> {
         let address = self.address(id);
         wait::until(&format!("node {id} is ready"), within, || async move {
             let mut connection = Connection::new(address).with_deadline(Duration::from_secs(1));
@@ -305,15 +308,15 @@ impl TestCluster {
     }
 
     /// Waits until every node that runs is ready.
-    pub async fn ready_all(&self) -> Result<()> {
+    pub async fn wait_all_ready(&self) -> Result<()> {
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {
-            self.ready(node.id).await?;
+            self.wait_ready(node.id).await?;
         }
         Ok(())
     }
 
     /// Adds node `id`, whose directory is empty, as a learner.
-    pub async fn add(&self, leader: u64, id: u64) -> Result<()> {
+    pub async fn add_learner(&self, leader: u64, id: u64) -> Result<()> {
         let body = json!({
             "address": self.peer_address(id).to_string(),
             "httpUrl": format!("http://{}", self.address(id)),
@@ -341,7 +344,7 @@ impl TestCluster {
         let (path, body) = (&path, &body);
         wait::until(
             &format!("POST {path} is done"),
-            READY_WITHIN,
+            READY_TIMEOUT,
             || async move {
                 let mut connection = self.connection(leader);
                 let sent = connection.send(Method::POST, path, body.clone()).await;
@@ -401,17 +404,21 @@ impl TestCluster {
             .map(|node| node.id)
             .collect();
         let running = &running;
-        wait::until("the nodes agree on a leader", READY_WITHIN, || async move {
-            let mut agreed = None;
-            for id in running {
-                let status = self.status(*id).await.ok()?;
-                let seen = (status["leader"].as_u64()?, status["term"].as_u64()?);
-                if *agreed.get_or_insert(seen) != seen {
-                    return None;
+        wait::until(
+            "the nodes agree on a leader",
+            READY_TIMEOUT,
+            || async move {
+                let mut agreed = None;
+                for id in running {
+                    let status = self.status(*id).await.ok()?;
+                    let seen = (status["leader"].as_u64()?, status["term"].as_u64()?);
+                    if *agreed.get_or_insert(seen) != seen {
+                        return None;
+                    }
                 }
-            }
-            agreed.filter(|(leader, _)| running.contains(leader))
-        })
+                agreed.filter(|(leader, _)| running.contains(leader))
+            },
+        )
         .await
     }
 
@@ -430,7 +437,7 @@ impl TestCluster {
     }
 
     fn log_tail(&self, id: u64) -> String {
-        let printed = self.printed(id);
+        let printed = self.node_output(id);
         let lines: Vec<&str> = printed.lines().collect();
         let last = &lines[lines.len().saturating_sub(20)..];
         format!("the last output of node {id}:\n{}", last.join("\n"))

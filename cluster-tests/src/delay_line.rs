@@ -27,7 +27,7 @@ pub struct DelayInput(mpsc::Sender<DelayedChunk>);
 
 /// The output of a delay line.
 #[derive(Debug)]
-pub struct Exit {
+pub struct DelayOutput {
     chunks: mpsc::Receiver<DelayedChunk>,
     timer: TimerFd,
 }
@@ -42,10 +42,10 @@ struct DelayedChunk {
 ///
 /// # Errors
 /// The kernel cannot create a timer.
-pub fn delay_line() -> io::Result<(DelayInput, Exit)> {
+pub fn delay_line() -> io::Result<(DelayInput, DelayOutput)> {
     let (input, chunks) = mpsc::channel(CHUNKS_MAX);
     let timer = TimerFd::new()?;
-    Ok((DelayInput(input), Exit { chunks, timer }))
+    Ok((DelayInput(input), DelayOutput { chunks, timer }))
 }
 
 impl DelayInput {
@@ -71,7 +71,7 @@ impl DelayInput {
     }
 }
 
-impl Exit {
+impl DelayOutput {
     /// The next chunk, after its delay; `None` at the end.
     pub async fn next(&mut self) -> Option<Bytes> {
         let chunk = self.chunks.recv().await?;

@@ -22,20 +22,20 @@ const SSE_EVENT_SEPARATOR: &[u8] = b"\n\n";
 
 /// A stream of events, which is closed on drop.
 #[derive(Debug)]
-pub struct Events {
+pub struct WatchEventStream {
     body: Incoming,
     /// Received bytes that are not parsed yet.
     buffer: Vec<u8>,
     driver: JoinHandle<()>,
 }
 
-impl Drop for Events {
+impl Drop for WatchEventStream {
     fn drop(&mut self) {
         self.driver.abort();
     }
 }
 
-impl Events {
+impl WatchEventStream {
     /// Opens a watch after the event `last`, or from now on.
     ///
     /// # Errors
@@ -81,7 +81,7 @@ impl Events {
     /// The id and data of the next event, including bookmarks. It is cancellation-safe.
     ///
     /// # Errors
-    /// As [`Events::next`].
+    /// As [`WatchEventStream::next`].
     pub async fn next_or_bookmark(&mut self) -> Result<(String, Value)> {
         loop {
             while let Some(end) = self

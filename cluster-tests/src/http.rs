@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// The default response deadline, which is longer than the server's own for a write.
-pub const DEADLINE: Duration = Duration::from_secs(10);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that is opened on first use, and reopened after an error.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl Connection {
     pub fn new(address: SocketAddr) -> Self {
         Self {
             address,
-            deadline: DEADLINE,
+            deadline: RESPONSE_TIMEOUT,
             token: None,
             established: None,
         }
@@ -153,7 +153,12 @@ impl Connection {
     }
 
     /// A GET with one extra header.
-    pub async fn get_with(&mut self, path: &str, header: &str, value: &str) -> Result<Reply> {
+    pub async fn get_with_header(
+        &mut self,
+        path: &str,
+        header: &str,
+        value: &str,
+    ) -> Result<Reply> {
         let request = Request::get(path)
             .header(HOST, self.address.to_string())
             .header(header, value)

@@ -8,14 +8,14 @@ use crate::tenant::Allocation;
 
 /// The claims according to the clients.
 #[derive(Debug, Default, Clone)]
-pub struct Ledger {
+pub struct ClaimLedger {
     /// Acknowledged claims for which no release was requested.
     pub held: BTreeMap<String, Allocation>,
     /// Names with a request whose outcome is unknown.
     pub unknown: BTreeSet<String>,
 }
 
-impl Ledger {
+impl ClaimLedger {
     /// Checks a list of all claims: no block appears twice, every acknowledged claim has its block and generation, and
     /// there is no claim that was never requested.
     pub fn check(&self, listed: &BTreeMap<String, Allocation>) -> Result<()> {
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn ledger_detects_lost_duplicate_and_unacknowledged_claims() {
-        let ledger = Ledger {
+        let ledger = ClaimLedger {
             held: allocations_by_name(&[("a", "10.0.0.0/32"), ("b", "10.0.0.1/32")]),
             unknown: BTreeSet::from(["c".to_owned()]),
         };

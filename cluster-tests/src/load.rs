@@ -18,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// An operation of a client.
 #[derive(Debug, Clone)]
-pub enum Job {
+pub enum ClientJob {
     /// Claims one address for a name.
     Claim(String),
     /// Releases a name's allocation.
@@ -51,16 +51,16 @@ pub struct ClientLoad {
 
 impl ClientLoad {
     /// Runs all jobs, retrying each until it has a definite result. An unexpected rejection is an error.
-    pub async fn run_jobs(&self, jobs: &[Job]) -> Result<Vec<JobResult>> {
+    pub async fn run_jobs(&self, jobs: &[ClientJob]) -> Result<Vec<JobResult>> {
         let mut clients = JoinSet::new();
         for number in 0..self.clients {
-            let own: Vec<Job> = jobs
+            let own: Vec<ClientJob> = jobs
                 .iter()
                 .skip(number)
                 .step_by(self.clients)
                 .cloned()
                 .collect();
-            let mut client = Client {
+            let mut client = JobClient {
                 load: self.clone(),
                 node_index: number,
                 connection: None,
@@ -87,14 +87,14 @@ impl ClientLoad {
     }
 }
 
-struct Client {
+struct JobClient {
     load: ClientLoad,
     node_index: usize,
     connection: Option<Connection>,
 }
 
-impl Client {
-    async fn run_job_with_retries(&mut self, job: &Job) -> Result<JobResult> {
+impl JobClient {
+    async fn run_job_with_retries(&mut self, job: &ClientJob) -> Result<JobResult> {
         let deadline = Instant::now() + JOB_TIMEOUT;
         loop {
             match self.send_job_once(job).await {
@@ -113,17 +113,17 @@ impl Client {
         }
     }
 
-    async fn send_job_once(&mut self, job: &Job) -> Result<Reply> {
+    async fn send_job_once(&mut self, job: &ClientJob) -> Result<Reply> {
         let address = self.load.addresses[self.node_index % self.load.addresses.len()];
         let connection = self
             .connection
             .get_or_insert_with(|| Connection::new(address));
         match job {
-            Job::Claim(name) => {
+            ClientJob::Claim(name) => {
                 let claim = json!({ "name": name, "pool": self.load.pool, "prefixLength": 32 });
                 self.load.tenant.claim(connection, &claim).await
             }
-            Job::Release(name, held) => {
+            ClientJob::Release(name, held) => {
                 self.load
                     .tenant
                     .release(connection, name, held.generation)
@@ -133,14 +133,14 @@ impl Client {
     }
 }
 
-fn job_result_from_reply(job: &Job, reply: &Reply) -> Result<JobResult> {
+fn job_result_from_reply(job: &ClientJob, reply: &Reply) -> Result<JobResult> {
     match (job, reply.status) {
-        (Job::Claim(name), 200 | 201) => Ok(JobResult::Allocated(
+        (ClientJob::Claim(name), 200 | 201) => Ok(JobResult::Allocated(
             name.clone(),
             Allocation::from_claim(&reply.json())?,
         )),
-        (Job::Claim(name), 507) => Ok(JobResult::Exhausted(name.clone())),
-        (Job::Release(name, _), 200) => Ok(JobResult::Released(name.clone())),
+        (ClientJob::Claim(name), 507) => Ok(JobResult::Exhausted(name.clone())),
+        (ClientJob::Release(name, _), 200) => Ok(JobResult::Released(name.clone())),
         (_, status) => bail!("{status}: {}", String::from_utf8_lossy(&reply.body)),
     }
 }

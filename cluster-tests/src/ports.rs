@@ -42,12 +42,12 @@ impl PortBlock {
     }
 
     /// The HTTP address of node `id` (from 1).
-    pub fn http(&self, id: u64) -> SocketAddr {
+    pub fn http_address(&self, id: u64) -> SocketAddr {
         self.address_at_offset(2 * id - 2)
     }
 
     /// The peer address of node `id` (from 1).
-    pub fn peer(&self, id: u64) -> SocketAddr {
+    pub fn peer_address(&self, id: u64) -> SocketAddr {
         self.address_at_offset(2 * id - 1)
     }
 

@@ -76,7 +76,7 @@ impl Process {
     }
 
     /// Its output so far.
-    pub fn printed(&self) -> String {
+    pub fn output(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 }

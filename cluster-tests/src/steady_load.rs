@@ -14,7 +14,7 @@ use client::{Client, Options};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::ledger::Ledger;
+use crate::ledger::ClaimLedger;
 use crate::tenant::Allocation;
 
 /// The number of clients that share the rate.
@@ -31,7 +31,7 @@ pub struct SteadyLoad {
 #[derive(Debug, Default)]
 pub struct LoadResult {
     /// All claims.
-    pub ledger: Ledger,
+    pub ledger: ClaimLedger,
     /// The highest latency of a claim.
     pub latency_max: Duration,
 }

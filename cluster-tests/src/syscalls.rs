@@ -46,7 +46,7 @@ impl Syscall {
 
 /// When a claim became durable on one node: the end of the first sync of a file that started after the claim's name was
 /// written to that file.
-pub fn durable_at(calls: &[Syscall], directory: &str, name: &str) -> Option<u64> {
+pub fn claim_synced_at(calls: &[Syscall], directory: &str, name: &str) -> Option<u64> {
     calls
         .iter()
         .filter(|call| call.is_write() && call.result > 0 && call.arguments.contains(name))
@@ -67,7 +67,7 @@ pub fn durable_at(calls: &[Syscall], directory: &str, name: &str) -> Option<u64>
 }
 
 /// When a claim's name was first sent from the socket address `local`.
-pub fn answered_at(calls: &[Syscall], local: &str, name: &str) -> Option<u64> {
+pub fn claim_response_sent_at(calls: &[Syscall], local: &str, name: &str) -> Option<u64> {
     let prefix = format!("TCP:[{local}->");
     calls
         .iter()
@@ -81,7 +81,7 @@ pub fn answered_at(calls: &[Syscall], local: &str, name: &str) -> Option<u64> {
 }
 
 /// All calls of the files `PREFIX.<thread>` in `folder`.
-pub fn read(folder: &Path, prefix: &str) -> Result<Vec<Syscall>> {
+pub fn read_strace_files(folder: &Path, prefix: &str) -> Result<Vec<Syscall>> {
     let mut calls = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let path = entry?.path();
@@ -94,14 +94,18 @@ pub fn read(folder: &Path, prefix: &str) -> Result<Vec<Syscall>> {
             });
         if of_prefix {
             let text = std::fs::read(&path).with_context(|| path.display().to_string())?;
-            calls.extend(String::from_utf8_lossy(&text).lines().filter_map(parse));
+            calls.extend(
+                String::from_utf8_lossy(&text)
+                    .lines()
+                    .filter_map(parse_strace_line),
+            );
         }
     }
     Ok(calls)
 }
 
 /// Parses the line of a completed call. Returns `None` for signals, exits and unfinished calls.
-pub fn parse(line: &str) -> Option<Syscall> {
+pub fn parse_strace_line(line: &str) -> Option<Syscall> {
     let (time, rest) = line.split_once(' ')?;
     let entered_us = parse_seconds_to_micros(time)?;
     let (name, rest) = rest.split_once('(')?;
@@ -136,16 +140,16 @@ mod tests {
 100.000800 fdatasync(9</d/wal/0001.log>) = -1 EIO (Input/output error) <0.000300>"#;
 
     fn parse_syscalls(text: &str) -> Vec<Syscall> {
-        text.lines().filter_map(parse).collect()
+        text.lines().filter_map(parse_strace_line).collect()
     }
 
     #[test]
     fn sync_and_response_times_are_parsed_from_strace_output() {
         let calls = parse_syscalls(SAMPLE_STRACE_OUTPUT);
         assert_eq!(calls.len(), 4);
-        assert_eq!(durable_at(&calls, "/d", "claim-7"), Some(100_000_500));
+        assert_eq!(claim_synced_at(&calls, "/d", "claim-7"), Some(100_000_500));
         assert_eq!(
-            answered_at(&calls, "127.0.0.1:7400", "claim-7"),
+            claim_response_sent_at(&calls, "127.0.0.1:7400", "claim-7"),
             Some(100_000_600)
         );
     }
@@ -167,13 +171,13 @@ mod tests {
             let changed = SAMPLE_STRACE_OUTPUT.replacen(from, to, 1);
             assert_ne!(changed, SAMPLE_STRACE_OUTPUT, "{from}");
             assert_eq!(
-                durable_at(&parse_syscalls(&changed), "/d", "claim-7"),
+                claim_synced_at(&parse_syscalls(&changed), "/d", "claim-7"),
                 None,
                 "{to}"
             );
         }
         assert_eq!(
-            durable_at(
+            claim_synced_at(
                 &parse_syscalls(SAMPLE_STRACE_OUTPUT),
                 "/elsewhere",
                 "claim-7"

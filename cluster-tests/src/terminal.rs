@@ -15,7 +15,7 @@ use crate::http::Connection;
 
 /// An operator's terminal.
 #[derive(Debug)]
-pub struct Terminal {
+pub struct IpamctlTerminal {
     node: SocketAddr,
     home: TempDir,
 }
@@ -31,7 +31,7 @@ pub struct CommandOutput {
     pub stderr: String,
 }
 
-impl Terminal {
+impl IpamctlTerminal {
     /// A terminal for node 1.
     pub fn new(cluster: &TestCluster) -> Result<Self> {
         Ok(Self {
@@ -45,7 +45,7 @@ impl Terminal {
         let (line, file) = line
             .split_once(" > ")
             .map_or((line, None), |(line, file)| (line, Some(file)));
-        let output = Command::new(binary::ipamctl()?)
+        let output = Command::new(binary::ipamctl_path()?)
             .args(line.split_whitespace())
             .env("IPAMCTL_ENDPOINTS", format!("http://{}", self.node))
             .env("IPAMCTL_TENANT", tenant)
@@ -64,7 +64,7 @@ impl Terminal {
     }
 
     /// Runs command lines that are separated by `;` and must succeed. Returns the output of the last one.
-    pub fn ok(&self, tenant: &str, lines: &str) -> Result<String> {
+    pub fn run_ok(&self, tenant: &str, lines: &str) -> Result<String> {
         let mut stdout = String::new();
         for line in lines.split(';') {
             let finished = self.run(tenant, line.trim())?;
@@ -87,26 +87,29 @@ impl Terminal {
     /// Exports a tenant as `csv` or `json`, and returns the names of the files of its pools and claims.
     pub fn export(&self, tenant: &str, format: &str) -> Result<String> {
         let [pools, claims] = ["pools", "claims"].map(|what| format!("{tenant}-{what}.{format}"));
-        self.ok(tenant, &format!("export pools --format {format} > {pools}; export claims --format {format} > {claims}"))?;
+        self.run_ok(tenant, &format!("export pools --format {format} > {pools}; export claims --format {format} > {claims}"))?;
         Ok(format!("{pools} {claims}"))
     }
 
     /// Imports the export of a tenant into a new one. Fails unless the copy equals the original.
-    pub async fn copy(&self, from: &str, format: &str) -> Result<()> {
+    pub async fn check_export_round_trip(&self, from: &str, format: &str) -> Result<()> {
         let (files, to) = (self.export(from, format)?, format!("{from}-{format}"));
-        self.ok(from, "export classes > classes.json")?;
+        self.run_ok(from, "export classes > classes.json")?;
         Connection::new(self.node)
             .post("/v1/tenants", &json!({ "name": to }))
             .await?
             .expect(201)?;
-        self.ok(&to, &format!("import classes.json {files}"))?;
-        same_contents(&self.contents(from).await?, &self.contents(&to).await?)
+        self.run_ok(&to, &format!("import classes.json {files}"))?;
+        check_same_contents(
+            &self.tenant_contents(from).await?,
+            &self.tenant_contents(&to).await?,
+        )
     }
 
     /// Restores a backup file as a new cluster of one node.
-    pub async fn restored(&self, backup: &str) -> Result<TestCluster> {
+    pub async fn start_restored_cluster(&self, backup: &str) -> Result<TestCluster> {
         let cluster = TestCluster::unstarted(1, &[], None)?;
-        let mut restore = Command::new(binary::ipamd()?);
+        let mut restore = Command::new(binary::ipamd_path()?);
         restore
             .args(["restore", "--from"])
             .arg(self.home.path().join(backup));
@@ -115,7 +118,7 @@ impl Terminal {
             .arg(cluster.data_dir(1))
             .output()?;
         ensure!(output.status.success(), "{output:?}");
-        cluster.started().await
+        cluster.start_and_wait().await
     }
 
     /// Sends further commands to node 1 of another cluster.
@@ -125,7 +128,7 @@ impl Terminal {
 
     /// One line for each pool, claim and allocation, with all that an export preserves. Who has a block that is no claim of the
     /// tenant's own is left out, since a copy has it as a reservation.
-    pub async fn contents(&self, tenant: &str) -> Result<BTreeSet<String>> {
+    pub async fn tenant_contents(&self, tenant: &str) -> Result<BTreeSet<String>> {
         let mut connection = Connection::new(self.node);
         let mut lines = BTreeSet::new();
         for (list, query) in [
@@ -154,7 +157,7 @@ impl Terminal {
 }
 
 /// Fails with the lines that only one of the two has.
-pub fn same_contents(original: &BTreeSet<String>, copy: &BTreeSet<String>) -> Result<()> {
+pub fn check_same_contents(original: &BTreeSet<String>, copy: &BTreeSet<String>) -> Result<()> {
     let lost = original.difference(copy).map(|line| format!("- {line}\n"));
     let gained = copy.difference(original).map(|line| format!("+ {line}\n"));
     let lines: String = lost.chain(gained).collect();

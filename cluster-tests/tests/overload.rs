@@ -26,7 +26,7 @@ async fn overload_returns_429_and_causes_no_election() -> Result<()> {
     let flood = Flood {
         addresses: cluster.addresses(),
         connections: 3 * 64 * 3,
-        duration: Duration::from_secs(cluster_tests::size(2, 5)),
+        duration: Duration::from_secs(cluster_tests::quick_or_full(2, 5)),
         tenant,
         pool: "p".to_owned(),
     };

@@ -13,7 +13,7 @@ use client::{Consistency, Filter};
 use crate::claim_batch::{AddressSlot, ClaimBatch, ClaimTarget, MIGRATE_HINT};
 use crate::config::addresses::{AddressConfig, AddressOrigin, AddressSources, NodeBlock};
 use crate::config::range;
-use crate::config::subnet::PoolLayout;
+use crate::config::subnet::WhereaboutsLayout;
 use crate::failure::{CniError, CniErrorCode, POOL_CLOSED_HINT, POOL_FULL_HINT};
 use crate::host::{HostContext, claim_record, conflicting_allocation};
 use crate::range_pools::NetworkPools;
@@ -35,7 +35,7 @@ pub(crate) struct AllocatedAddress {
 
 /// Claims an address from each source. `holder` has the name, owner and labels of each claim; `is_repeat` is true if an
 /// earlier ADD has returned addresses for this attachment.
-pub(crate) async fn allocate(
+pub(crate) async fn allocate_addresses(
     host: &HostContext,
     addresses: &AddressConfig,
     holder: &[ClaimCreate],
@@ -43,7 +43,7 @@ pub(crate) async fn allocate(
 ) -> Result<Vec<AllocatedAddress>, CniError> {
     let mut pending = ClaimBatch::new(host, addresses)?;
     let has_ranges = !addresses.range_sets().is_empty();
-    let mut is_resolved = host.server.sticky || addresses.layout != PoolLayout::default();
+    let mut is_resolved = host.server.sticky || addresses.layout != WhereaboutsLayout::default();
     if has_ranges && is_resolved {
         pending.find_or_create_pools().await?;
     }
@@ -70,7 +70,7 @@ pub(crate) async fn allocate(
                 }
                 let claims = claims.into_iter().enumerate();
                 let claims =
-                    claims.map(|(index, one)| with_origin(addresses, &pending, index, one));
+                    claims.map(|(index, one)| with_address_origin(addresses, &pending, index, one));
                 return Ok(claims.collect());
             }
             Err(refused) => refused,
@@ -98,7 +98,7 @@ pub(crate) async fn allocate(
                     AddressSources::Blocks(blocks)
                         if code == Some(ProblemCode::PoolExhausted) && slot.within.is_empty() =>
                     {
-                        full_blocks_error(&problem, &blocks[index])
+                        node_blocks_full_error(&problem, &blocks[index])
                     }
                     _ => problem_to_cni_error(host, &problem).await,
                 });
@@ -230,7 +230,7 @@ async fn skip_forbidden_addresses(
             range.exclude.extend(skipped);
         }
         if slot.exact.is_none() && !set.iter().any(|range| range.allows(address)) {
-            slot.within = match range::claim_within_ranges(&set) {
+            slot.within = match range::within_field_for_ranges(&set) {
                 Err(_) if !slot.skipped.is_empty() => {
                     let message = format!(
                         "the ranges {} have no free address",
@@ -356,7 +356,7 @@ async fn find_usable_node_block(
     Ok(found)
 }
 
-fn with_origin(
+fn with_address_origin(
     addresses: &AddressConfig,
     pending: &ClaimBatch<'_>,
     index: usize,
@@ -390,7 +390,7 @@ fn own_slice_from_problem(host: &HostContext, problem: &Problem) -> Option<PoolR
 }
 
 /// The error for a host whose blocks are full, and that gets no further one.
-fn full_blocks_error(problem: &Problem, (parent, block): &(PoolRef, NodeBlock)) -> CniError {
+fn node_blocks_full_error(problem: &Problem, (parent, block): &(PoolRef, NodeBlock)) -> CniError {
     let full = problem.facts.get("pool").and_then(|name| name.as_str());
     let details = if full == Some(parent.name.as_str()) {
         format!(
@@ -448,13 +448,13 @@ async fn send_claim_batch(
             });
             Ok(Ok(claims.collect()))
         }
-        Err(client::Error::Refused(problem)) => Ok(Err(failed_operation(*problem))),
+        Err(client::Error::Refused(problem)) => Ok(Err(failed_batch_operation(*problem))),
         Err(error) => Err(error),
     }
 }
 
 /// The operation for which an atomic batch was refused: its index and its problem.
-pub(crate) fn failed_operation(whole: Problem) -> (usize, Problem) {
+pub(crate) fn failed_batch_operation(whole: Problem) -> (usize, Problem) {
     let found = whole.facts.get("results").and_then(|results| {
         let index = usize::try_from(whole.facts.get("failedIndex")?.as_u64()?).ok()?;
         let result = serde_json::from_value::<BatchResult>(results.get(index)?.clone());

@@ -10,13 +10,13 @@ use crate::config::DEFAULT_STATE_DIR;
 /// CNI IPAM plugin for ipamd. The container runtime calls it for networks that set `ipam.type` to `ipam-cni`.
 #[derive(Debug, Parser)]
 #[command(name = "ipam-cni", version)]
-pub(crate) struct Arguments {
+pub(crate) struct CliArgs {
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<CliCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum CliCommand {
     /// Run the host agent.
     ///
     /// It frees orphaned addresses, completes DELs that could not reach ipamd, recovers the addresses of running pods

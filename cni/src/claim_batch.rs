@@ -16,7 +16,7 @@ use crate::host::HostContext;
 use crate::range_pools::{
     self, NETWORK_LABEL, NetworkPools, SUBNET_LABEL, network_space_name, subnet_pool_name,
 };
-use crate::shared_space::{INDEPENDENT_LABEL, SharedSpace};
+use crate::shared_space::{SharedSpace, UNSHARED_POOL_LABEL};
 
 /// The remedy for a network whose pools predate its configuration.
 pub(crate) const MIGRATE_HINT: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
@@ -120,7 +120,7 @@ impl<'a> ClaimBatch<'a> {
                 let slots = sets.iter().map(|set| {
                     let subnets = addresses.layout.subnet_pool_specs(set);
                     Ok(AddressSlot {
-                        within: range::claim_within_ranges(set)?,
+                        within: range::within_field_for_ranges(set)?,
                         ..slot(default_claim_target(&host.network, &subnets))
                     })
                 });
@@ -142,7 +142,7 @@ impl<'a> ClaimBatch<'a> {
     pub(crate) async fn find_or_create_pools(&mut self) -> Result<(), CniError> {
         let mut pools = NetworkPools::for_host(self.host);
         if self.addresses.layout.shared_space.is_none() {
-            pools.template.labels = Labels::from([(INDEPENDENT_LABEL, "true")]);
+            pools.template.labels = Labels::from([(UNSHARED_POOL_LABEL, "true")]);
         }
         for (slot, set) in self.slots.iter_mut().zip(self.addresses.range_sets()) {
             slot.targets.clear();
@@ -167,13 +167,13 @@ impl<'a> ClaimBatch<'a> {
                         name,
                     };
                     // The network worked without the notice, so a failure must not block the pod.
-                    drop(wanted.publish_unmigrated(subnet.cidr.0).await);
+                    drop(wanted.publish_unmigrated_notice(subnet.cidr.0).await);
                 }
                 for pool in roots {
                     warn_of_unapplied_settings(self.host, &subnet, &pool);
                     let name = PoolRef::from(pool.name.as_str());
                     self.roots.push(name.clone());
-                    let is_sliced = range_pools::has_slices(&pool) && slot.exact.is_none();
+                    let is_sliced = range_pools::has_node_slices(&pool) && slot.exact.is_none();
                     slot.targets
                         .push_back(match subnet.slice.filter(|_| is_sliced) {
                             Some(length) => {
@@ -301,7 +301,7 @@ fn warn_of_unapplied_settings(host: &HostContext, subnet: &SubnetPoolSpec, pool:
              enable_overlapping_ranges), so other networks can get the same addresses. {MIGRATE_HINT}"
         ));
     }
-    if subnet.slice.is_some() && !range_pools::has_slices(pool) {
+    if subnet.slice.is_some() && !range_pools::has_node_slices(pool) {
         crate::log_to_stderr(&format!(
             "warning: node_slice_size does not apply to the existing pool {name} yet. {MIGRATE_HINT}"
         ));

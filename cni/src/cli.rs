@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-use crate::arguments::{Arguments, Command};
+use crate::arguments::{CliArgs, CliCommand};
 use crate::{agent, install, log_to_stderr, migrate, version};
 
 pub(crate) fn run_cli() -> ExitCode {
-    let done = match Arguments::parse().command {
-        Some(Command::Agent(agent)) => agent::run_agent(&agent),
-        Some(Command::Install(install)) => install::run_install(&install),
-        Some(Command::Migrate(arguments)) => migrate::run_migrate(&arguments),
+    let done = match CliArgs::parse().command {
+        Some(CliCommand::Agent(agent)) => agent::run_agent(&agent),
+        Some(CliCommand::Install(install)) => install::run_install(&install),
+        Some(CliCommand::Migrate(arguments)) => migrate::run_migrate(&arguments),
         None => {
             log_to_stderr(&format!(
                 "CNI IPAM plugin, version {}. See `ipam-cni --help` for the subcommands",

@@ -18,7 +18,7 @@ pub(crate) const CONTAINER_LABEL: &str = "container";
 pub(crate) const INTERFACE_LABEL: &str = "interface";
 pub(crate) const CLAIM_NETWORK_LABEL: &str = "network";
 /// The start of every claim name.
-pub(crate) const CLAIM_PREFIX: &str = "cni.";
+pub(crate) const CLAIM_NAME_PREFIX: &str = "cni.";
 /// The first segment of a sticky pod's owner.
 pub(crate) const STICKY_OWNER_PREFIX: &str = "pod";
 
@@ -40,7 +40,7 @@ impl AttachmentIdentity<'_> {
         } = self.attachment;
         let index = index.to_string();
         let identity = [self.network, self.node, container, interface, &index].join("\0");
-        format!("{CLAIM_PREFIX}{}", truncated_sha256_hex(&identity))
+        format!("{CLAIM_NAME_PREFIX}{}", truncated_sha256_hex(&identity))
     }
 
     /// The owner of the claims. A sticky pod has the same owner in any container and on any host.
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn claim_names_and_owners_match_those_of_import() {
+    fn claim_names_and_owners_match_those_of_ipamctl_import() {
         let attachment = Attachment {
             container: "c1".to_owned(),
             interface: "eth0".to_owned(),

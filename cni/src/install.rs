@@ -35,7 +35,7 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     }
     let own = std::env::current_exe()
         .map_err(|error| CniError::from_file_error(Path::new(PLUGIN_NAME), &error))?;
-    write_if_changed(&install.bin_dir.join(PLUGIN_NAME), &read(&own)?, 0o755)?;
+    write_if_changed(&install.bin_dir.join(PLUGIN_NAME), &read_file(&own)?, 0o755)?;
     if let Some((path, text)) = configuration {
         write_if_changed(&path, text.as_bytes(), 0o644)?;
     }
@@ -47,13 +47,13 @@ pub(crate) fn copy_credentials(paths: &HostPathArgs) -> Result<(), CniError> {
     let files = [(&paths.token, "token", 0o600), (&paths.ca, "ca.crt", 0o644)];
     for (from, name, mode) in files {
         if let Some(from) = from {
-            write_if_changed(&paths.state_dir.join(name), &read(from)?, mode)?;
+            write_if_changed(&paths.state_dir.join(name), &read_file(from)?, mode)?;
         }
     }
     Ok(())
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, CniError> {
+fn read_file(path: &Path) -> Result<Vec<u8>, CniError> {
     fs::read(path).map_err(|error| CniError::from_file_error(path, &error))
 }
 
@@ -80,7 +80,7 @@ fn prepare_network_config(
         }
         (None, Some(name)) => (install.conf_dir.join(name), install.conf_dir.join(name)),
     };
-    let text = read(&from)?;
+    let text = read_file(&from)?;
     let mut document: Value = serde_json::from_slice(&text).map_err(|error| {
         CniError::invalid_config(format!("{} is not JSON: {error}", from.display()))
     })?;

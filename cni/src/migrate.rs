@@ -17,7 +17,7 @@ use api::views::{Claim, Pool};
 use client::{Consistency, Filter};
 use serde_json::{Value, json};
 
-use crate::allocate::failed_operation;
+use crate::allocate::failed_batch_operation;
 use crate::arguments::MigrateArgs;
 use crate::config::CniConfig;
 use crate::config::addresses::AddressConfig;
@@ -25,9 +25,9 @@ use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{build_client, conflicting_allocation, fetch_all_pages};
 use crate::range_pools::{
-    self, MOVED_TO_SPACE_LABEL, NetworkPools, SLICES_LABEL, marker_pool_exclusion,
+    self, MOVED_TO_SPACE_LABEL, NODE_SLICES_LABEL, NetworkPools, marker_pool_exclusion,
 };
-use crate::shared_space::{self, INDEPENDENT_LABEL, SharedSpace};
+use crate::shared_space::{self, SharedSpace, UNSHARED_POOL_LABEL};
 use crate::{build_async_runtime, identity, log_to_stderr, token};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -100,7 +100,7 @@ async fn migrate_network(
     }
     if let Some(name) = shared {
         protect_gateways(&SharedSpace { pools, name }, addresses).await?;
-        warn_of_unmigrated(pools, name).await?;
+        warn_of_unmigrated_pools(pools, name).await?;
     }
     if conflicts == 0 {
         shared_space::delete_unmigrated_notices(pools).await?;
@@ -127,7 +127,7 @@ async fn protect_gateways(
 }
 
 /// Names the pools of other networks that overlap the shared space and may still need a migration.
-async fn warn_of_unmigrated(pools: &NetworkPools<'_>, shared: &str) -> Result<(), CniError> {
+async fn warn_of_unmigrated_pools(pools: &NetworkPools<'_>, shared: &str) -> Result<(), CniError> {
     let list = async |filter: &Filter| pools.client.pool_list(pools.tenant, filter).await;
     let mut all = fetch_all_pages(Filter::new(), list).await?;
     all.retain(|pool| pool.parent.is_none());
@@ -145,7 +145,7 @@ async fn warn_of_unmigrated(pools: &NetworkPools<'_>, shared: &str) -> Result<()
         if own.any(|own| cidrs.iter().any(|cidr| cidr.0.overlaps(own.0))) {
             log_to_stderr(&format!(
                 "warning: the pool {} overlaps the space {shared}. If its network has the same network_name, migrate it too. \
-                 Otherwise give the pool the label {INDEPENDENT_LABEL}=true",
+                 Otherwise give the pool the label {UNSHARED_POOL_LABEL}=true",
                 pool.name
             ));
         }
@@ -174,7 +174,7 @@ async fn move_to_shared_space(
     for root in &roots {
         targets.extend(resolve_target_pools(pools, addresses, root, shared).await?);
     }
-    let is_unmoved = |pool: &&Pool| range_pools::moved_to_space(pool).is_none();
+    let is_unmoved = |pool: &&Pool| range_pools::migration_target_space(pool).is_none();
     for pool in old.iter().filter(is_unmoved) {
         patch_pool(pools, pool, &json!({ "drain": true })).await?;
     }
@@ -230,7 +230,7 @@ async fn move_between_shared_spaces(
                 .by("labelSelector", network.as_str())
         };
         let points_to_space =
-            |marker: &&Pool| range_pools::moved_to_space(marker) == Some(space.as_str());
+            |marker: &&Pool| range_pools::migration_target_space(marker) == Some(space.as_str());
         // The old space cannot be drained, so a second pass moves what was added before the markers changed.
         if markers.iter().any(|marker| points_to_space(&marker)) {
             move_claims(pools, &targets, filter(), space).await?;
@@ -439,7 +439,7 @@ async fn claim_in_target_pool(
         };
         let problem = match pools.client.batch_apply(pools.tenant, &batch).await {
             Ok(_) => return Ok(None),
-            Err(client::Error::Refused(problem)) => failed_operation(*problem).1,
+            Err(client::Error::Refused(problem)) => failed_batch_operation(*problem).1,
             Err(error) => return Err(error.into()),
         };
         let around = conflicting_allocation(&problem).filter(|held| held.cidr.0.contains(block));
@@ -467,7 +467,7 @@ async fn enable_node_slices(
             .any(|range| range.subnet.overlaps(subnet));
     if !is_used
         || pool.parent.is_some()
-        || range_pools::has_slices(pool)
+        || range_pools::has_node_slices(pool)
         || addresses.layout.slice_prefix_length(subnet).is_none()
     {
         return Ok(());
@@ -483,7 +483,7 @@ async fn enable_node_slices(
     let cidrs = &pool.status.allocated_cidrs;
     let unused = unused.filter(|unused| cidrs.iter().any(|cidr| cidr.0.contains(unused.0)));
     exclude.extend(unused.map(|unused| unused.0.to_string().as_str().into()));
-    let sliced = json!({ "exclude": exclude, "labels": { SLICES_LABEL: "true" } });
+    let sliced = json!({ "exclude": exclude, "labels": { NODE_SLICES_LABEL: "true" } });
     patch_pool(pools, pool, &sliced).await?;
     log_to_stderr(&format!(
         "enabled per-host slices in the pool {}",

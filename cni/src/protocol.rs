@@ -15,7 +15,7 @@ pub(crate) fn run_cni_plugin() -> ExitCode {
     let (text, code) = match handle_cni_call(&mut input) {
         Ok(text) => (text, ExitCode::SUCCESS),
         Err(failure) => {
-            let document = CniErrorJson::new(requested_version(&input), &failure);
+            let document = CniErrorJson::new(requested_cni_version(&input), &failure);
             let text = serde_json::to_string(&document).unwrap_or_default();
             (text, ExitCode::FAILURE)
         }
@@ -42,7 +42,7 @@ fn handle_cni_call(input: &mut Vec<u8>) -> Result<String, CniError> {
     }
     if call.command == CniCommand::Version {
         let versions = json!({
-            "cniVersion": requested_version(input),
+            "cniVersion": requested_cni_version(input),
             "supportedVersions": version::supported_version_names(),
         });
         return Ok(versions.to_string());
@@ -61,11 +61,11 @@ fn handle_cni_call(input: &mut Vec<u8>) -> Result<String, CniError> {
 }
 
 /// The `cniVersion` of the input, or the newest version if it is missing or unsupported.
-fn requested_version(input: &[u8]) -> &'static str {
+fn requested_cni_version(input: &[u8]) -> &'static str {
     let document = serde_json::from_slice::<Value>(input).unwrap_or_default();
     let stated = document["cniVersion"].as_str();
     let known = version::supported_version_names()
         .into_iter()
         .find(|name| Some(*name) == stated);
-    known.unwrap_or(version::NEWEST)
+    known.unwrap_or(version::NEWEST_CNI_VERSION)
 }

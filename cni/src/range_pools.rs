@@ -29,7 +29,7 @@ pub(crate) const SUBNET_LABEL: &str = "cni.subnet";
 /// Label of a marker pool: the space that the network uses instead.
 pub(crate) const MOVED_TO_SPACE_LABEL: &str = "cni.moved-to";
 /// Label: hosts take slices of the pool.
-pub(crate) const SLICES_LABEL: &str = "cni.slices";
+pub(crate) const NODE_SLICES_LABEL: &str = "cni.slices";
 /// Prefix of the annotations that name the other pools of the subnet.
 const SIBLING_ANNOTATION_PREFIX: &str = "cni.part.";
 /// A pool has at most 64 annotations.
@@ -47,12 +47,12 @@ pub(crate) fn subnet_pool_name(space: &str, subnet: Prefix) -> String {
 }
 
 /// The space that a marker pool points to.
-pub(crate) fn moved_to_space(pool: &Pool) -> Option<&str> {
+pub(crate) fn migration_target_space(pool: &Pool) -> Option<&str> {
     pool.labels.0.get(MOVED_TO_SPACE_LABEL).map(String::as_str)
 }
 
-pub(crate) fn has_slices(pool: &Pool) -> bool {
-    pool.labels.0.contains_key(SLICES_LABEL)
+pub(crate) fn has_node_slices(pool: &Pool) -> bool {
+    pool.labels.0.contains_key(NODE_SLICES_LABEL)
 }
 
 /// The other pools that have addresses of this pool's subnet.
@@ -118,7 +118,7 @@ impl<'a> NetworkPools<'a> {
             return self.ensure_subnet_covered(&space, subnet).await;
         }
         let pools = self.ensure_subnet_covered(&own, subnet).await?;
-        match pools.iter().find_map(moved_to_space) {
+        match pools.iter().find_map(migration_target_space) {
             Some(moved) => self.ensure_subnet_covered(moved, subnet).await,
             None => Ok(pools),
         }
@@ -143,11 +143,11 @@ impl<'a> NetworkPools<'a> {
         let labels = &mut marker.labels.0;
         labels.insert(MOVED_TO_SPACE_LABEL.to_owned(), shared.to_owned());
         if let Some(pool) = self.find_pool(&marker.name).await? {
-            return Ok(moved_to_space(&pool).map(Into::into));
+            return Ok(migration_target_space(&pool).map(Into::into));
         }
         Ok(match self.try_create_pool(&marker).await? {
             PoolCreateOutcome::Exists(pool) | PoolCreateOutcome::Overlaps(pool) => {
-                moved_to_space(&pool).map(Into::into)
+                migration_target_space(&pool).map(Into::into)
             }
             // An older plugin cannot create a pool with this token either.
             PoolCreateOutcome::Forbidden(_) => Some(shared.to_owned()),
@@ -176,7 +176,7 @@ impl<'a> NetworkPools<'a> {
             }
             match self.try_create_pool(&pool).await? {
                 PoolCreateOutcome::Exists(pool) => return self.with_sibling_pools(pool).await,
-                PoolCreateOutcome::Overlaps(other) if moved_to_space(&other).is_some() => {
+                PoolCreateOutcome::Overlaps(other) if migration_target_space(&other).is_some() => {
                     return Ok(vec![other]);
                 }
                 PoolCreateOutcome::Overlaps(other) => {
@@ -252,7 +252,7 @@ impl<'a> NetworkPools<'a> {
         }
         // It reserves no single address, since a slice must be free as a whole.
         let labels = &mut pool.labels.0;
-        labels.insert(SLICES_LABEL.to_owned(), "true".to_owned());
+        labels.insert(NODE_SLICES_LABEL.to_owned(), "true".to_owned());
         for unused in &subnet.unused {
             let overlapping = cidrs.iter().filter(|cidr| cidr.overlaps(unused.0));
             pool.exclude.extend(overlapping.map(|cidr| {

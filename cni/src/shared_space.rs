@@ -8,7 +8,7 @@
 //!    notices. If the two race, at least one of them sees the other.
 //! 3. A network that still has to migrate into the space has a notice for its subnet, so that the other networks warn too.
 //! 4. Until it has migrated, each side skips the addresses that are in use on the other. A pool that 0.2.0 created does not
-//!    record its `network_name`, so it counts as unmigrated unless it has the label [`INDEPENDENT_LABEL`].
+//!    record its `network_name`, so it counts as unmigrated unless it has the label [`UNSHARED_POOL_LABEL`].
 
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
@@ -20,10 +20,10 @@ use client::{Consistency, Filter};
 
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{conflicting_allocation, fetch_all_pages};
-use crate::identity::{CLAIM_PREFIX, truncated_sha256_hex};
+use crate::identity::{CLAIM_NAME_PREFIX, truncated_sha256_hex};
 use crate::range_pools::{
-    NetworkPools, has_slices, moved_to_space, network_space_name, pool_contains_address,
-    subnet_pool_name,
+    NetworkPools, has_node_slices, migration_target_space, network_space_name,
+    pool_contains_address, subnet_pool_name,
 };
 
 /// Label of every notice: the shared space that it is for.
@@ -33,7 +33,7 @@ const GATEWAY_OF_NETWORK_LABEL: &str = "cni.gateway-of";
 /// Label of a pending migration's notice: the network.
 const UNMIGRATED_LABEL: &str = "cni.unmigrated";
 /// Label of a pool whose network shares no space.
-pub(crate) const INDEPENDENT_LABEL: &str = "cni.independent";
+pub(crate) const UNSHARED_POOL_LABEL: &str = "cni.independent";
 
 /// A shared space, as one network sees it.
 #[derive(Debug)]
@@ -155,7 +155,7 @@ impl<'a> SharedSpace<'a> {
             .find(|pool| pool_contains_address(pool, gateway));
         let is_reserved = root.is_some_and(|pool| {
             let mut cidrs = pool.status.cidrs.iter();
-            !has_slices(pool) && cidrs.any(|cidr| cidr.gateway == Some(gateway))
+            !has_node_slices(pool) && cidrs.any(|cidr| cidr.gateway == Some(gateway))
         });
         if is_reserved || !is_usable_pod_address(gateway) {
             return Ok(());
@@ -192,7 +192,7 @@ impl<'a> SharedSpace<'a> {
     }
 
     /// Tells the networks in the space that this network still allocates `subnet` elsewhere.
-    pub(crate) async fn publish_unmigrated(&self, subnet: Prefix) -> Result<(), CniError> {
+    pub(crate) async fn publish_unmigrated_notice(&self, subnet: Prefix) -> Result<(), CniError> {
         let (network, space) = (self.pools.network, self.name);
         let reason = format!("network {network} has not been migrated to the space {space}");
         let key = format!("{space}/{network}");
@@ -241,7 +241,7 @@ pub(crate) async fn probe_address_allocation(
 ) -> Result<Option<Allocation>, CniError> {
     let client = pools.client.with_dry_run();
     let mut probe = ClaimCreate {
-        name: Some(format!("{CLAIM_PREFIX}probe")),
+        name: Some(format!("{CLAIM_NAME_PREFIX}probe")),
         pool: Some(PoolRef::from(pool)),
         cidr: Some(Prefix::single(address).to_string()),
         owner: Some(owner.to_owned()),
@@ -281,8 +281,8 @@ pub(crate) fn may_need_migration(pool: &Pool) -> bool {
         .space
         .as_str()
         .starts_with(&network_space_name(""))
-        && moved_to_space(pool).is_none()
-        && !pool.labels.0.contains_key(INDEPENDENT_LABEL)
+        && migration_target_space(pool).is_none()
+        && !pool.labels.0.contains_key(UNSHARED_POOL_LABEL)
 }
 
 /// Deletes the notices that say that the network has not been migrated.
@@ -307,7 +307,7 @@ async fn list_pools(pools: &NetworkPools<'_>, filter: Filter) -> Result<Vec<Pool
 pub(crate) fn is_live_pod_allocation(held: &Allocation) -> bool {
     let claim = held.claim.as_ref();
     held.phase != Phase::Released
-        && claim.is_some_and(|name| name.as_str().starts_with(CLAIM_PREFIX))
+        && claim.is_some_and(|name| name.as_str().starts_with(CLAIM_NAME_PREFIX))
 }
 
 /// False for placeholders such as `0.0.0.0`, and for `fe80::1`.

@@ -28,7 +28,7 @@ pub(crate) const SUPPORTED_VERSIONS: &[(CniVersion, &str)] = &[
 ];
 
 /// The newest supported version.
-pub(crate) const NEWEST: &str = "1.1.0";
+pub(crate) const NEWEST_CNI_VERSION: &str = "1.1.0";
 
 impl CniVersion {
     /// Parses `cniVersion`. An empty value means 0.1.0.
@@ -55,6 +55,6 @@ impl fmt::Display for CniVersion {
         let name = SUPPORTED_VERSIONS
             .iter()
             .find(|(version, _)| version == self);
-        f.write_str(name.map_or(NEWEST, |(_, name)| name))
+        f.write_str(name.map_or(NEWEST_CNI_VERSION, |(_, name)| name))
     }
 }

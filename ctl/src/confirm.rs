@@ -2,16 +2,16 @@
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 /// Succeeds only if the user types `word`, which names what is destroyed, or if `yes` is set.
-pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Failure> {
+pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), CliError> {
     if yes {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
         let reason = format!("{what}: confirm it with --yes, since stdin is not a terminal");
-        return Err(Failure::Usage(reason));
+        return Err(CliError::Usage(reason));
     }
     let prompt = format!("{what}. Type {word} to continue: ");
     let answer = tokio::task::spawn_blocking(move || {
@@ -20,14 +20,14 @@ pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Fai
     .await;
     let line = answer
         .unwrap_or_else(|error| Err(io::Error::other(error)))
-        .map_err(|source| Failure::Local {
+        .map_err(|source| CliError::Local {
             what: "cannot read the confirmation".to_owned(),
             source,
         })?;
     if line.trim() == word {
         Ok(())
     } else {
-        Err(Failure::Aborted)
+        Err(CliError::Aborted)
     }
 }
 

@@ -17,7 +17,7 @@ mod runbook;
 use std::io;
 
 use clap::Parser;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use args::Cli;
 
@@ -27,10 +27,10 @@ pub async fn run() -> i32 {
     let cli = Cli::try_parse()
         .unwrap_or_else(|error| definition().try_get_matches().err().unwrap_or(error).exit());
     let outcome = tokio::select! {
-        outcome = commands::run(cli) => outcome,
+        outcome = commands::run_subcommand(cli) => outcome,
         interrupted = interrupt::wait_for_interrupt() => Err(match interrupted {
-            Ok(()) => Failure::Aborted,
-            Err(error) => Failure::Local { what: "cannot listen for Ctrl-C".to_owned(), source: error },
+            Ok(()) => CliError::Aborted,
+            Err(error) => CliError::Local { what: "cannot listen for Ctrl-C".to_owned(), source: error },
         }),
     };
     match outcome {

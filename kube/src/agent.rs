@@ -30,7 +30,7 @@ const POOL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const NODE_LIST_INTERVAL: Duration = Duration::from_mins(1);
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Arguments {
+pub(crate) struct AgentArguments {
     #[command(flatten)]
     kubernetes: kubernetes::ApiServerFlags,
     #[command(flatten)]
@@ -54,7 +54,7 @@ pub(crate) struct Arguments {
 }
 
 struct RouteAgent<'a> {
-    arguments: &'a Arguments,
+    arguments: &'a AgentArguments,
     kubernetes: KubernetesClient,
     connection: ReloadingClient,
     /// The pools as last read.
@@ -78,12 +78,12 @@ impl PoolWithBlocks {
 
 /// The content of the state file.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct OwnBlocks {
+struct SavedHostBlocks {
     node_uid: String,
     blocks: BTreeSet<String>,
 }
 
-pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+pub(crate) async fn run_route_agent(arguments: &AgentArguments) -> Result<()> {
     let mut agent = RouteAgent {
         arguments,
         kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
@@ -179,7 +179,7 @@ impl<'a> RouteAgent<'a> {
         for route in routing.obsolete_routes(&installed) {
             let block = route.destination;
             match netlink::delete_route(route) {
-                Ok(()) => log::write_line(&format!("deleted the route to {block}")),
+                Ok(()) => log::log_to_stderr(&format!("deleted the route to {block}")),
                 Err(error) => problems.push(format!("cannot delete the route to {block}: {error}")),
             }
         }
@@ -194,7 +194,7 @@ impl<'a> RouteAgent<'a> {
 
     /// Reports the blocks that this host had before its Node was deleted, and has no more.
     async fn report_lost_blocks(&self) -> Result<()> {
-        let Arguments {
+        let AgentArguments {
             node, state_file, ..
         } = self.arguments;
         let is_complete = self.pools.values().all(PoolWithBlocks::knows_all_blocks);
@@ -203,13 +203,13 @@ impl<'a> RouteAgent<'a> {
         };
         let blocks = self.pools.values().flat_map(|known| &known.blocks);
         let blocks = blocks.filter(|(_, owner)| *owner == node);
-        let now = OwnBlocks {
+        let now = SavedHostBlocks {
             node_uid: own.metadata.uid.clone(),
             blocks: blocks.map(|(block, _)| block.to_string()).collect(),
         };
         // Only the report depends on this file, so a missing or torn one counts as empty.
         let text = fs::read(state_file).unwrap_or_default();
-        let before: OwnBlocks = serde_json::from_slice(&text).unwrap_or_default();
+        let before: SavedHostBlocks = serde_json::from_slice(&text).unwrap_or_default();
         if before == now {
             return Ok(());
         }
@@ -221,7 +221,7 @@ impl<'a> RouteAgent<'a> {
                 "this host lost its blocks {} while its Node was deleted; new pods get their addresses from new blocks",
                 lost.join(", ")
             );
-            log::write_line(&format!("warning: {message}"));
+            log::log_to_stderr(&format!("warning: {message}"));
             self.kubernetes
                 .warn_on_node(node, "BlocksLost", &message)
                 .await;
@@ -236,7 +236,7 @@ fn install_route(route: Route, owner: &str) -> Result<(), String> {
         gateway,
     } = route;
     let Err(error) = netlink::add_route(route) else {
-        log::write_line(&format!(
+        log::log_to_stderr(&format!(
             "added a route to {destination} via {gateway} ({owner})"
         ));
         return Ok(());

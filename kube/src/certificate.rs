@@ -25,7 +25,7 @@ use crate::log::{self, LoggedProblems};
 const CERTIFICATE_NAMES_ANNOTATION: &str = "ipamd/certificate-names";
 const CA_SECRET: &str = "ipamd-ca";
 const TLS_SECRET: &str = "ipamd-tls";
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a new certificate is valid.
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -67,7 +67,7 @@ pub(crate) async fn renew_forever(arguments: &RenewArguments) -> Result<()> {
         let error = renew_if_due(&kubernetes, arguments.lifetime).await.err();
         let problem = error.map(|error| format!("cannot renew the certificate: {error:#}"));
         problems.replace_and_return_new(problem);
-        sleep(CHECK_INTERVAL).await;
+        sleep(RENEWAL_CHECK_INTERVAL).await;
     }
 }
 
@@ -81,22 +81,22 @@ pub(crate) async fn ensure_certificate(
     let covers = |issued: Vec<String>| names.iter().all(|name| issued.contains(name));
     if tls
         .as_ref()
-        .is_some_and(|tls| issued_names(tls).is_none_or(covers))
+        .is_some_and(|tls| issued_certificate_names(tls).is_none_or(covers))
     {
         return Ok(());
     }
-    issue(kubernetes, tls, names, lifetime).await
+    issue_certificate(kubernetes, tls, names, lifetime).await
 }
 
 async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifetime) -> Result<()> {
     let tls = kubernetes.get("secrets", TLS_SECRET).await?;
     let tls = tls.context("Secret ipamd-tls is missing; `helm upgrade` creates it")?;
-    let Some(names) = issued_names(&tls) else {
+    let Some(names) = issued_certificate_names(&tls) else {
         return Ok(());
     };
     let now = Duration::from_secs(UnixTime::now().as_secs());
     let mut times = [now, now + lifetime.half()].into_iter();
-    if times.all(|time| verify_at(&tls, UnixTime::since_unix_epoch(time)).is_ok()) {
+    if times.all(|time| verify_certificate_at(&tls, UnixTime::since_unix_epoch(time)).is_ok()) {
         return Ok(());
     }
     let ca = kubernetes.get("secrets", CA_SECRET).await?;
@@ -104,16 +104,16 @@ async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifeti
         ca.and_then(|ca| secret_value(&ca, "ca.crt")) == secret_value(&tls, "ca.crt"),
         "it is due, but Secret {CA_SECRET} does not have its CA"
     );
-    issue(kubernetes, Some(tls), &names, lifetime).await
+    issue_certificate(kubernetes, Some(tls), &names, lifetime).await
 }
 
 /// `None` if the operator supplied the certificate.
-fn issued_names(tls: &Value) -> Option<Vec<String>> {
+fn issued_certificate_names(tls: &Value) -> Option<Vec<String>> {
     let names = tls["metadata"]["annotations"][CERTIFICATE_NAMES_ANNOTATION].as_str()?;
     Some(names.split(',').map(str::to_owned).collect())
 }
 
-fn verify_at(tls: &Value, time: UnixTime) -> Result<()> {
+fn verify_certificate_at(tls: &Value, time: UnixTime) -> Result<()> {
     let read =
         |key| CertificateDer::from_pem_slice(secret_value(tls, key).unwrap_or_default().as_bytes());
     let mut roots = RootCertStore::empty();
@@ -126,7 +126,7 @@ fn verify_at(tls: &Value, time: UnixTime) -> Result<()> {
     Ok(())
 }
 
-async fn issue(
+async fn issue_certificate(
     kubernetes: &KubernetesClient,
     tls: Option<Value>,
     names: &[String],
@@ -147,28 +147,28 @@ async fn issue(
             "the certificate in Secret {TLS_SECRET} must be issued again for {}, but Secret {CA_SECRET} is missing",
             names.join(", ")
         );
-        ipamd_cert(directory, ["ca", "."].map(String::from))?;
-        let mut ca = kubernetes::empty_object(CA_SECRET);
+        run_ipamd_cert(directory, ["ca", "."].map(String::from))?;
+        let mut ca = kubernetes::empty_kube_object(CA_SECRET);
         ca["stringData"] = read_files_as_json(directory, &ca_files)?;
         kubernetes.save("secrets", &ca).await?;
-        log::write_line(&format!("created Secret {CA_SECRET}"));
+        log::log_to_stderr(&format!("created Secret {CA_SECRET}"));
     }
 
     let command = ["node", ".", "node", &lifetime.to_cli_flag()].map(String::from);
     let hosts = names.iter().map(|name| format!("--host={name}"));
-    ipamd_cert(directory, command.into_iter().chain(hosts))?;
-    let mut tls = tls.unwrap_or_else(|| kubernetes::empty_object(TLS_SECRET));
+    run_ipamd_cert(directory, command.into_iter().chain(hosts))?;
+    let mut tls = tls.unwrap_or_else(|| kubernetes::empty_kube_object(TLS_SECRET));
     tls["type"] = "kubernetes.io/tls".into();
     tls["metadata"]["annotations"][CERTIFICATE_NAMES_ANNOTATION] = names.join(",").into();
     tls["stringData"] =
         read_files_as_json(&directory.join("node"), &["ca.crt", "tls.crt", "tls.key"])?;
     kubernetes.save("secrets", &tls).await?;
-    log::write_line(&format!("issued the certificate in Secret {TLS_SECRET}"));
+    log::log_to_stderr(&format!("issued the certificate in Secret {TLS_SECRET}"));
     Ok(())
 }
 
 /// Runs `ipamd cert`, which is installed next to this binary.
-fn ipamd_cert(directory: &Path, arguments: impl IntoIterator<Item = String>) -> Result<()> {
+fn run_ipamd_cert(directory: &Path, arguments: impl IntoIterator<Item = String>) -> Result<()> {
     let ipamd = std::env::current_exe()?.with_file_name("ipamd");
     let mut command = Command::new(&ipamd);
     command.current_dir(directory).arg("cert").args(arguments);

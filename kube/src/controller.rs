@@ -30,7 +30,7 @@ const REPORTER_HOST_NAME: &str = "ipamd-controller";
 const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Arguments {
+pub(crate) struct ControllerArguments {
     #[command(flatten)]
     kubernetes: kubernetes::ApiServerFlags,
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub(crate) struct Arguments {
 }
 
 struct Controller<'a> {
-    arguments: &'a Arguments,
+    arguments: &'a ControllerArguments,
     kubernetes: KubernetesClient,
     connection: ReloadingClient,
     deleted: DeletedNodes,
@@ -59,7 +59,7 @@ struct Controller<'a> {
     conflicts: BTreeSet<(String, String)>,
 }
 
-pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()> {
     let mut controller = Controller {
         arguments,
         kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
@@ -95,7 +95,7 @@ impl Controller<'_> {
     /// Returns the names of the Nodes that exist.
     async fn release_deleted_nodes(&mut self) -> Result<BTreeSet<String>> {
         let nodes = self.kubernetes.nodes().await?;
-        self.label_hosts(&nodes).await?;
+        self.sync_node_labels(&nodes).await?;
         let present: BTreeSet<String> = nodes.into_iter().map(|one| one.metadata.name).collect();
         let known = self.update_known_nodes(|known| known.extend(present.clone()));
         let missing = self.deleted.track_missing(&known.await?, &present)?;
@@ -103,7 +103,7 @@ impl Controller<'_> {
             return Ok(present);
         }
 
-        let Arguments {
+        let ControllerArguments {
             ipamd,
             grace_seconds,
             ..
@@ -114,15 +114,15 @@ impl Controller<'_> {
         let now = Instant::now();
         for node in missing {
             if self.deleted.start_grace_period(&node, now, revision) {
-                log::write_line(&format!(
+                log::log_to_stderr(&format!(
                     "Node {node} was deleted: its addresses are released in {grace_seconds} s unless it returns"
                 ));
             }
         }
         for (node, fence) in self.deleted.take_due(now) {
-            let candidates = candidate_claims(&client, &ipamd.tenant, &node).await?;
+            let candidates = list_host_and_sticky_claims(&client, &ipamd.tenant, &node).await?;
             let Some(claims) = deleted_nodes::claims_to_release(&node, fence, candidates) else {
-                log::write_line(&format!(
+                log::log_to_stderr(&format!(
                     "warning: {node} has claimed addresses since its Node was deleted, so it keeps all of them"
                 ));
                 continue;
@@ -159,7 +159,7 @@ impl Controller<'_> {
         conflicts.extend(own);
         for (node, message) in conflicts.difference(&self.conflicts) {
             let message = format!("{}. Delete the pod", message.trim_end_matches('.'));
-            log::write_line(&format!("warning: conflict on {node}: {message}"));
+            log::log_to_stderr(&format!("warning: conflict on {node}: {message}"));
             self.kubernetes
                 .warn_on_node(node, "AddressConflict", &message)
                 .await;
@@ -172,7 +172,7 @@ impl Controller<'_> {
     }
 
     /// Keeps the label on exactly the Nodes with these addresses. A Node that registers again has lost its labels.
-    async fn label_hosts(&self, nodes: &[Node]) -> Result<()> {
+    async fn sync_node_labels(&self, nodes: &[Node]) -> Result<()> {
         let Some(label) = &self.arguments.label else {
             return Ok(());
         };
@@ -185,7 +185,7 @@ impl Controller<'_> {
             if is_host != node.metadata.labels.contains_key(label) {
                 let name = &node.metadata.name;
                 self.kubernetes.set_node_label(name, label, is_host).await?;
-                log::write_line(&format!("Node {name}: {label}={is_host}"));
+                log::log_to_stderr(&format!("Node {name}: {label}={is_host}"));
             }
         }
         Ok(())
@@ -200,7 +200,7 @@ impl Controller<'_> {
             .kubernetes
             .get("configmaps", KNOWN_NODES_CONFIG_MAP)
             .await?;
-        let mut map = map.unwrap_or_else(|| kubernetes::empty_object(KNOWN_NODES_CONFIG_MAP));
+        let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(KNOWN_NODES_CONFIG_MAP));
         let before = map["data"]["nodes"].as_str().unwrap_or_default();
         let mut known: BTreeSet<String> = before.split_whitespace().map(str::to_owned).collect();
         change(&mut known);
@@ -214,7 +214,11 @@ impl Controller<'_> {
 }
 
 /// The claims that a host may hold: those that it owns, and sticky addresses, which are owned by their pod.
-async fn candidate_claims(client: &Client, tenant: &Name, node: &str) -> Result<Vec<Claim>> {
+async fn list_host_and_sticky_claims(
+    client: &Client,
+    tenant: &Name,
+    node: &str,
+) -> Result<Vec<Claim>> {
     let mut claims = Vec::new();
     // The plugin refuses to run under a name that ipamd does not accept.
     if Name::new(node).is_ok() {
@@ -262,14 +266,14 @@ async fn release_claims(
                 Ok(_) => deleted += 1,
                 // With `keepEmptySeconds` it returns by itself once it is empty.
                 Err(client::Error::Refused(problem)) => {
-                    log::write_line(&format!("cannot delete block {}: {problem}", block.name));
+                    log::log_to_stderr(&format!("cannot delete block {}: {problem}", block.name));
                 }
                 Err(error) => return Err(error.into()),
             }
         }
     }
     let count = claims.len();
-    log::write_line(&format!(
+    log::log_to_stderr(&format!(
         "Node {node}: released {count} addresses and {deleted} blocks"
     ));
     Ok(())

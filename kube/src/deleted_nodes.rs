@@ -3,7 +3,7 @@
 //! 1. A Node must be absent from every list for the whole grace period. A restart or a failed read starts the period again.
 //! 2. The revision at the start of the period is a fence. A host with a newer claim is alive, and loses nothing.
 //! 3. Only claims that carry the CNI plugin's labels are released.
-//! 4. At most [`NODES_PER_ROUND_MAX`] nodes are released in a round.
+//! 4. At most [`NODE_RELEASES_PER_ROUND_MAX`] nodes are released in a round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use anyhow::{Result, ensure};
 use api::views::Claim;
 use tokio::time::Instant;
 
-const NODES_PER_ROUND_MAX: usize = 3;
+const NODE_RELEASES_PER_ROUND_MAX: usize = 3;
 
 /// The Nodes that are in their grace period.
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl DeletedNodes {
         let grace = self.grace;
         self.absences
             .extract_if(.., |_, absence| now - absence.missing_since >= grace)
-            .take(NODES_PER_ROUND_MAX)
+            .take(NODE_RELEASES_PER_ROUND_MAX)
             .map(|(node, absence)| (node, absence.revision))
             .collect()
     }
@@ -115,17 +115,17 @@ mod tests {
         fn with_known_nodes(nodes: &str) -> Self {
             Self {
                 start: Instant::now(),
-                known_nodes: names(nodes),
+                known_nodes: node_name_set(nodes),
                 deleted: DeletedNodes::new(Duration::from_secs(GRACE_SECONDS)),
             }
         }
 
         /// Returns the Nodes that are due, as `NAME@FENCE`.
-        fn run(&mut self, second: u64, present: &str) -> Vec<String> {
+        fn run_round(&mut self, second: u64, present: &str) -> Vec<String> {
             let now = self.start + Duration::from_secs(second);
             for node in self
                 .deleted
-                .track_missing(&self.known_nodes, &names(present))
+                .track_missing(&self.known_nodes, &node_name_set(present))
                 .unwrap()
             {
                 self.deleted.start_grace_period(&node, now, second);
@@ -135,12 +135,12 @@ mod tests {
         }
     }
 
-    fn names(text: &str) -> BTreeSet<String> {
+    fn node_name_set(text: &str) -> BTreeSet<String> {
         text.split_whitespace().map(str::to_owned).collect()
     }
 
     /// `labels` are `KEY=VALUE`, separated by spaces.
-    fn claim(owner: &str, labels: &str, revision: u64) -> Claim {
+    fn sample_claim(owner: &str, labels: &str, revision: u64) -> Claim {
         let pairs = labels.split(' ').filter_map(|pair| pair.split_once('='));
         let labels: Map<String, Value> = pairs
             .map(|(key, value)| (key.into(), value.into()))
@@ -155,53 +155,57 @@ mod tests {
     }
 
     #[test]
-    fn deleted_node_is_due_after_grace_period_with_first_revision_as_fence() {
+    fn deleted_node_is_released_after_grace_period_fenced_by_first_revision() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b");
-        assert!(rounds.run(10, "a").is_empty());
-        assert!(rounds.run(609, "a").is_empty());
-        assert_eq!(rounds.run(610, "a"), ["b@10"]);
+        assert!(rounds.run_round(10, "a").is_empty());
+        assert!(rounds.run_round(609, "a").is_empty());
+        assert_eq!(rounds.run_round(610, "a"), ["b@10"]);
     }
 
     #[test]
     fn returning_node_restarts_its_grace_period() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b c");
-        rounds.run(0, "a");
-        rounds.run(300, "a b");
-        assert_eq!(rounds.run(600, "a"), ["c@0"]);
-        assert!(rounds.run(1199, "a c").is_empty());
-        assert_eq!(rounds.run(1200, "a c"), ["b@600"]);
+        rounds.run_round(0, "a");
+        rounds.run_round(300, "a b");
+        assert_eq!(rounds.run_round(600, "a"), ["c@0"]);
+        assert!(rounds.run_round(1199, "a c").is_empty());
+        assert_eq!(rounds.run_round(1200, "a c"), ["b@600"]);
     }
 
     #[test]
     fn failed_round_restarts_all_grace_periods() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b");
-        rounds.run(0, "a");
+        rounds.run_round(0, "a");
         rounds.deleted.restart_grace_periods();
-        assert!(rounds.run(600, "a").is_empty());
-        assert_eq!(rounds.run(1200, "a"), ["b@600"]);
+        assert!(rounds.run_round(600, "a").is_empty());
+        assert_eq!(rounds.run_round(1200, "a"), ["b@600"]);
     }
 
     #[test]
     fn node_that_kept_its_claims_gets_new_grace_period_and_fence() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b");
-        rounds.run(0, "a");
-        assert_eq!(rounds.run(600, "a"), ["b@0"]);
-        assert!(rounds.run(610, "a").is_empty());
-        assert_eq!(rounds.run(1210, "a"), ["b@610"]);
+        rounds.run_round(0, "a");
+        assert_eq!(rounds.run_round(600, "a"), ["b@0"]);
+        assert!(rounds.run_round(610, "a").is_empty());
+        assert_eq!(rounds.run_round(1210, "a"), ["b@610"]);
     }
 
     #[test]
-    fn at_most_three_nodes_are_due_per_round() {
+    fn at_most_three_deleted_nodes_are_released_per_round() {
         let mut rounds = ControllerSimulation::with_known_nodes("a b c d e f");
-        rounds.run(0, "a");
-        assert_eq!(rounds.run(600, "a"), ["b@0", "c@0", "d@0"]);
-        assert_eq!(rounds.run(610, "a"), ["e@0", "f@0"]);
+        rounds.run_round(0, "a");
+        assert_eq!(rounds.run_round(600, "a"), ["b@0", "c@0", "d@0"]);
+        assert_eq!(rounds.run_round(610, "a"), ["e@0", "f@0"]);
     }
 
     #[test]
     fn empty_node_list_is_an_error() {
         let mut deleted = DeletedNodes::new(Duration::ZERO);
-        assert!(deleted.track_missing(&names("a b"), &names("")).is_err());
+        assert!(
+            deleted
+                .track_missing(&node_name_set("a b"), &node_name_set(""))
+                .is_err()
+        );
     }
 
     #[test]
@@ -237,7 +241,8 @@ mod tests {
             ("gone/manual", "node=gone container=c", false),
             ("gone/manual", "node=gone interface=eth0", false),
         ] {
-            let released = claims_to_release("gone", 1, vec![claim(owner, labels, 1)]).unwrap();
+            let released =
+                claims_to_release("gone", 1, vec![sample_claim(owner, labels, 1)]).unwrap();
             assert_eq!(!released.is_empty(), is_released, "{owner} with {labels}");
         }
     }
@@ -246,7 +251,7 @@ mod tests {
     fn host_with_claim_newer_than_fence_keeps_all_claims() {
         let on = |node: &str, revision| {
             let labels = format!("node={node} container=c interface=eth0");
-            claim("pod/default/web", &labels, revision)
+            sample_claim("pod/default/web", &labels, revision)
         };
         let released = |newest| claims_to_release("gone", 7, vec![on("gone", 1), newest]);
         assert_eq!(released(on("gone", 8)), None);

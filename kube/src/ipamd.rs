@@ -13,7 +13,7 @@ use client::{Client, Consistency, Filter, Options, Trust};
 use crate::kubernetes::read_trimmed_file;
 
 /// The name of the pod network in its CNI configuration.
-pub(crate) const POD_NETWORK: &str = "podnet";
+pub(crate) const POD_NETWORK_NAME: &str = "podnet";
 
 /// The flags for connecting to ipamd.
 #[derive(Debug, clap::Args)]

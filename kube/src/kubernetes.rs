@@ -48,13 +48,13 @@ pub(crate) struct KubernetesClient {
 /// The fields of a Node that are used here.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Node {
-    pub(crate) metadata: Metadata,
+    pub(crate) metadata: ObjectMeta,
     #[serde(default)]
     status: NodeStatus,
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Metadata {
+pub(crate) struct ObjectMeta {
     pub(crate) name: String,
     pub(crate) uid: String,
     #[serde(default)]
@@ -88,7 +88,7 @@ pub(crate) struct PodAddress {
 
 #[derive(Debug, Deserialize)]
 struct Pod {
-    metadata: Metadata,
+    metadata: ObjectMeta,
     spec: PodSpec,
     #[serde(default)]
     status: PodStatus,
@@ -252,7 +252,7 @@ impl KubernetesClient {
         });
         let path = "/api/v1/namespaces/default/events";
         if let Err(error) = self.write(Method::POST, path, &event).await {
-            log::write_line(&format!("warning: cannot record an event: {error:#}"));
+            log::log_to_stderr(&format!("warning: cannot record an event: {error:#}"));
         }
     }
 
@@ -319,7 +319,7 @@ impl KubernetesClient {
 }
 
 /// A new object without content.
-pub(crate) fn empty_object(name: &str) -> Value {
+pub(crate) fn empty_kube_object(name: &str) -> Value {
     json!({"metadata": {"name": name, "labels": {"app.kubernetes.io/managed-by": "ipam-kube"}}})
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 
-pub(crate) fn write_line(text: &str) {
+pub(crate) fn log_to_stderr(text: &str) {
     // A closed standard error must not stop the process.
     drop(writeln!(std::io::stderr().lock(), "{text}"));
 }
@@ -21,10 +21,10 @@ impl LoggedProblems {
         let problems: BTreeSet<String> = problems.into_iter().collect();
         let new: Vec<String> = problems.difference(&self.0).cloned().collect();
         for problem in &new {
-            write_line(&format!("warning: {problem}"));
+            log_to_stderr(&format!("warning: {problem}"));
         }
         if problems.is_empty() && !self.0.is_empty() {
-            write_line("the problems reported above are resolved");
+            log_to_stderr("the problems reported above are resolved");
         }
         self.0 = problems;
         new

@@ -26,39 +26,39 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Hooks, route agent and controller for the Helm chart and manifests of ipamd.
 #[derive(Debug, Parser)]
 #[command(name = "ipam-kube", version)]
-enum Command {
+enum CliCommand {
     /// Create the Secrets with the CA, the certificate and the first token, if they are missing
-    Secrets(secrets::Arguments),
+    Secrets(secrets::SecretsArguments),
     /// Renew the certificate whenever half of its lifetime has passed
     Renew(certificate::RenewArguments),
     /// Create the tenant, the pool, the bindings and the tokens that the chart needs, if they are missing
-    Setup(setup::Arguments),
+    Setup(setup::SetupArguments),
     /// Keep a route on this host to the blocks of every other Kubernetes node
-    Agent(agent::Arguments),
+    Agent(agent::AgentArguments),
     /// Release the addresses and blocks of Kubernetes nodes that were deleted, and hold those of running pods
-    Controller(controller::Arguments),
+    Controller(controller::ControllerArguments),
     /// File operations for a restore or a reinstallation, since the image has no shell
     #[command(subcommand)]
-    Volume(volume::Command),
+    Volume(volume::VolumeCommand),
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    match run_until_signal(Command::parse()).await {
+    match run_until_signal(CliCommand::parse()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            log::write_line(&format!("error: {error:#}"));
+            log::log_to_stderr(&format!("error: {error:#}"));
             ExitCode::FAILURE
         }
     }
 }
 
 /// The first process of a container has no default signal handlers.
-async fn run_until_signal(command: Command) -> Result<()> {
-    let is_job = matches!(command, Command::Secrets(_) | Command::Setup(_));
+async fn run_until_signal(command: CliCommand) -> Result<()> {
+    let is_job = matches!(command, CliCommand::Secrets(_) | CliCommand::Setup(_));
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
-        result = run(command) => result,
+        result = run_subcommand(command) => result,
         _ = terminate.recv() => {
             anyhow::ensure!(!is_job, "terminated before it was done");
             Ok(())
@@ -66,13 +66,13 @@ async fn run_until_signal(command: Command) -> Result<()> {
     }
 }
 
-async fn run(command: Command) -> Result<()> {
+async fn run_subcommand(command: CliCommand) -> Result<()> {
     match command {
-        Command::Secrets(arguments) => secrets::run(&arguments).await,
-        Command::Renew(arguments) => certificate::renew_forever(&arguments).await,
-        Command::Setup(arguments) => setup::run(&arguments).await,
-        Command::Agent(arguments) => agent::run(&arguments).await,
-        Command::Controller(arguments) => controller::run(&arguments).await,
-        Command::Volume(command) => volume::run(&command).await,
+        CliCommand::Secrets(arguments) => secrets::run_secrets_hook(&arguments).await,
+        CliCommand::Renew(arguments) => certificate::renew_forever(&arguments).await,
+        CliCommand::Setup(arguments) => setup::run_setup_hook(&arguments).await,
+        CliCommand::Agent(arguments) => agent::run_route_agent(&arguments).await,
+        CliCommand::Controller(arguments) => controller::run_controller(&arguments).await,
+        CliCommand::Volume(command) => volume::run_volume_command(&command).await,
     }
 }

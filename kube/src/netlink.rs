@@ -41,23 +41,27 @@ pub(crate) struct Route {
 
 /// The routes that [`add_route`] made.
 pub(crate) fn list_routes() -> io::Result<Vec<Route>> {
-    let messages = send_netlink_request(RTM_GETROUTE, NLM_F_DUMP, &rtmsg(AF_UNSPEC, 0))?;
-    Ok(messages.iter().filter_map(|body| decode(body)).collect())
+    let messages =
+        send_netlink_request(RTM_GETROUTE, NLM_F_DUMP, &encode_rtmsg_header(AF_UNSPEC, 0))?;
+    Ok(messages
+        .iter()
+        .filter_map(|body| decode_route(body))
+        .collect())
 }
 
 /// Fails with `AlreadyExists` if the destination has a route, and `NetworkUnreachable` or `HostUnreachable` if the gateway
 /// is not on a link.
 pub(crate) fn add_route(route: Route) -> io::Result<()> {
     let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
-    send_netlink_request(RTM_NEWROUTE, flags, &encode(route)).map(drop)
+    send_netlink_request(RTM_NEWROUTE, flags, &encode_route(route)).map(drop)
 }
 
 /// The kernel deletes it only if the protocol matches.
 pub(crate) fn delete_route(route: Route) -> io::Result<()> {
-    send_netlink_request(RTM_DELROUTE, NLM_F_ACK, &encode(route)).map(drop)
+    send_netlink_request(RTM_DELROUTE, NLM_F_ACK, &encode_route(route)).map(drop)
 }
 
-fn rtmsg(family: u8, length: u8) -> Vec<u8> {
+fn encode_rtmsg_header(family: u8, length: u8) -> Vec<u8> {
     let mut body = vec![
         family,
         length,
@@ -72,12 +76,12 @@ fn rtmsg(family: u8, length: u8) -> Vec<u8> {
     body
 }
 
-fn encode(route: Route) -> Vec<u8> {
+fn encode_route(route: Route) -> Vec<u8> {
     let (family, attribute_bytes) = match route.gateway {
         IpAddr::V4(_) => (AF_INET, 8_u16),
         IpAddr::V6(_) => (AF_INET6, 20),
     };
-    let mut body = rtmsg(family, route.destination.length());
+    let mut body = encode_rtmsg_header(family, route.destination.length());
     let destination = route.destination.first();
     for (kind, address) in [(RTA_DST, destination), (RTA_GATEWAY, route.gateway)] {
         body.extend(attribute_bytes.to_ne_bytes());
@@ -90,7 +94,7 @@ fn encode(route: Route) -> Vec<u8> {
     body
 }
 
-fn decode(body: &[u8]) -> Option<Route> {
+fn decode_route(body: &[u8]) -> Option<Route> {
     let (header, mut attributes) = body.split_first_chunk::<RTMSG_BYTES>()?;
     let [family, length, _, _, RT_TABLE_MAIN, ROUTE_PROTOCOL_ID, ..] = *header else {
         return None;

@@ -19,7 +19,7 @@ use api::views::{Allocation, Claim, Pool};
 use client::{Client, Filter};
 use tokio::time::Instant;
 
-use crate::ipamd::{self, POD_NETWORK};
+use crate::ipamd::{self, POD_NETWORK_NAME};
 use crate::kubernetes::{KubernetesClient, PodAddress};
 use crate::log::{self, LoggedProblems};
 use crate::pod_pool;
@@ -27,10 +27,10 @@ use crate::pod_pool;
 /// An agent compares its pods with ipamd once a minute.
 const AGENT_GRACE_PERIOD: Duration = Duration::from_secs(75);
 /// Time for the agents to claim addresses that the API server does not show yet. They retry every ten seconds.
-const POOL_CLOSED_DURATION_MIN: Duration = Duration::from_secs(20);
-const OPEN_POOL_INTERVAL: Duration = Duration::from_mins(1);
+const POOL_REOPEN_DELAY_MIN: Duration = Duration::from_secs(20);
+const OPEN_POOL_AUDIT_INTERVAL: Duration = Duration::from_mins(1);
 /// Marks the claims that this module makes.
-const ADOPTED_LABEL: &str = "from-pod-ip";
+const ADOPTED_CLAIM_LABEL: &str = "from-pod-ip";
 
 /// A pool of the pod network, and the prefix length of its hosts' blocks.
 #[derive(Debug, Clone)]
@@ -48,8 +48,8 @@ pub(crate) struct PodAudit {
     widened_revision: u64,
     closed_since: Option<Instant>,
     logged_wait_reasons: LoggedProblems,
-    unclaimed: FirstSeen<PodAddress>,
-    obsolete: FirstSeen<(Name, u64)>,
+    unclaimed: DifferenceTracker<PodAddress>,
+    obsolete: DifferenceTracker<(Name, u64)>,
     /// The addresses that could not be claimed: the Node, and a message.
     pub(crate) conflicts: Vec<(String, String)>,
 }
@@ -66,7 +66,7 @@ struct PodClaim {
 
 /// When each current difference was first seen.
 #[derive(Debug)]
-struct FirstSeen<T>(BTreeMap<T, Instant>);
+struct DifferenceTracker<T>(BTreeMap<T, Instant>);
 
 impl AuditedPool {
     pub(crate) fn parse(text: &str) -> Result<Self> {
@@ -84,8 +84,8 @@ impl PodAudit {
             widened_revision: 0,
             closed_since: None,
             logged_wait_reasons: LoggedProblems::default(),
-            unclaimed: FirstSeen(BTreeMap::new()),
-            obsolete: FirstSeen(BTreeMap::new()),
+            unclaimed: DifferenceTracker(BTreeMap::new()),
+            obsolete: DifferenceTracker(BTreeMap::new()),
             conflicts: Vec::new(),
         }
     }
@@ -103,7 +103,7 @@ impl PodAudit {
             self.widened_revision = pool.status.revision;
             let widened = pod_pool::widen_block_subnets(client, tenant, &pool).await;
             if let Err(error) = widened {
-                log::write_line(&format!(
+                log::log_to_stderr(&format!(
                     "warning: cannot widen a block's subnet: {error:#}"
                 ));
                 self.widened_revision = 0;
@@ -119,13 +119,13 @@ impl PodAudit {
         let claims = ipamd::list_claims(client, tenant, Filter::new(), |claim| {
             PodClaim::in_pool(claim, &pool)
         });
-        let (unheld, obsolete) = compare(pods, &claims.await?);
+        let (unheld, obsolete) = diff_pods_and_claims(pods, &claims.await?);
         // The lists of a large cluster are expensive.
-        self.next_run_at = now + OPEN_POOL_INTERVAL.max(now.elapsed() * 20);
+        self.next_run_at = now + OPEN_POOL_AUDIT_INTERVAL.max(now.elapsed() * 20);
 
         for (name, generation) in self.obsolete.persistent_differences(obsolete, now) {
             client.claim_release(tenant, &name, generation).await?;
-            log::write_line(&format!(
+            log::log_to_stderr(&format!(
                 "released {name}: its pod no longer has the address"
             ));
         }
@@ -139,20 +139,21 @@ impl PodAudit {
         });
         self.logged_wait_reasons.replace_and_return_new(waiting);
         let unheld = self.unclaimed.persistent_differences(unheld, now);
-        self.adopt_all(kubernetes, client, tenant, &unheld).await?;
+        self.claim_pod_addresses(kubernetes, client, tenant, &unheld)
+            .await?;
         if is_complete
             && self
                 .closed_since
-                .is_some_and(|at| now - at >= POOL_CLOSED_DURATION_MIN)
+                .is_some_and(|at| now - at >= POOL_REOPEN_DELAY_MIN)
         {
             client.pool_open(tenant, &pool.name).await?;
             let name = &pool.name;
-            log::write_line(&format!("opened pool {name}: all pods' addresses are held"));
+            log::log_to_stderr(&format!("opened pool {name}: all pods' addresses are held"));
         }
         Ok(())
     }
 
-    async fn adopt_all(
+    async fn claim_pod_addresses(
         &mut self,
         kubernetes: &KubernetesClient,
         client: &Client,
@@ -161,7 +162,7 @@ impl PodAudit {
     ) -> Result<()> {
         let (mut conflicts, mut counts) = (Vec::new(), BTreeMap::<&str, usize>::new());
         for pod in pods {
-            match self.adopt(client, tenant, pod).await {
+            match self.claim_pod_address(client, tenant, pod).await {
                 Ok(()) => *counts.entry(&pod.node).or_default() += 1,
                 Err(client::Error::Refused(problem)) if !problem.retryable => {
                     let (address, namespace, name) = (pod.address, &pod.namespace, &pod.pod);
@@ -176,13 +177,13 @@ impl PodAudit {
             let message = format!(
                 "the agent on {node} is silent about {count} of its pods' addresses, so they were claimed from the API server's Pod IPs"
             );
-            log::write_line(&format!("warning: {message}"));
+            log::log_to_stderr(&format!("warning: {message}"));
             kubernetes.warn_on_node(node, "AgentSilent", &message).await;
         }
         Ok(())
     }
 
-    async fn adopt(
+    async fn claim_pod_address(
         &self,
         client: &Client,
         tenant: &Name,
@@ -192,9 +193,9 @@ impl PodAudit {
         let mut claim = ClaimCreate {
             name: Some(format!("pod.{}.{family}", pod.uid)),
             // The agent lists this prefix, and so finds the claim if it returns.
-            owner: Some(format!("{}/{POD_NETWORK}/{}", pod.node, pod.uid)),
+            owner: Some(format!("{}/{POD_NETWORK_NAME}/{}", pod.node, pod.uid)),
             labels: Labels::from([
-                (ADOPTED_LABEL, "true"),
+                (ADOPTED_CLAIM_LABEL, "true"),
                 ("node", &pod.node),
                 ("namespace", &pod.namespace),
                 ("pod", &pod.pod),
@@ -237,12 +238,12 @@ impl PodClaim {
             name: claim.name,
             generation: status.generation,
             key: (address, labels.remove("namespace")?, labels.remove("pod")?),
-            is_adopted: labels.contains_key(ADOPTED_LABEL),
+            is_adopted: labels.contains_key(ADOPTED_CLAIM_LABEL),
         })
     }
 }
 
-impl<T: Ord + Clone> FirstSeen<T> {
+impl<T: Ord + Clone> DifferenceTracker<T> {
     /// Records the current differences, and returns those that have lasted for [`AGENT_GRACE_PERIOD`].
     fn persistent_differences(&mut self, current: Vec<T>, now: Instant) -> Vec<T> {
         let with_time = |one: T| {
@@ -264,7 +265,10 @@ fn is_in_pool(pool: &Pool, address: IpAddr) -> bool {
 }
 
 /// The addresses that are not held for their pods, and the adopted claims that have no pod.
-fn compare(mut pods: Vec<PodAddress>, claims: &[PodClaim]) -> (Vec<PodAddress>, Vec<(Name, u64)>) {
+fn diff_pods_and_claims(
+    mut pods: Vec<PodAddress>,
+    claims: &[PodClaim],
+) -> (Vec<PodAddress>, Vec<(Name, u64)>) {
     let key = |pod: &PodAddress| (pod.address, pod.namespace.clone(), pod.pod.clone());
     let in_use: BTreeSet<_> = pods.iter().map(key).collect();
     let held: BTreeSet<_> = claims.iter().map(|claim| &claim.key).collect();
@@ -280,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_is_held_only_by_a_claim_of_its_own_pod_and_only_adopted_claims_are_released() {
+    fn audit_finds_unclaimed_pod_addresses_and_obsolete_adopted_claims() {
         let pod = |host, name: &str| PodAddress {
             address: IpAddr::from([10, 0, 0, host]),
             namespace: "ns".to_owned(),
@@ -300,14 +304,14 @@ mod tests {
             claim(3, "moved", true),
             claim(4, "starting", false),
         ];
-        let (unheld, obsolete) = compare(pods, &claims);
+        let (unheld, obsolete) = diff_pods_and_claims(pods, &claims);
         assert_eq!(unheld, [pod(1, "twin"), pod(2, "moved")]);
         assert_eq!(obsolete, [(Name::new("moved").unwrap(), 7)]);
     }
 
     #[test]
     fn audit_reports_only_differences_that_persist_without_interruption() {
-        let (mut seen, start) = (FirstSeen(BTreeMap::new()), Instant::now());
+        let (mut seen, start) = (DifferenceTracker(BTreeMap::new()), Instant::now());
         assert!(seen.persistent_differences(vec![1, 2], start).is_empty());
         assert!(
             seen.persistent_differences(vec![1], start + AGENT_GRACE_PERIOD / 2)

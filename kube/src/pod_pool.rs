@@ -14,7 +14,7 @@ use api::views::Pool;
 use client::{Client, Filter};
 use serde_json::json;
 
-use crate::ipamd::{self, POD_NETWORK, ignore_error_code};
+use crate::ipamd::{self, POD_NETWORK_NAME, ignore_error_code};
 use crate::kubernetes::KubernetesClient;
 
 /// The pool for one address family, with the CIDR in the Helm values.
@@ -79,7 +79,7 @@ impl<'a> PodPool<'a> {
                 (client.pool_create(tenant, &pool).await.map(drop), "created")
             }
             PodPoolChange::CreateClosed => {
-                let labels = Labels::from([("cni.network", POD_NETWORK)]);
+                let labels = Labels::from([("cni.network", POD_NETWORK_NAME)]);
                 let pool = PoolCreate { labels, ..pool };
                 let done = "created closed, until the addresses of running pods are recorded";
                 (client.pool_recover(tenant, &pool).await.map(drop), done)
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pod_pool_grows_to_configured_cidrs_and_shrinks_only_if_they_were_narrowed() {
+    fn pod_pool_grows_but_shrinks_only_if_its_configured_cidr_shrank() {
         let list = |text: &str| -> Vec<Prefix> {
             let words = text.split_whitespace();
             words.map(|word| word.parse().unwrap()).collect()

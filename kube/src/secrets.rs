@@ -15,7 +15,7 @@ use crate::{ipamd, log};
 const HTTP_PORT: u16 = 7400;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Arguments {
+pub(crate) struct SecretsArguments {
     #[command(flatten)]
     kubernetes: kubernetes::ApiServerFlags,
     /// Host names and addresses for the certificate, separated by commas. Without any, no CA or certificate is created
@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     front_proxy: bool,
 }
 
-pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()> {
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
     if let Some(expected) = &arguments.issuer {
         let issuer = kubernetes.issuer()?;
@@ -53,7 +53,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
         );
     }
     if arguments.front_proxy {
-        copy_front_proxy(&kubernetes).await?;
+        copy_front_proxy_config(&kubernetes).await?;
     }
     let token_name = "ipamd-first-token";
     let has_token = kubernetes.get("secrets", token_name).await?.is_some();
@@ -81,10 +81,10 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     }
     if !has_token {
         let (high, low): (u128, u128) = rand::random();
-        let mut secret = kubernetes::empty_object(token_name);
+        let mut secret = kubernetes::empty_kube_object(token_name);
         secret["stringData"] = json!({"token": format!("{high:032x}{low:032x}")});
         kubernetes.save("secrets", &secret).await?;
-        log::write_line(&format!("created Secret {token_name}"));
+        log::log_to_stderr(&format!("created Secret {token_name}"));
     }
     Ok(())
 }
@@ -97,7 +97,7 @@ fn parse_canonical_address(text: &str) -> Result<IpAddr> {
 }
 
 /// A pod can mount only the config maps of its own namespace.
-async fn copy_front_proxy(kubernetes: &KubernetesClient) -> Result<()> {
+async fn copy_front_proxy_config(kubernetes: &KubernetesClient) -> Result<()> {
     let data = kubernetes.front_proxy_config().await?;
     let ca = data["requestheader-client-ca-file"].as_str().context(
         "aggregatedApi needs the aggregation layer, but this API server has no --requestheader-client-ca-file",
@@ -113,7 +113,7 @@ async fn copy_front_proxy(kubernetes: &KubernetesClient) -> Result<()> {
         .map_or_else(|| "*".to_owned(), |names| names.join(","));
     let name = "ipamd-front-proxy";
     let map = kubernetes.get("configmaps", name).await?;
-    let mut map = map.unwrap_or_else(|| kubernetes::empty_object(name));
+    let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(name));
     map["data"] = json!({"ca.crt": ca, "names": names});
     kubernetes.save("configmaps", &map).await.map(drop)
 }
@@ -134,13 +134,16 @@ async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]
 }
 
 /// Hosts cannot resolve the names of Services, so the address must be known before the certificate is issued. Returns it.
-async fn ensure_service(kubernetes: &KubernetesClient, arguments: &Arguments) -> Result<String> {
+async fn ensure_service(
+    kubernetes: &KubernetesClient,
+    arguments: &SecretsArguments,
+) -> Result<String> {
     let name = "ipamd-hosts";
     let wanted = arguments.service_address.map(|one| one.to_string());
     let service = if let Some(service) = kubernetes.get("services", name).await? {
         service
     } else {
-        let mut service = kubernetes::empty_object(name);
+        let mut service = kubernetes::empty_kube_object(name);
         service["spec"] = json!({
             "clusterIP": wanted,
             "selector": {"app.kubernetes.io/name": "ipamd"},
@@ -154,7 +157,7 @@ async fn ensure_service(kubernetes: &KubernetesClient, arguments: &Arguments) ->
         "Service {name} has the address {address}; delete it to give it another one"
     );
     let map = kubernetes.get("configmaps", name).await?;
-    let mut map = map.unwrap_or_else(|| kubernetes::empty_object(name));
+    let mut map = map.unwrap_or_else(|| kubernetes::empty_kube_object(name));
     map["data"] = json!({"IPAM_CNI_ENDPOINTS": https_origin(address, HTTP_PORT)});
     kubernetes.save("configmaps", &map).await?;
     Ok(address.to_owned())

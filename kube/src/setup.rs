@@ -29,7 +29,7 @@ installation, in podNetwork.dataDir on the hosts or in its volumes. To make the 
 
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
-pub(crate) struct Arguments {
+pub(crate) struct SetupArguments {
     #[command(flatten)]
     kubernetes: kubernetes::ApiServerFlags,
     #[command(flatten)]
@@ -63,14 +63,14 @@ pub(crate) struct Arguments {
     aggregated_projects: bool,
 }
 
-pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+pub(crate) async fn run_setup_hook(arguments: &SetupArguments) -> Result<()> {
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
     let (mut connection, mut problems) = (ReloadingClient::default(), LoggedProblems::default());
     let mut rejected_since = None;
     // The Job's deadline ends the wait.
     loop {
         let client = connection.client(&arguments.ipamd)?;
-        let Err(error) = set_up(arguments, &kubernetes, client).await else {
+        let Err(error) = ensure_ipamd_objects(arguments, &kubernetes, client).await else {
             return Ok(());
         };
         match error.downcast_ref::<client::Error>() {
@@ -89,8 +89,8 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
     }
 }
 
-async fn set_up(
-    arguments: &Arguments,
+async fn ensure_ipamd_objects(
+    arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
     client: &Client,
 ) -> Result<()> {
@@ -125,13 +125,13 @@ async fn set_up(
     if arguments.metrics_token {
         ensure_token(arguments, kubernetes, client, "metrics", "viewer").await?;
     }
-    log::write_line("ipamd is set up");
+    log::log_to_stderr("ipamd is set up");
     Ok(())
 }
 
 /// Kubernetes' RBAC decides who may do what, so ipamd lets all of its users manage the tenant.
 async fn set_up_aggregation(
-    arguments: &Arguments,
+    arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
     client: &Client,
     tenant: &Name,
@@ -162,7 +162,7 @@ async fn set_up_aggregation(
 
 /// Creates the tenant only once: a second, empty one would hand out the addresses of running pods.
 async fn ensure_tenant(
-    arguments: &Arguments,
+    arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
     client: &Client,
 ) -> Result<()> {
@@ -176,7 +176,7 @@ async fn ensure_tenant(
             ..TenantCreate::default()
         };
         ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists)?;
-        let mut record = kubernetes::empty_object(TENANT_CREATED_CONFIG_MAP);
+        let mut record = kubernetes::empty_kube_object(TENANT_CREATED_CONFIG_MAP);
         record["data"] = json!({"tenant": tenant.as_str()});
         return kubernetes.save("configmaps", &record).await.map(drop);
     };
@@ -201,7 +201,7 @@ async fn ensure_tenant(
 
 /// Changes no pool unless each change passes a dry run.
 async fn ensure_pools(
-    arguments: &Arguments,
+    arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
     client: &Client,
     name: &Name,
@@ -216,7 +216,7 @@ async fn ensure_pools(
         }
     }
     for (pool, change) in changes {
-        log::write_line(&pool.apply(client, &change).await?);
+        log::log_to_stderr(&pool.apply(client, &change).await?);
     }
     Ok(())
 }
@@ -251,7 +251,7 @@ async fn save_binding(client: &Client, binding: &BindingCreate) -> Result<()> {
 
 /// A restore drops all tokens, so the Secret may hold one that is not valid.
 async fn ensure_token(
-    arguments: &Arguments,
+    arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
     client: &Client,
     purpose: &str,
@@ -259,7 +259,7 @@ async fn ensure_token(
 ) -> Result<()> {
     let name = format!("ipamd-{purpose}");
     let secret = kubernetes.get("secrets", &name).await?;
-    let mut secret = secret.unwrap_or_else(|| kubernetes::empty_object(&name));
+    let mut secret = secret.unwrap_or_else(|| kubernetes::empty_kube_object(&name));
     if let Some(token) = secret_value(&secret, "token") {
         let bearer = arguments.ipamd.client_with_token(token.trim().to_owned())?;
         if ignore_error_code(bearer.whoami_show().await, Code::Unauthenticated)?.is_some() {
@@ -279,6 +279,6 @@ async fn ensure_token(
     let token = client.token_create(&request).await?.body.token;
     secret["stringData"] = json!({"token": token.context("ipamd returned no token")?});
     kubernetes.save("secrets", &secret).await?;
-    log::write_line(&format!("wrote a new token to Secret {name}"));
+    log::log_to_stderr(&format!("wrote a new token to Secret {name}"));
     Ok(())
 }

@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use crate::log;
 
 #[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
+pub(crate) enum VolumeCommand {
     /// Do nothing until the pod is deleted
     Wait,
     /// Write the newest backup in a directory to standard output
@@ -34,23 +34,23 @@ pub(crate) enum Command {
     },
 }
 
-pub(crate) async fn run(command: &Command) -> Result<()> {
+pub(crate) async fn run_volume_command(command: &VolumeCommand) -> Result<()> {
     match command {
-        Command::Wait => std::future::pending().await,
-        Command::Newest { directory } => {
+        VolumeCommand::Wait => std::future::pending().await,
+        VolumeCommand::Newest { directory } => {
             let path = newest_backup(directory)?;
-            log::write_line(&format!("the newest backup is {}", path.display()));
+            log::log_to_stderr(&format!("the newest backup is {}", path.display()));
             io::copy(&mut File::open(path)?, &mut io::stdout().lock())?;
         }
-        Command::SetAside { directory } if directory.try_exists()? => {
+        VolumeCommand::SetAside { directory } if directory.try_exists()? => {
             let names = (1..u32::MAX).map(|n| format!("before-restore-{n}"));
             let mut paths = names.map(|name| directory.with_added_extension(name));
             let aside = paths.find(|path| !path.exists()).unwrap_or_default();
             fs::rename(directory, &aside)?;
-            log::write_line(&format!("the old data is kept in {}", aside.display()));
+            log::log_to_stderr(&format!("the old data is kept in {}", aside.display()));
         }
-        Command::SetAside { .. } => {}
-        Command::AcceptToken { data_dir, token } => {
+        VolumeCommand::SetAside { .. } => {}
+        VolumeCommand::AcceptToken { data_dir, token } => {
             let token = crate::kubernetes::read_trimmed_file(token)?;
             let path = data_dir.join("new-admin-token");
             let mut options = File::options();
@@ -62,7 +62,7 @@ pub(crate) async fn run(command: &Command) -> Result<()> {
                 .open(&path);
             let written = file.and_then(|mut file| file.write_all(token.as_bytes()));
             written.with_context(|| format!("cannot write {}", path.display()))?;
-            log::write_line("ipamd accepts the token within seconds; its log confirms that");
+            log::log_to_stderr("ipamd accepts the token within seconds; its log confirms that");
         }
     }
     Ok(())

@@ -17,13 +17,13 @@ use crate::tls::ca::{self, Make};
 /// IP address management (IPAM) server, replicated with Raft
 #[derive(Debug, Parser)]
 #[command(name = "ipamd", version, arg_required_else_help = true)]
-struct Arguments {
+struct IpamdArguments {
     #[command(subcommand)]
-    command: Command,
+    command: IpamdSubcommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Command {
+enum IpamdSubcommand {
     /// Run one node of a cluster
     Serve(Box<ServeFlags>),
     /// Run a local development cluster with a demo tenant
@@ -55,18 +55,19 @@ pub fn run() -> ExitCode {
         choose(Bug::ALL.into_iter().find(|bug| bug.name() == name));
     }
     let outcome = match parse_arguments().command {
-        Command::Serve(flags) => run_serve_command(*flags),
-        Command::Dev(flags) => run_dev_command(flags),
-        Command::Health(flags) => run_health_command(flags),
-        Command::Verify(what) => {
-            block_on_current_thread(offline::verify(what)).and_then(|report| print(&report))
+        IpamdSubcommand::Serve(flags) => run_serve_command(*flags),
+        IpamdSubcommand::Dev(flags) => run_dev_command(flags),
+        IpamdSubcommand::Health(flags) => run_health_command(flags),
+        IpamdSubcommand::Verify(what) => block_on_current_thread(offline::run_verify_command(what))
+            .and_then(|report| print_command_output(&report)),
+        IpamdSubcommand::Backup(save) => {
+            block_on_current_thread(offline::write_offline_backup(save))
+                .map(|report| drop(std::io::stderr().write_all(report.as_bytes())))
         }
-        Command::Backup(save) => block_on_current_thread(offline::write_offline_backup(save))
-            .map(|report| drop(std::io::stderr().write_all(report.as_bytes()))),
-        Command::Restore(restore) => offline::restore(restore)
+        IpamdSubcommand::Restore(restore) => offline::run_restore_command(restore)
             .map_err(failure_exit_error)
-            .and_then(|report| print(&report)),
-        Command::Cert(what) => run_cert_command(&what),
+            .and_then(|report| print_command_output(&report)),
+        IpamdSubcommand::Cert(what) => run_cert_command(&what),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -80,10 +81,10 @@ pub fn run() -> ExitCode {
 }
 
 /// Parses the command line. An empty environment variable counts as unset: that is how a manifest overrides one.
-fn parse_arguments() -> Arguments {
+fn parse_arguments() -> IpamdArguments {
     // `verify --from` excludes `--data-dir`, but not the variable, which the container image always sets.
     let has_from = std::env::args_os().any(|word| word.as_encoded_bytes().starts_with(b"--from"));
-    let command = Arguments::command().mut_subcommands(|subcommand| {
+    let command = IpamdArguments::command().mut_subcommands(|subcommand| {
         let name = subcommand.get_name().to_owned();
         subcommand.mut_args(|flag| {
             let value = flag.get_env().and_then(std::env::var_os);
@@ -95,12 +96,12 @@ fn parse_arguments() -> Arguments {
             }
         })
     });
-    Arguments::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
+    IpamdArguments::from_arg_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
 }
 
 /// The commands and flags of `ipamd`, from which its man pages and shell completions are generated.
 pub fn definition() -> clap::Command {
-    Arguments::command()
+    IpamdArguments::command()
 }
 
 fn run_serve_command(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
@@ -130,7 +131,7 @@ fn run_health_command(flags: HealthFlags) -> Result<(), (u8, anyhow::Error)> {
     let warnings = block_on_current_thread(health_check::check_local_health(flags))?;
     let lines = std::iter::once("ok".to_owned());
     let lines = lines.chain(warnings.iter().map(|text| format!("warning: {text}")));
-    print(&(lines.collect::<Vec<_>>().join("\n") + "\n"))
+    print_command_output(&(lines.collect::<Vec<_>>().join("\n") + "\n"))
 }
 
 fn block_on_current_thread<T, E: Into<anyhow::Error>>(
@@ -143,7 +144,7 @@ fn block_on_current_thread<T, E: Into<anyhow::Error>>(
     runtime.block_on(work).map_err(failure_exit_error)
 }
 
-fn print(text: &str) -> Result<(), (u8, anyhow::Error)> {
+fn print_command_output(text: &str) -> Result<(), (u8, anyhow::Error)> {
     std::io::stdout()
         .write_all(text.as_bytes())
         .map_err(failure_exit_error)
@@ -152,7 +153,7 @@ fn print(text: &str) -> Result<(), (u8, anyhow::Error)> {
 fn run_cert_command(what: &Make) -> Result<(), (u8, anyhow::Error)> {
     let now = i64::try_from(RealEnv::new().wall_ms() / 1_000).map_err(failure_exit_error)?;
     let made = ca::make(what, now).map_err(failure_exit_error)?;
-    print(&made)
+    print_command_output(&made)
 }
 
 fn usage_exit_error(error: impl Into<anyhow::Error>) -> (u8, anyhow::Error) {

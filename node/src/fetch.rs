@@ -22,7 +22,7 @@ use tokio_util::either::Either;
 use crate::text_file;
 use crate::tls::{TlsError, client_config_with_ca};
 
-const RESPONSE_BYTES_MAX: usize = 1 << 20;
+const FETCH_RESPONSE_BYTES_MAX: usize = 1 << 20;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const REDIRECTS_MAX: usize = 5;
 
@@ -140,18 +140,18 @@ pub(crate) fn read_secret_file(path: &Path) -> Result<String, FetchError> {
 }
 
 /// The HTTP client.
-pub(crate) struct Fetcher {
+pub(crate) struct HttpFetcher {
     tls: Arc<rustls::ClientConfig>,
     token: Option<String>,
 }
 
-impl fmt::Debug for Fetcher {
+impl fmt::Debug for HttpFetcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Fetcher").finish_non_exhaustive()
     }
 }
 
-impl Fetcher {
+impl HttpFetcher {
     /// A client that trusts a given CA, or else the system's roots, and sends the token from a file.
     pub(crate) fn new(authority: Option<&Path>, token: Option<&Path>) -> Result<Self, FetchError> {
         Ok(Self {
@@ -175,7 +175,9 @@ impl Fetcher {
         for _ in 0..=REDIRECTS_MAX {
             let is_trusted = UrlOrigin::from_url(&url).as_ref() == trusted;
             let token = self.token.as_deref().filter(|_| is_trusted);
-            let response = self.send(Method::GET, &url, bearer(token), None).await?;
+            let response = self
+                .send(Method::GET, &url, bearer_header_value(token), None)
+                .await?;
             let location = response.headers().get(LOCATION);
             match (response.status(), location) {
                 (StatusCode::OK, _) => return Ok(response.body().to_vec()),
@@ -203,7 +205,7 @@ impl Fetcher {
         body: Option<&Value>,
     ) -> Result<(StatusCode, Bytes), FetchError> {
         let body = body.map(|body| ("application/json", body.to_string()));
-        let authorization = bearer(self.token.as_deref());
+        let authorization = bearer_header_value(self.token.as_deref());
         let response = self.send(method, address, authorization, body).await?;
         Ok((response.status(), response.into_body()))
     }
@@ -266,7 +268,7 @@ impl Fetcher {
                 .await
                 .map_err(FetchError::Http)?;
             let (head, body) = response.into_parts();
-            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+            let body = Limited::new(body, FETCH_RESPONSE_BYTES_MAX).collect().await;
             let body = body.map_err(FetchError::Body)?.to_bytes();
             Ok(Response::from_parts(head, body))
         };
@@ -282,7 +284,7 @@ impl Fetcher {
     }
 }
 
-fn bearer(token: Option<&str>) -> Option<String> {
+fn bearer_header_value(token: Option<&str>) -> Option<String> {
     token.map(|token| format!("Bearer {token}"))
 }
 

@@ -22,14 +22,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::consensus::{Consensus, Members, MembershipChangeError, ReadIndexError};
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply};
-use crate::peers::{LocalIdentity, PeerLinkRegistry, probe, probe_member};
+use crate::peers::{LocalIdentity, PeerLinkRegistry, probe_member, probe_node_identity};
 
 /// A learner that lacks no more entries than this can become a voter.
 const PROMOTE_LAG_MAX: u64 = 256;
 /// The delay before retrying a change that another one blocked.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long finishing a half-done change may take.
-const FINISH_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+const FINISH_JOINT_CONSENSUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A lock that serializes membership changes and leadership transfers.
 #[derive(Debug, Default)]
@@ -113,7 +113,7 @@ pub(crate) async fn finish_pending_voter_change(parts: MembershipChanger) {
     let Ok(_guard) = parts.changes.0.try_lock() else {
         return;
     };
-    let until = Instant::now() + FINISH_CHANGE_TIMEOUT;
+    let until = Instant::now() + FINISH_JOINT_CONSENSUS_TIMEOUT;
     match timeout_at(until, parts.finish_joint_consensus(&status.members)).await {
         Ok(Ok(())) => tracing::info!("completed a pending change of voters"),
         Ok(Err(error)) => tracing::debug!(%error, "a change of voters is still pending"),
@@ -141,7 +141,7 @@ impl MembershipChanger {
         match mode {
             MemberMode::Make => {
                 if let Err(error) = self.finish_joint_consensus(&members).await {
-                    return change_error_reply(error);
+                    return membership_error_reply(error);
                 }
             }
             MemberMode::DryRun if members.voters.len() > 1 => return MemberReply::InProgress,
@@ -192,7 +192,7 @@ impl MembershipChanger {
         };
         match made {
             Ok(()) => MemberReply::Done,
-            Err(error) => change_error_reply(error),
+            Err(error) => membership_error_reply(error),
         }
     }
 
@@ -224,11 +224,11 @@ impl MembershipChanger {
             reason,
         };
         let local: &dyn LocalIdentity = self.peers.local().as_ref();
-        let info = match probe(self.peers.net().as_ref(), local, id, address).await {
+        let info = match probe_node_identity(self.peers.net().as_ref(), local, id, address).await {
             Ok(welcome) => welcome.info,
             Err(error) => return Err(not_reachable(error.to_string())),
         };
-        let ours = local.info().cluster;
+        let ours = local.node_info().cluster;
         if info.cluster.is_some() && info.cluster != ours {
             let reason = "its data directory belongs to another cluster".to_owned();
             return Err(not_reachable(reason));
@@ -398,7 +398,7 @@ fn membership_after_action(members: &Members, step: MembershipAction) -> Members
     }
 }
 
-fn change_error_reply(error: MembershipChangeError) -> MemberReply {
+fn membership_error_reply(error: MembershipChangeError) -> MemberReply {
     match error {
         MembershipChangeError::InProgress => MemberReply::InProgress,
         MembershipChangeError::Refused(reason) => MemberReply::WouldLoseQuorum { reason },

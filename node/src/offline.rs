@@ -53,7 +53,7 @@ pub(crate) struct RestoreFlags {
 
 /// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum OfflineError {
+pub(crate) enum OfflineCommandError {
     /// A file or stream.
     #[error("{action} {} failed", path.display())]
     Io {
@@ -85,9 +85,9 @@ pub(crate) enum OfflineError {
     Invalid(String),
 }
 
-fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OfflineError {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OfflineCommandError {
     let path = path.to_owned();
-    move |source| OfflineError::Io {
+    move |source| OfflineCommandError::Io {
         action,
         path,
         source,
@@ -95,16 +95,16 @@ fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Offl
 }
 
 /// Reads and checks all data, and returns a report.
-pub(crate) async fn verify(what: VerifyFlags) -> Result<String, OfflineError> {
+pub(crate) async fn run_verify_command(what: VerifyFlags) -> Result<String, OfflineCommandError> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let (backup, mut report) = match (what.data_dir, what.from) {
         (Some(dir), _) => {
             // Opening the directory would move a damaged snapshot aside.
             let checked = Backup::check_snapshots(env.fs().as_ref(), &dir);
-            checked.map_err(OfflineError::Snapshot)?;
+            checked.map_err(OfflineCommandError::Snapshot)?;
             let found = Backup::of_directory(&env, &dir).await;
-            let found = found.map_err(OfflineError::Directory)?;
-            let report = format_directory_report(&found);
+            let found = found.map_err(OfflineCommandError::Directory)?;
+            let report = format_data_dir_report(&found);
             (found.backup, report)
         }
         (None, from) => (
@@ -114,17 +114,17 @@ pub(crate) async fn verify(what: VerifyFlags) -> Result<String, OfflineError> {
     };
     report.push_str(&format_state_report(&backup));
     let audited = backup.state().verify();
-    audited.map_err(|failure| OfflineError::Invalid(failure.to_string()))?;
+    audited.map_err(|failure| OfflineCommandError::Invalid(failure.to_string()))?;
     report.push_str("All data was read and is consistent.\n");
     Ok(report)
 }
 
 /// Writes a backup of a stopped node's data.
-pub(crate) async fn write_offline_backup(save: BackupFlags) -> Result<String, OfflineError> {
+pub(crate) async fn write_offline_backup(save: BackupFlags) -> Result<String, OfflineCommandError> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let found = Backup::of_directory(&env, &save.data_dir).await;
-    let mut found = found.map_err(OfflineError::Directory)?;
-    let mut report = format_directory_report(&found);
+    let mut found = found.map_err(OfflineCommandError::Directory)?;
+    let mut report = format_data_dir_report(&found);
     report.push_str(&format_state_report(&found.backup));
     // Write to a temporary name until complete. A stream needs one too, since its size is not known in advance.
     let (target, is_stream) = (&save.to, save.to == Path::new("-"));
@@ -150,7 +150,7 @@ pub(crate) async fn write_offline_backup(save: BackupFlags) -> Result<String, Of
 }
 
 /// Restores a backup into a data directory, from which a new cluster forms.
-pub(crate) fn restore(restore: RestoreFlags) -> Result<String, OfflineError> {
+pub(crate) fn run_restore_command(restore: RestoreFlags) -> Result<String, OfflineCommandError> {
     let env = RealEnv::new();
     let from = newest_backup_path(restore.from)?;
     let mut backup = read_backup(&env, &from)?;
@@ -199,7 +199,7 @@ fn parent_dir(path: &Path) -> PathBuf {
 }
 
 /// The newest backup of a folder, by the names that `ipamctl cluster backup` gives them; a file is itself.
-fn newest_backup_path(from: PathBuf) -> Result<PathBuf, OfflineError> {
+fn newest_backup_path(from: PathBuf) -> Result<PathBuf, OfflineCommandError> {
     if !from.is_dir() {
         return Ok(from);
     }
@@ -212,13 +212,13 @@ fn newest_backup_path(from: PathBuf) -> Result<PathBuf, OfflineError> {
     let newest = backups.max();
     newest
         .map(|name| from.join(name))
-        .ok_or(OfflineError::NoBackup(from))
+        .ok_or(OfflineCommandError::NoBackup(from))
 }
 
 /// A backup from a file or from standard input.
-fn read_backup(env: &dyn Env, from: &Path) -> Result<Backup, OfflineError> {
+fn read_backup(env: &dyn Env, from: &Path) -> Result<Backup, OfflineCommandError> {
     if from != Path::new("-") {
-        return Backup::read(env.fs().as_ref(), from).map_err(OfflineError::Backup);
+        return Backup::read(env.fs().as_ref(), from).map_err(OfflineCommandError::Backup);
     }
     let copy = tempfile::NamedTempFile::new();
     let copy = copy.map_err(io_error("writing to", &std::env::temp_dir()))?;
@@ -227,10 +227,10 @@ fn read_backup(env: &dyn Env, from: &Path) -> Result<Backup, OfflineError> {
         .open(copy.path())
         .and_then(|mut file| io::copy(&mut io::stdin().lock(), &mut file));
     copied.map_err(io_error("reading", from))?;
-    Backup::read(env.fs().as_ref(), copy.path()).map_err(OfflineError::Backup)
+    Backup::read(env.fs().as_ref(), copy.path()).map_err(OfflineCommandError::Backup)
 }
 
-fn format_directory_report(found: &Found) -> String {
+fn format_data_dir_report(found: &Found) -> String {
     let Found {
         identity,
         log,

@@ -30,7 +30,7 @@ use crate::tls::{Acceptor, Files, Keys, Port, TlsError, host_of};
 /// How long the replica may take to stop gracefully.
 const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum commands that wait for the log; one more is refused as too busy.
-const QUEUE_COMMANDS_MAX: usize = 16_384;
+const QUEUED_COMMANDS_MAX: usize = 16_384;
 
 /// Why a node did not start, or ended by itself.
 #[derive(Debug, thiserror::Error)]
@@ -246,7 +246,7 @@ fn build_replica_options(settings: &Settings, shares: Shares) -> ReplicaOptions 
             Profile::Default => Timers::Fast,
             Profile::SlowDisk => Timers::SlowDisk,
         },
-        queue_commands_max: QUEUE_COMMANDS_MAX,
+        queue_commands_max: QUEUED_COMMANDS_MAX,
         placement: Placement::OwnThread,
         state_check_interval: settings.state_check_interval,
     }

@@ -66,7 +66,7 @@ fn free_port_pair() -> SocketAddr {
     })
 }
 
-fn stderr(output: &Output) -> String {
+fn stderr_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
@@ -80,7 +80,7 @@ fn wait_until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     panic!("timed out waiting for {what}");
 }
 
-fn signal(process: u32, signal: Signal) {
+fn send_signal(process: u32, signal: Signal) {
     let pid = Pid::from_raw(i32::try_from(process).unwrap()).unwrap();
     rustix::process::kill_process(pid, signal).unwrap();
 }
@@ -90,7 +90,7 @@ fn wait_for_exit(child: &mut Child) -> ExitStatus {
 }
 
 /// Whether a process that is not a child of this one runs no longer. It may wait to be reaped.
-fn has_ended(process: u32) -> bool {
+fn has_process_exited(process: u32) -> bool {
     let Ok(stat) = std::fs::read_to_string(format!("/proc/{process}/stat")) else {
         return true;
     };
@@ -107,7 +107,7 @@ fn send_raw_request(address: SocketAddr, request: &str) -> Option<String> {
     Some(answer)
 }
 
-fn get(address: SocketAddr, path: &str) -> Option<String> {
+fn http_get(address: SocketAddr, path: &str) -> Option<String> {
     send_raw_request(
         address,
         &format!("GET {path} HTTP/1.1\r\nhost: t\r\nconnection: close\r\n\r\n"),
@@ -147,11 +147,11 @@ fn flag_overrides_environment_and_environment_overrides_file() {
         command.envs(variable.iter().map(|value| ("IPAMD_LISTEN", value)));
         let output = command.output().unwrap();
         // The refusal to listen there without --insecure names the address that was chosen.
-        assert_eq!(output.status.code(), Some(2), "{}", stderr(&output));
+        assert_eq!(output.status.code(), Some(2), "{}", stderr_text(&output));
         assert!(
-            stderr(&output).contains(&format!("listen is {expected}")),
+            stderr_text(&output).contains(&format!("listen is {expected}")),
             "{}",
-            stderr(&output)
+            stderr_text(&output)
         );
     }
 }
@@ -183,12 +183,12 @@ fn invalid_command_line_exits_with_code_2_and_a_reason() {
             output.status.code(),
             Some(2),
             "{arguments:?}: {}",
-            stderr(&output)
+            stderr_text(&output)
         );
         assert!(
-            stderr(&output).contains(expected),
+            stderr_text(&output).contains(expected),
             "{arguments:?}: {}",
-            stderr(&output)
+            stderr_text(&output)
         );
     }
 }
@@ -218,14 +218,14 @@ fn startup_failure_exits_with_code_1_and_prints_the_cause_once() {
     ];
     for (mut command, named) in cases {
         let output = command.output().unwrap();
-        let text = stderr(&output);
+        let text = stderr_text(&output);
         assert_eq!(output.status.code(), Some(1), "{command:?}: {text}");
         assert_eq!(text.matches(named).count(), 1, "{command:?}: {text}");
     }
 }
 
 #[test]
-fn node_stops_on_sigterm_and_its_directory_refuses_another_id() {
+fn node_stops_on_sigterm_and_cannot_restart_with_another_node_id() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
     let listen = free_port();
@@ -233,9 +233,9 @@ fn node_stops_on_sigterm_and_its_directory_refuses_another_id() {
     let mut node = KillOnDrop(node.args(["--log-format", "json"]).spawn().unwrap());
     let mut log = node.0.stderr.take().unwrap();
     wait_until("readiness", || {
-        get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+        http_get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
     });
-    signal(node.0.id(), Signal::TERM);
+    send_signal(node.0.id(), Signal::TERM);
     assert_eq!(wait_for_exit(&mut node.0).code(), Some(0));
     let mut lines = String::new();
     log.read_to_string(&mut lines).unwrap();
@@ -262,8 +262,12 @@ fn node_stops_on_sigterm_and_its_directory_refuses_another_id() {
     let other = serve_command(&data, 2, free_port(), free_port())
         .output()
         .unwrap();
-    assert_eq!(other.status.code(), Some(1), "{}", stderr(&other));
-    assert!(stderr(&other).contains("node 1"), "{}", stderr(&other));
+    assert_eq!(other.status.code(), Some(1), "{}", stderr_text(&other));
+    assert!(
+        stderr_text(&other).contains("node 1"),
+        "{}",
+        stderr_text(&other)
+    );
 }
 
 #[test]
@@ -273,12 +277,12 @@ fn second_signal_stops_the_node_immediately() {
     let mut node = serve_command(&directory.path().join("data"), 1, listen, free_port());
     let mut node = KillOnDrop(node.spawn().unwrap());
     wait_until("readiness", || {
-        get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+        http_get(listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
     });
     let mut slow = TcpStream::connect(listen).unwrap();
     let head = "POST /v1/tenants HTTP/1.1\r\nhost: t\r\ncontent-length: 9\r\n\r\n{";
     slow.write_all(head.as_bytes()).unwrap();
-    signal(node.0.id(), Signal::TERM);
+    send_signal(node.0.id(), Signal::TERM);
     wait_until("the end of new connections", || {
         TcpStream::connect(listen).is_err().then_some(())
     });
@@ -287,7 +291,7 @@ fn second_signal_stops_the_node_immediately() {
         None,
         "it waits for the slow one"
     );
-    signal(node.0.id(), Signal::TERM);
+    send_signal(node.0.id(), Signal::TERM);
     assert_eq!(wait_for_exit(&mut node.0).code(), Some(0));
     let mut log = String::new();
     let mut stderr = node.0.stderr.take().unwrap();
@@ -325,12 +329,12 @@ fn three_nodes_signalled_at_once_all_exit_promptly() {
         .collect();
     for (_, listen, _) in &places {
         wait_until("readiness", || {
-            get(*listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+            http_get(*listen, "/readyz").filter(|answer| answer.starts_with("HTTP/1.1 200"))
         });
     }
     let signalled = Instant::now();
     for node in &nodes {
-        signal(node.0.id(), Signal::TERM);
+        send_signal(node.0.id(), Signal::TERM);
     }
     for node in &mut nodes {
         assert_eq!(wait_for_exit(&mut node.0).code(), Some(0));
@@ -413,18 +417,20 @@ fn dev_prints_a_working_claim_command_and_stops_all_nodes() {
     for endpoint in &guide.endpoints {
         let path = "/v1/tenants/demo/claims/hello?consistency=linearizable";
         assert!(
-            get(*endpoint, path).unwrap().starts_with("HTTP/1.1 200"),
+            http_get(*endpoint, path)
+                .unwrap()
+                .starts_with("HTTP/1.1 200"),
             "{endpoint}"
         );
     }
 
-    signal(guide.processes[2], Signal::KILL);
+    send_signal(guide.processes[2], Signal::KILL);
     let signalled = guide
         .remaining_lines
         .find(|line| line.as_ref().unwrap().starts_with("Node 3 has ended"));
     assert!(signalled.is_some(), "a node's exit is reported");
 
-    signal(dev.0.id(), Signal::INT);
+    send_signal(dev.0.id(), Signal::INT);
     assert_eq!(wait_for_exit(&mut dev.0).code(), Some(0));
     assert!(!guide.data.exists(), "the temporary directory is removed");
     for endpoint in guide.endpoints {
@@ -449,7 +455,7 @@ fn dev_shuts_down_gracefully_when_stdout_is_closed() {
         ..
     } = read_dev_startup_output(&mut dev.0);
     drop(remaining_lines);
-    signal(dev.0.id(), Signal::TERM);
+    send_signal(dev.0.id(), Signal::TERM);
     assert_eq!(wait_for_exit(&mut dev.0).code(), Some(0));
     assert!(!data.exists(), "the temporary directory is removed");
 }
@@ -474,10 +480,10 @@ fn dev_nodes_exit_with_their_parent_and_the_directory_is_reusable() {
         let claimed = send_raw_request(listen, &printed_curl_request(&guide)).unwrap();
         let expected = if kept { "HTTP/1.1 200" } else { "HTTP/1.1 201" };
         assert!(claimed.starts_with(expected), "{claimed}");
-        signal(dev.0.id(), Signal::KILL);
+        send_signal(dev.0.id(), Signal::KILL);
         wait_for_exit(&mut dev.0);
         wait_until("the end of the node", || {
-            has_ended(guide.processes[0]).then_some(())
+            has_process_exited(guide.processes[0]).then_some(())
         });
     }
 }

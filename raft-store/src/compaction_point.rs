@@ -59,7 +59,7 @@ impl CompactionPoint {
     }
 
     /// Whether the last snapshot failed for lack of disk space.
-    pub(crate) fn snapshot_disk_full(&self) -> bool {
+    pub(crate) fn is_snapshot_disk_full(&self) -> bool {
         self.0.borrow().snapshot_disk_full
     }
 

@@ -68,7 +68,10 @@ impl StoreControl {
                     space is freed";
         let checkpoints = self.durable.is_disk_full().then(|| text.to_owned());
         let text = "no disk space for a snapshot next to the previous one: the log grows until space is freed";
-        let snapshot = self.durable.snapshot_disk_full().then(|| text.to_owned());
+        let snapshot = self
+            .durable
+            .is_snapshot_disk_full()
+            .then(|| text.to_owned());
         let log = self.problem();
         let log =
             log.map(|problem| format!("{problem}; this node stops when the current one is full"));

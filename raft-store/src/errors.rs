@@ -16,7 +16,7 @@ pub(crate) fn format_error_chain(error: &dyn std::error::Error) -> String {
 
 /// Whether the error comes from the host rather than from corruption. Without disk space, file descriptors or
 /// permissions, a healthy store fails like a corrupt one.
-pub(crate) fn is_host_error(error: &io::Error) -> bool {
+pub(crate) fn is_environment_error(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let known = [
         Errno::NOSPC,

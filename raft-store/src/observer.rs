@@ -26,7 +26,7 @@ pub trait StoreObserver: Send + Sync + fmt::Debug + 'static {
     fn snapshot_written(&self, took: Duration, bytes: u64);
 
     /// The lock of the state was held or waited for.
-    fn lock_used(&self, _what: LockUse, _took: Duration) {}
+    fn state_lock_timed(&self, _what: LockUse, _took: Duration) {}
 
     /// Whether a checkpoint or snapshot is waiting for disk space.
     fn checkpoints_blocked(&self, _wait: bool) {}

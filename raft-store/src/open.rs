@@ -22,7 +22,7 @@ use crate::checkpoint::{
 use crate::compaction_point::CompactionPoint;
 use crate::control::StoreControl;
 use crate::env::{Env, Fs, Wakeup, inbox};
-use crate::errors::{format_error_chain, is_host_error};
+use crate::errors::{format_error_chain, is_environment_error};
 use crate::failure::{PanicReportingCore, StoreFailureChannel};
 use crate::identity::{CREATING_MARKER_FILE, Directory, IdentityError, LockedDirectory};
 use crate::snapshot::{self, SnapshotDirectory, SnapshotError};
@@ -363,7 +363,7 @@ fn load_or_reset_checkpoint(
         Err(error) => {
             tracing::error!(error = %format_error_chain(&error), "the applied store cannot be used");
             match error {
-                CheckpointError::Store(source) if is_host_error(&source) => {
+                CheckpointError::Store(source) if is_environment_error(&source) => {
                     return Err(OpenError::Applied(source));
                 }
                 CheckpointError::Store(_) => "unreadable",
@@ -384,10 +384,11 @@ fn load_checkpoint(
 ) -> Result<(Box<dyn AppliedStore>, LoadedCheckpoint), CheckpointError> {
     let mut store = backend.open().map_err(CheckpointError::Store)?;
     let loaded = checkpoint::read_checkpoint(store.as_mut(), instance);
-    let is_unjudged = matches!(&loaded, Err(CheckpointError::Store(error)) if is_host_error(error));
+    let is_unjudged =
+        matches!(&loaded, Err(CheckpointError::Store(error)) if is_environment_error(error));
     if loaded.is_ok() || is_unjudged {
         // The store is not known to be corrupt.
-        store.confirm().map_err(CheckpointError::Store)?;
+        store.mark_verified().map_err(CheckpointError::Store)?;
     }
     Ok((store, loaded?))
 }

@@ -62,7 +62,7 @@ impl Store {
     /// answers to a megabyte of replayed entries can take more memory than the node has.
     pub fn keep_answers_only_of(&self, node: u64) {
         let last = self.control.log.last_log_id();
-        self.applied.keep_answers_only_of(node, last);
+        self.applied.keep_answers_for_proposer(node, last);
     }
 
     /// Applies the committed entries that the state lacks. Openraft would do so, too, but 64 entries at a time, which with

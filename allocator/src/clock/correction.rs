@@ -12,7 +12,7 @@ const TIMESTAMP_TOLERANCE_MS: u64 = 2_000;
 /// The tolerance grows by the event's age divided by this, since monotonic clocks drift by up to 200 ppm.
 const CLOCK_DRIFT_DIVISOR: u64 = 5_000;
 /// A timestamp that is off by no more than this counts as certain.
-const CERTAIN_TIMESTAMP_ERROR_MAX_MS: u64 = 1_000;
+const TRUSTED_TIMESTAMP_ERROR_MAX_MS: u64 = 1_000;
 
 /// One moment on both clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +82,7 @@ impl Correction {
             && (from_ms..=self.at.wall_ms).contains(&at_ms)
             && self
                 .uncertainty_ms()
-                .is_none_or(|ms| ms > CERTAIN_TIMESTAMP_ERROR_MAX_MS)
+                .is_none_or(|ms| ms > TRUSTED_TIMESTAMP_ERROR_MAX_MS)
     }
 
     /// By how much a moment is dated later than it can have been.

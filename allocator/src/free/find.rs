@@ -21,7 +21,7 @@ impl Wanted {
     pub(super) fn length_mask<A: Width>(self) -> A {
         match self {
             Self::UpTo(length) => A::netmask(length),
-            Self::Exactly(length) => A::bit(length),
+            Self::Exactly(length) => A::prefix_length_bit(length),
         }
     }
 

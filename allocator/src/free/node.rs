@@ -156,7 +156,7 @@ pub(super) fn left_sibling_blocks<A: Width>(
     iter::from_fn(move || {
         let length = left.high_zeros().saturating_add(1);
         (left != A::ZERO).then(|| {
-            left = left ^ A::bit(length);
+            left = left ^ A::prefix_length_bit(length);
             Block::around(address, length).sibling()
         })
     })
@@ -172,7 +172,7 @@ pub(super) fn right_sibling_blocks<A: Width>(
     iter::from_fn(move || {
         (left != A::ZERO).then(|| {
             let length = longest_length_in(left);
-            left = left ^ A::bit(length);
+            left = left ^ A::prefix_length_bit(length);
             Block::around(address, length).sibling()
         })
     })

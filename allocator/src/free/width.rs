@@ -27,7 +27,7 @@ pub trait Width:
     /// A mask of the highest `length` bits; all bits if `length` exceeds the width.
     fn netmask(length: u8) -> Self;
     /// The last prefix bit of a block of `length`, which represents that length in a set; zero for length 0.
-    fn bit(length: u8) -> Self;
+    fn prefix_length_bit(length: u8) -> Self;
     /// How many of the highest bits are zero.
     fn high_zeros(self) -> u8;
     /// How many of the lowest bits are zero.
@@ -64,7 +64,7 @@ macro_rules! width {
             }
 
             #[inline]
-            fn bit(length: u8) -> Self {
+            fn prefix_length_bit(length: u8) -> Self {
                 // Length 0 would be the bit above the highest: `checked_shl` refuses it.
                 let position = <$number>::BITS.saturating_sub(u32::from(length));
                 Self::from(1_u8).checked_shl(position).unwrap_or(0)
@@ -146,7 +146,7 @@ impl<A: Width> Block<A> {
     #[must_use]
     pub fn sibling(self) -> Self {
         Self {
-            address: self.address ^ A::bit(self.length),
+            address: self.address ^ A::prefix_length_bit(self.length),
             length: self.length,
         }
     }

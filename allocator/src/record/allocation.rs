@@ -76,10 +76,10 @@ pub(crate) struct Extras {
 }
 
 /// The annotation of a block that its claim has moved from. As an annotation, it is part of exports.
-pub(crate) const MOVED_ANNOTATION: &str = "ipamd/moved";
+pub(crate) const MOVED_CLAIM_ANNOTATION: &str = "ipamd/moved";
 
 /// The size counted for a range: two IPv6 addresses.
-const RANGE_BYTES: usize = 32;
+const ADDRESS_RANGE_BYTES: usize = 32;
 
 impl Allocation {
     /// Whether the pool itself reserved the block, not a claim.
@@ -230,7 +230,7 @@ impl Extras {
         let owner = self.owner.as_ref().map_or(0, |owner| owner.as_str().len());
         [
             owner,
-            self.within.len().saturating_mul(RANGE_BYTES),
+            self.within.len().saturating_mul(ADDRESS_RANGE_BYTES),
             self.selector
                 .as_ref()
                 .map_or(0, |selector| selector.size_bytes()),

@@ -18,7 +18,7 @@ mod suspect;
 mod tenant;
 
 pub(crate) use allocation::{
-    Allocation, Claim, Extras, Holder, MOVED_ANNOTATION, RequestedClaimFields,
+    Allocation, Claim, Extras, Holder, MOVED_CLAIM_ANNOTATION, RequestedClaimFields,
 };
 pub(crate) use class::Class;
 pub(crate) use credential::Credential;
@@ -29,7 +29,8 @@ pub(crate) use labels::PackedLabels;
 pub(crate) use lifecycle::{GracePeriod, Lease, Lifecycle, PreviousAllocationTimes, seconds_to_ms};
 pub(crate) use meta::Meta;
 pub(crate) use pool::{
-    Closure, Content, GatewayRole, GatewayRolesByAddress, Pool, PoolBlock, TAKEN_FROM_ANNOTATION,
+    CLAIMS_TAKEN_FROM_ANNOTATION, Closure, Content, GatewayRole, GatewayRolesByAddress, Pool,
+    PoolBlock,
 };
 pub(crate) use suspect::{ReconcileScopeRecord, SuspectedOrphan};
 pub(crate) use tenant::Tenant;

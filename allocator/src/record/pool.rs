@@ -12,7 +12,7 @@ use crate::types::{Address, Alias, Family, Gateway, Name, PoolOrigin, PoolSpec, 
 use super::{AllocationId, InternedStringId, PoolId, TenantId, seconds_to_ms};
 
 /// The annotation of an inserted pool that names the pool whose claims it took in. As an annotation, it is part of exports.
-pub(crate) const TAKEN_FROM_ANNOTATION: &str = "ipamd/taken-from";
+pub(crate) const CLAIMS_TAKEN_FROM_ANNOTATION: &str = "ipamd/taken-from";
 
 /// A pool's specification and the values resolved from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ pub(crate) struct Content {
 
 impl Pool {
     /// The origin of its name or of one of its aliases.
-    pub(crate) fn origin_of_name(&self, name: &Name) -> PoolOrigin {
+    pub(crate) fn origin_for_name_or_alias(&self, name: &Name) -> PoolOrigin {
         self.origins
             .get(name)
             .cloned()

@@ -32,7 +32,7 @@ pub(super) const SPECIAL_ADDRESS_REASONS: [&str; 4] = [
 
 /// What a pool allocates to a claim that specifies no length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SingleAddressMode {
+pub(super) enum AddressReservationMode {
     /// Larger blocks, whose holders do not use the gateway of the pool's subnet.
     None,
     /// Single addresses, except the gateways.
@@ -181,7 +181,7 @@ pub(super) fn is_range_within_blocks(blocks: &[PoolBlock], first: u128, last: u1
 pub(super) fn excluded_blocks(
     blocks: &[PoolBlock],
     family: Family,
-    singles: SingleAddressMode,
+    singles: AddressReservationMode,
     exclusions: &[Exclusion],
     others: &GatewayRolesByAddress,
 ) -> BTreeMap<Prefix, Arc<str>> {
@@ -210,7 +210,8 @@ pub(super) fn excluded_blocks(
         .iter()
         .filter_map(|block| Some((block.gateway?, GATEWAY_REASON)))
         .filter(|(gateway, _)| {
-            singles != SingleAddressMode::None && others.get(gateway) != Some(&GatewayRole::InChild)
+            singles != AddressReservationMode::None
+                && others.get(gateway) != Some(&GatewayRole::InChild)
         });
     let others = others.iter().filter_map(|(address, role)| match role {
         GatewayRole::Current => Some((*address, GATEWAY_REASON)),
@@ -220,7 +221,7 @@ pub(super) fn excluded_blocks(
     let unusable = blocks
         .iter()
         .flat_map(|block| unusable_addresses(block.subnet))
-        .filter(|_| singles == SingleAddressMode::UsableOnly);
+        .filter(|_| singles == AddressReservationMode::UsableOnly);
     for (address, reason) in gateways.chain(unusable).chain(others) {
         let number = address_number(address);
         let in_pool = blocks
@@ -252,7 +253,7 @@ fn split_range_at_cidrs(
 
 /// The reserved blocks of an existing pool, whose fields were validated when it was created or edited.
 pub(crate) fn pool_excluded_blocks(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
-    let singles = single_address_mode(
+    let singles = address_reservation_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
         pool.family,
@@ -375,15 +376,15 @@ pub(crate) fn shortest_prefix_length(cidrs: impl Iterator<Item = Prefix>) -> u8 
 }
 
 /// Which single addresses a pool reserves automatically. It does so only if its default block is a single address.
-pub(crate) fn single_address_mode(
+pub(crate) fn address_reservation_mode(
     usable_only: bool,
     default: Option<u8>,
     family: Family,
-) -> SingleAddressMode {
+) -> AddressReservationMode {
     match (default == Some(family.bits()), usable_only) {
-        (true, true) => SingleAddressMode::UsableOnly,
-        (true, false) => SingleAddressMode::All,
-        (false, _) => SingleAddressMode::None,
+        (true, true) => AddressReservationMode::UsableOnly,
+        (true, false) => AddressReservationMode::All,
+        (false, _) => AddressReservationMode::None,
     }
 }
 /// Maximum number of blocks that a pool's exclusions and gateways may reserve.

@@ -224,7 +224,7 @@ impl State {
             Command::OwnersReconcile(reconcile) => self.owners_reconcile(actor, reconcile),
             Command::Expire { holds_max } => Ok(self.process_overdue_deadlines(*holds_max)),
             Command::SettingsEdit(edit) => self.settings_edit(edit),
-            Command::ClockAdvance { ms } => Ok(self.clock_advance(*ms)),
+            Command::ClockAdvance { ms } => Ok(self.clock_advance_for_test(*ms)),
             Command::Batch {
                 tenant,
                 atomic: true,

@@ -83,7 +83,7 @@ impl State {
     }
 
     /// The restore that lost this wall time: it lies between a backup and its restore.
-    pub(super) fn restore_with_gap_at(&self, at_ms: u64) -> Option<&Restore> {
+    pub(super) fn find_restore_gap_containing(&self, at_ms: u64) -> Option<&Restore> {
         let mut restores = self.meta.restores.iter();
         restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
     }

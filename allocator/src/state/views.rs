@@ -50,7 +50,7 @@ impl State {
     pub(super) fn pool_view(&self, id: PoolId) -> PoolView {
         let pool = self.tables.pool(id);
         let index = self.pool_index(id);
-        let capacity = capacity(index);
+        let capacity = pool_address_capacity(index);
         let largest = index.largest_free_length();
         let content = self.tables.pool_statuses.get(id);
         let skipped = self
@@ -118,7 +118,7 @@ impl State {
         let lifecycle = claim.lifecycle.as_deref();
         let past = lifecycle.and_then(|lifecycle| lifecycle.returned);
         let (lease, kept) = (allocation.lease(), allocation.grace_period());
-        let named = ClaimNames {
+        let named = ClaimAndPoolNames {
             tenant,
             name: &claim.name,
             pool_tenant: &pool.spec.tenant,
@@ -171,7 +171,7 @@ impl State {
             self.interned_name(ended.pool_tenant),
             self.interned_name(ended.pool),
         );
-        let named = ClaimNames {
+        let named = ClaimAndPoolNames {
             tenant: &tenant,
             name: ended.holder_name(),
             pool_tenant: &pool_tenant,
@@ -307,7 +307,7 @@ impl State {
 }
 
 /// The names of a claim's tenant and pool.
-struct ClaimNames<'a> {
+struct ClaimAndPoolNames<'a> {
     tenant: &'a Name,
     name: &'a Name,
     pool_tenant: &'a Name,
@@ -316,7 +316,7 @@ struct ClaimNames<'a> {
 
 /// Reconstructs a claim's specification from its stored fields.
 fn reconstruct_claim_spec(
-    named: &ClaimNames<'_>,
+    named: &ClaimAndPoolNames<'_>,
     block: Prefix,
     asked: RequestedClaimFields,
     extras: Option<&Extras>,
@@ -365,7 +365,7 @@ pub(super) fn cidr_view(block: &PoolBlock) -> PoolCidrView {
 }
 
 /// A pool's capacity in addresses.
-pub(super) fn capacity(index: &PoolIndex) -> Capacity {
+pub(super) fn pool_address_capacity(index: &PoolIndex) -> Capacity {
     Capacity {
         total: index.total,
         allocated: index.usage.allocated,

@@ -17,7 +17,7 @@ impl Command {
             | Self::MemoryBudget { .. }
             | Self::CredentialsUsed { .. } => return None,
             Self::ClaimCreate(spec) if spec.exported.is_some() => Permission::Manage,
-            Self::Batch { operations, .. } if operations.iter().any(is_import) => {
+            Self::Batch { operations, .. } if operations.iter().any(is_import_operation) => {
                 Permission::Manage
             }
             Self::ClaimCreate(_)
@@ -114,6 +114,6 @@ impl Command {
     }
 }
 
-fn is_import(operation: &Operation) -> bool {
+fn is_import_operation(operation: &Operation) -> bool {
     matches!(operation, Operation::CreateClaim(spec) if spec.exported.is_some())
 }

@@ -6,7 +6,7 @@ use core::iter;
 use super::prefix::{Prefix, address_number, address_of_number, blocks_of};
 
 /// The addresses that are in both lists, as the fewest blocks.
-pub(crate) fn intersection(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> {
+pub(crate) fn intersect_blocks(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> {
     let common = one.iter().flat_map(|one| {
         let overlapping = other.iter().filter(|other| other.overlaps(*one));
         overlapping.map(|other| if one.contains(*other) { *other } else { *one })
@@ -39,7 +39,7 @@ pub(crate) fn subtract_blocks(block: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
     let (family, last) = (block.family(), address_number(block.last()));
     let mut next = Some(address_number(block.first()));
     let mut left = Vec::new();
-    for hole in intersection(&[block], holes) {
+    for hole in intersect_blocks(&[block], holes) {
         let start = address_number(hole.first());
         if let Some(next) = next.filter(|next| *next < start) {
             left.extend(blocks_of(family, next, start.saturating_sub(1)));

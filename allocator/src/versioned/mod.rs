@@ -66,7 +66,7 @@ macro_rules! versions {
 
                 use super::{VersionMarkerNames, deserialize_versioned_field, serialize_versioned_field};
 
-                const NAMES: VersionMarkerNames = VersionMarkerNames($stated, $default);
+                const MARKER_NAMES: VersionMarkerNames = VersionMarkerNames($stated, $default);
 
                 /// Writes the field.
                 ///
@@ -77,7 +77,7 @@ macro_rules! versions {
                     T: Serialize + Default + PartialEq,
                     S: Serializer,
                 {
-                    serialize_versioned_field(&NAMES, value, serializer)
+                    serialize_versioned_field(&MARKER_NAMES, value, serializer)
                 }
 
                 /// Reads the field.
@@ -89,7 +89,7 @@ macro_rules! versions {
                     T: Deserialize<'de> + Default,
                     D: Deserializer<'de>,
                 {
-                    deserialize_versioned_field(&NAMES, deserializer)
+                    deserialize_versioned_field(&MARKER_NAMES, deserializer)
                 }
             }
         )*

@@ -8,7 +8,7 @@ use allocator::command::NodeBlock;
 
 use crate::prelude::*;
 
-fn token(text: &str, hash: u8, grants: Vec<Grant>) -> CredentialSpec {
+fn token_credential_spec(text: &str, hash: u8, grants: Vec<Grant>) -> CredentialSpec {
     CredentialSpec {
         name: name(text),
         bearer: Bearer::Token(TokenHash([hash; 32])),
@@ -17,7 +17,7 @@ fn token(text: &str, hash: u8, grants: Vec<Grant>) -> CredentialSpec {
     }
 }
 
-fn role(role: Role, tenant: Option<&str>) -> Grant {
+fn role_grant(role: Role, tenant: Option<&str>) -> Grant {
     Grant::Role {
         role,
         tenant: tenant.map(name),
@@ -29,17 +29,17 @@ fn presented_credential(id: u64) -> PresentedCredential {
 }
 
 /// A state with access control, and the id of the first token.
-fn secured_harness() -> (Harness, u64) {
-    let mut harness = Harness::newest();
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.pool(root("q", "10.0.1.0/24"));
+fn secured_harness() -> (StateHarness, u64) {
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("q", "10.0.1.0/24"));
     let hash = TokenHash([0; 32]);
     harness.ok(Command::AccessBegin { hash });
     let first = harness.state.credential_of(&Bearer::Token(hash)).unwrap();
     (harness, first.id)
 }
 
-impl Harness {
+impl StateHarness {
     fn create_credential(&mut self, admin: u64, spec: CredentialSpec) -> CredentialView {
         let create = Command::CredentialCreate(Box::new(spec));
         match self.ok((presented_credential(admin), create)) {
@@ -54,22 +54,25 @@ fn each_role_has_its_permissions_only_in_its_scope() {
     let (mut harness, admin) = secured_harness();
     harness.ok((
         presented_credential(admin),
-        Command::TenantCreate(Box::new(tenant("other"))),
+        Command::TenantCreate(Box::new(tenant_spec("other"))),
     ));
     let commands = [
         (
             Permission::Claim,
-            Command::ClaimCreate(Box::new(claim("c", "p", ""))),
+            Command::ClaimCreate(Box::new(claim_request("c", "p", ""))),
         ),
-        (Permission::Claim, Command::ClaimRelease(release("c", None))),
+        (
+            Permission::Claim,
+            Command::ClaimRelease(release_request("c", None)),
+        ),
         (
             Permission::Manage,
-            Command::PoolCreate(Box::new(child("k", "p", "28"))),
+            Command::PoolCreate(Box::new(child_pool_spec("k", "p", "28"))),
         ),
-        (Permission::Manage, pool_delete("k")),
+        (Permission::Manage, pool_delete_command("k")),
         (
             Permission::Administer,
-            Command::TenantCreate(Box::new(tenant("new"))),
+            Command::TenantCreate(Box::new(tenant_spec("new"))),
         ),
         (
             Permission::Administer,
@@ -82,7 +85,8 @@ fn each_role_has_its_permissions_only_in_its_scope() {
     for holds in Role::ALL {
         for scope in [None, Some(TENANT), Some("other")] {
             hash += 1;
-            let spec = token(&format!("t{hash}"), hash, vec![role(holds, scope)]);
+            let spec =
+                token_credential_spec(&format!("t{hash}"), hash, vec![role_grant(holds, scope)]);
             let id = harness.create_credential(admin, spec).id;
             for (permission, command) in &commands {
                 assert_eq!(command.permission(), Some(*permission));
@@ -102,11 +106,11 @@ fn each_role_has_its_permissions_only_in_its_scope() {
 #[test]
 fn command_with_revoked_token_is_rejected() {
     let (mut harness, admin) = secured_harness();
-    let user = vec![role(Role::User, Some(TENANT))];
+    let user = vec![role_grant(Role::User, Some(TENANT))];
     let first = harness
-        .create_credential(admin, token("ci", 1, user.clone()))
+        .create_credential(admin, token_credential_spec("ci", 1, user.clone()))
         .id;
-    let asked = claim("c", "p", "");
+    let asked = claim_request("c", "p", "");
     let claim = Command::ClaimCreate(Box::new(asked));
     harness.ok((presented_credential(first), claim.clone()));
 
@@ -118,7 +122,7 @@ fn command_with_revoked_token_is_rejected() {
     harness.assert_rejected(
         (
             presented_credential(first),
-            Command::ClaimRelease(release("c", None)),
+            Command::ClaimRelease(release_request("c", None)),
         ),
         "pass_over",
     );
@@ -129,7 +133,9 @@ fn command_with_revoked_token_is_rejected() {
     );
 
     // A new token can reuse the name. It is another credential, so only the first token's request is a retry.
-    let second = harness.create_credential(admin, token("ci", 2, user)).id;
+    let second = harness
+        .create_credential(admin, token_credential_spec("ci", 2, user))
+        .id;
     assert_ne!(first, second);
     harness.assert_rejected((presented_credential(first), claim.clone()), "pass_over");
     harness.assert_treated_as_retry((presented_credential(second), claim));
@@ -167,7 +173,7 @@ fn access_control_bootstraps_once_and_can_be_recovered() {
     assert_eq!(tokens.len(), 2, "{tokens:?}");
     harness.ok((
         presented_credential(tokens[0].id),
-        Command::TenantCreate(Box::new(tenant("new"))),
+        Command::TenantCreate(Box::new(tenant_spec("new"))),
     ));
 }
 
@@ -183,14 +189,17 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
         }))
     };
     let one = harness
-        .create_credential(admin, token("one", 1, vec![grant(Some("node-1"))]))
+        .create_credential(
+            admin,
+            token_credential_spec("one", 1, vec![grant(Some("node-1"))]),
+        )
         .id;
     let subject = CredentialSpec {
         bearer: Bearer::Subject(Identity {
             issuer: "https://cluster".into(),
             name: "system:serviceaccount:kube-system:cni".into(),
         }),
-        ..token("cni", 0, vec![grant(None)])
+        ..token_credential_spec("cni", 0, vec![grant(None)])
     };
     let any = harness.create_credential(admin, subject).id;
     let on = |node: &str| PresentedCredential {
@@ -198,13 +207,13 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
         node: Some(name(node)),
     };
     let owned = |text: &str, pool: &str, by: &str| {
-        let spec = claim(text, pool, "");
+        let spec = claim_request(text, pool, "");
         Command::ClaimCreate(Box::new(ClaimSpec {
             owner: Some(owner(by)),
             ..spec
         }))
     };
-    let free = |text: &str| Command::ClaimRelease(release(text, None));
+    let free = |text: &str| Command::ClaimRelease(release_request(text, None));
     let from_block = |text: &str, of: &str| {
         let block = NodeBlock {
             node: name(of),
@@ -215,7 +224,7 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
         Command::ClaimCreate(Box::new(ClaimSpec {
             owner: Some(owner("node-1/pod")),
             node_block: Some(Box::new(block)),
-            ..claim(text, "p", "")
+            ..claim_request(text, "p", "")
         }))
     };
 
@@ -229,9 +238,9 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
         (presented_credential(one), free("b")),
         (
             presented_credential(one),
-            Command::ClaimCreate(Box::new(claim("x", "p", ""))),
+            Command::ClaimCreate(Box::new(claim_request("x", "p", ""))),
         ),
-        (presented_credential(one), pool_delete("p")),
+        (presented_credential(one), pool_delete_command("p")),
         (presented_credential(one), from_block("x", "node-2")),
         (on("node-1"), free("b")),
         (presented_credential(any), free("b")),
@@ -244,9 +253,9 @@ fn node_role_claims_and_releases_only_for_its_own_host() {
 
 #[test]
 fn every_change_records_its_actor() {
-    let mut harness = Harness::newest();
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.claim(claim("c", "p", ""));
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.claim(claim_request("c", "p", ""));
     harness.release("c");
     let held = harness
         .state
@@ -259,7 +268,7 @@ fn every_change_records_its_actor() {
     assert_eq!(held[0].from_by.as_ref(), Some(&asker));
     assert_eq!(held[0].end.as_ref().unwrap().by.as_ref(), Some(&asker));
 
-    harness.ok(Command::CredentialCreate(Box::new(token(
+    harness.ok(Command::CredentialCreate(Box::new(token_credential_spec(
         "t",
         1,
         Vec::new(),
@@ -289,16 +298,16 @@ fn every_change_records_its_actor() {
 }
 
 #[test]
-fn name_of_ended_token_can_be_reused() {
-    let mut harness = Harness::newest();
+fn name_of_expired_token_can_be_reused() {
+    let mut harness = StateHarness::at_newest_version();
     let ends = |hash: u8, at: u64| CredentialSpec {
         ends_at_ms: Some(at),
-        ..token("t", hash, Vec::new())
+        ..token_credential_spec("t", hash, Vec::new())
     };
     let create = |spec| Command::CredentialCreate(Box::new(spec));
     harness.ok(create(ends(1, 2_000_000)));
     harness.assert_rejected(create(ends(2, 2_000_000)), "already_exists");
-    let mut harness = Harness::newest();
+    let mut harness = StateHarness::at_newest_version();
     harness.ok(create(ends(1, 1)));
     harness.ok(create(ends(2, 2_000_000)));
     assert!(
@@ -312,20 +321,21 @@ fn name_of_ended_token_can_be_reused() {
 #[test]
 fn role_does_not_apply_to_recreated_tenant() {
     let (mut harness, admin) = secured_harness();
-    let create = || Command::TenantCreate(Box::new(tenant("new")));
+    let create = || Command::TenantCreate(Box::new(tenant_spec("new")));
     let delete = || Command::TenantDelete {
         tenant: name("new"),
     };
-    let roles = vec![role(Role::Operator, Some("new"))];
-    let early = Command::CredentialCreate(Box::new(token("early", 1, roles.clone())));
+    let roles = vec![role_grant(Role::Operator, Some("new"))];
+    let early =
+        Command::CredentialCreate(Box::new(token_credential_spec("early", 1, roles.clone())));
     harness.assert_rejected((presented_credential(admin), early), "tenant_not_found new");
     harness.ok((presented_credential(admin), create()));
     let id = harness
-        .create_credential(admin, token("t", 1, roles.clone()))
+        .create_credential(admin, token_credential_spec("t", 1, roles.clone()))
         .id;
     let root = PoolSpec {
         tenant: name("new"),
-        ..root("r", "10.9.0.0/24")
+        ..root_pool_spec("r", "10.9.0.0/24")
     };
     let pool = Command::PoolCreate(Box::new(root));
     harness.ok((presented_credential(id), pool.clone()));
@@ -346,21 +356,21 @@ fn role_does_not_apply_to_recreated_tenant() {
 }
 
 /// A state of that version with access control, and the id of the first token.
-fn secured_harness_at_version(version: u32) -> (Harness, u64) {
-    let mut harness = Harness::new();
+fn secured_harness_at_version(version: u32) -> (StateHarness, u64) {
+    let mut harness = StateHarness::new();
     for version in 2..=version {
         harness.ok(Command::ActivateVersion { version });
     }
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.ok(Command::TenantCreate(Box::new(tenant("other"))));
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.ok(Command::TenantCreate(Box::new(tenant_spec("other"))));
     for (text, cidr, shared_with) in [
         ("shared", "10.1.0.0/24", Sharing::Everyone),
         ("private", "10.2.0.0/24", Sharing::Private),
     ] {
-        harness.pool(PoolSpec {
+        harness.create_pool(PoolSpec {
             tenant: name("other"),
             shared_with,
-            ..root(text, cidr)
+            ..root_pool_spec(text, cidr)
         });
     }
     let hash = TokenHash([0; 32]);
@@ -369,14 +379,14 @@ fn secured_harness_at_version(version: u32) -> (Harness, u64) {
     (harness, first.id)
 }
 
-fn node_token(text: &str, hash: u8, pools: &[&str]) -> CredentialSpec {
+fn node_token_spec(text: &str, hash: u8, pools: &[&str]) -> CredentialSpec {
     let grant = NodeGrant {
         tenant: name(TENANT),
         node: Some(name("host")),
         pools: pools.iter().map(|pool| name(pool)).collect(),
         make_pools: true,
     };
-    token(text, hash, vec![Grant::Node(Box::new(grant))])
+    token_credential_spec(text, hash, vec![Grant::Node(Box::new(grant))])
 }
 
 #[test]
@@ -397,20 +407,20 @@ fn from_version_4_a_recovery_token_works_once() {
 }
 
 #[test]
-fn from_version_4_the_role_node_sets_only_listed_fields() {
+fn from_version_4_node_role_may_set_only_allowed_fields() {
     for version in [3, 4] {
         let (mut harness, admin) = secured_harness_at_version(version);
         let host = harness
-            .create_credential(admin, node_token("host", 1, &[]))
+            .create_credential(admin, node_token_spec("host", 1, &[]))
             .id;
         let own = |text: &str| PoolSpec {
             owner: Some(owner("host")),
             labels: labels(&[("rack", "1")]),
-            ..child(text, "p", "28")
+            ..child_pool_spec(text, "p", "28")
         };
         let ordered = PoolSpec {
             priority: 101,
-            ..root("ordered", "10.3.0.0/24")
+            ..root_pool_spec("ordered", "10.3.0.0/24")
         };
         for allowed in [own("plain"), ordered] {
             harness.ok((
@@ -433,12 +443,12 @@ fn from_version_4_the_role_node_sets_only_listed_fields() {
             })),
             Command::PoolCreate(Box::new(PoolSpec {
                 shared_with: Sharing::Everyone,
-                ..root("d", "10.4.0.0/24")
+                ..root_pool_spec("d", "10.4.0.0/24")
             })),
             Command::ClaimCreate(Box::new(ClaimSpec {
                 owner: Some(owner("host")),
                 reservation: true,
-                ..claim("e", "p", "10.0.0.128/25")
+                ..claim_request("e", "p", "10.0.0.128/25")
             })),
         ];
         for command in commands {
@@ -452,21 +462,21 @@ fn from_version_4_the_role_node_sets_only_listed_fields() {
 }
 
 #[test]
-fn from_version_4_the_role_node_claims_from_a_shared_pool_by_name() {
+fn from_version_4_node_role_may_claim_from_shared_pool_by_name() {
     let from = |pool: &str| -> Command {
         let spec = ClaimSpec {
             owner: Some(owner("host/pod")),
             from: from_pool(pool),
-            ..claim("a", "p", "32")
+            ..claim_request("a", "p", "32")
         };
         Command::ClaimCreate(Box::new(spec))
     };
     let (mut harness, admin) = secured_harness_at_version(3);
     let host = harness
-        .create_credential(admin, node_token("host", 1, &[]))
+        .create_credential(admin, node_token_spec("host", 1, &[]))
         .id;
     let limited = harness
-        .create_credential(admin, node_token("limited", 2, &["shared"]))
+        .create_credential(admin, node_token_spec("limited", 2, &["shared"]))
         .id;
     harness.assert_rejected(
         (presented_credential(host), from("other/shared")),

@@ -16,7 +16,9 @@ fn tenant_pool_spec(tenant: &str, spec: PoolSpec) -> PoolSpec {
 }
 
 fn tenant_claim_spec(tenant: &str, text: &str, pool: &str) -> ClaimSpec {
-    let mut spec = with_tenant(claim(text, "p", ""), tenant, |spec| &mut spec.tenant);
+    let mut spec = with_tenant(claim_request(text, "p", ""), tenant, |spec| {
+        &mut spec.tenant
+    });
     spec.from = from_pool(pool);
     spec
 }
@@ -34,23 +36,26 @@ fn format_allocation(view: &AllocationView) -> String {
 }
 
 /// `acme` shares a pool in which `b` has a claim and a child, and `c` has nothing.
-fn shared_pool_harness() -> Harness {
-    let mut harness = Harness::new();
+fn shared_pool_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
     for text in ["c", "b", "empty"] {
-        harness.ok(tenant(text));
+        harness.ok(tenant_spec(text));
     }
-    let mut p = exclude(root("p", "10.0.0.0/24"), &[("10.0.0.9", "edge")]);
+    let mut p = with_exclusions(root_pool_spec("p", "10.0.0.0/24"), &[("10.0.0.9", "edge")]);
     p.shared_with = Sharing::with([name("b")].into());
     p.labels = labels(&[("zone", "x")]);
-    harness.pool(with_prefix_lengths(p, Some(24), Some(32), Some(32)));
-    harness.pool(tenant_pool_spec("b", root("p", "10.0.0.0/31")));
-    harness.pool(tenant_pool_spec("c", root("six", "2001:db8::/64")));
-    let mut child_spec = tenant_pool_spec("b", child("kid", "p", "10.0.0.128/25"));
+    harness.create_pool(with_prefix_lengths(p, Some(24), Some(32), Some(32)));
+    harness.create_pool(tenant_pool_spec("b", root_pool_spec("p", "10.0.0.0/31")));
+    harness.create_pool(tenant_pool_spec(
+        "c",
+        root_pool_spec("six", "2001:db8::/64"),
+    ));
+    let mut child_spec = tenant_pool_spec("b", child_pool_spec("kid", "p", "10.0.0.128/25"));
     if let PoolSource::Child { parent, .. } = &mut child_spec.source {
         parent.tenant = Some(name("acme"));
     }
     child_spec.owner = Some(owner("n1"));
-    harness.pool(child_spec);
+    harness.create_pool(child_spec);
     for (tenant, text, pool, owned) in [
         ("acme", "own", "p", "n1/a"),
         ("b", "guest", "acme/p", "n1/b"),
@@ -187,7 +192,7 @@ fn pools_are_found_by_phase_and_tenants_by_labels() {
             .map(|pool| format!("{}/{}", pool.spec.tenant, pool.spec.name));
         assert_eq!(names.collect::<Vec<_>>().join(" "), expected);
     }
-    let mut spec = tenant("zoo");
+    let mut spec = tenant_spec("zoo");
     spec.labels = labels(&[("zone", "x")]);
     harness.ok(spec);
     let filter = TenantFilter {
@@ -199,10 +204,10 @@ fn pools_are_found_by_phase_and_tenants_by_labels() {
 }
 
 #[test]
-fn one_call_examines_a_bounded_number_of_tenants() {
-    let mut harness = Harness::new();
+fn all_tenants_list_scans_bounded_number_of_tenants_per_page() {
+    let mut harness = StateHarness::new();
     for number in 0..4_500 {
-        let spec = Command::TenantCreate(Box::new(tenant(&format!("t{number:04}"))));
+        let spec = Command::TenantCreate(Box::new(tenant_spec(&format!("t{number:04}"))));
         harness.state.command_apply(&envelope(spec));
     }
     let filter = ClaimFilter::default();
@@ -228,13 +233,13 @@ fn pagination_continues_after_its_tenant_is_deleted() {
         tenant: name("b"),
         key: Some(name("guest")),
     };
-    let next = |harness: &Harness, after: &TenantKey<Name>| {
+    let next = |harness: &StateHarness, after: &TenantKey<Name>| {
         let page = harness.state.claims_everywhere(&filter, Some(after), 1);
         page.items[0].spec.name.to_string()
     };
     assert_eq!(next(&harness, &after), "home");
     for text in ["guest", "home", "inner"] {
-        let mut gone = release(text, None);
+        let mut gone = release_request(text, None);
         gone.tenant = name("b");
         harness.ok(gone);
     }
@@ -251,7 +256,7 @@ fn pagination_continues_after_its_tenant_is_deleted() {
 
 /// A model of the existing objects, built from the commands' results alone.
 #[derive(Default)]
-struct Model {
+struct ListedObjectsModel {
     /// By tenant and name: a value that distinguishes objects that reuse the name.
     claims: BTreeMap<(Name, Name), u64>,
     pools: BTreeMap<(Name, Name), u64>,
@@ -262,7 +267,7 @@ struct Model {
 /// The objects that must be listed if they exist throughout the listing.
 type ExpectedObjects = BTreeSet<String>;
 
-impl Model {
+impl ListedObjectsModel {
     fn record_outcome(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::ClaimCreated(view) => {
@@ -338,16 +343,16 @@ enum ListKind {
 }
 
 /// The lists in progress, each at its current page.
-struct Pagination {
+struct ListCursors {
     kind: ListKind,
     claims: Option<TenantKey<Name>>,
     allocations: Option<TenantKey<AllocationKey>>,
     has_started: bool,
 }
 
-impl Pagination {
+impl ListCursors {
     /// The next page, or `None` at the end. Each item includes its generation or revision if its name could be reused.
-    fn next(&mut self, harness: &Harness, limit: usize) -> Option<Vec<(String, u64)>> {
+    fn next(&mut self, harness: &StateHarness, limit: usize) -> Option<Vec<(String, u64)>> {
         let state = &harness.state;
         let ended = self.claims.is_none() && self.allocations.is_none();
         if self.has_started && ended {
@@ -400,7 +405,8 @@ fn random_tenant_command([a, b, c, d]: [u8; 4]) -> Command {
     match d % 6 {
         0..=2 => Command::ClaimCreate(Box::new(tenant_claim_spec(tenant, &text, pool))),
         3 | 4 if d % 2 == 0 => {
-            let mut spec = tenant_pool_spec(tenant, child(&format!("k{}", b % 3), "p", "29"));
+            let mut spec =
+                tenant_pool_spec(tenant, child_pool_spec(&format!("k{}", b % 3), "p", "29"));
             if let PoolSource::Child { parent, .. } = &mut spec.source {
                 parent.tenant = (c % 2 == 0).then(|| name("acme"));
             }
@@ -412,7 +418,7 @@ fn random_tenant_command([a, b, c, d]: [u8; 4]) -> Command {
             )))
         }
         3 | 4 => {
-            let mut gone = release(&text, None);
+            let mut gone = release_request(&text, None);
             gone.tenant = name(tenant);
             Command::ClaimRelease(gone)
         }
@@ -424,7 +430,7 @@ fn random_tenant_command([a, b, c, d]: [u8; 4]) -> Command {
     }
 }
 
-fn apply_and_record(harness: &mut Harness, naive: &mut Model, command: Command) {
+fn apply_and_record(harness: &mut StateHarness, naive: &mut ListedObjectsModel, command: Command) {
     if let Ok(outcome) = harness.apply_and_verify(command).result {
         match outcome {
             Outcome::ClaimRepeated(_) | Outcome::PoolRepeated(_) => {}
@@ -443,22 +449,22 @@ proptest! {
         grace in prop::sample::select(vec![0_u32, 60]),
         kind in prop::sample::select(vec![ListKind::Claims, ListKind::Pools, ListKind::Allocations]),
     ) {
-        let (mut harness, mut naive) = (Harness::new(), Model::default());
+        let (mut harness, mut naive) = (StateHarness::new(), ListedObjectsModel::default());
         for text in &TENANTS[1..] {
-            harness.ok(tenant(text));
+            harness.ok(tenant_spec(text));
         }
         for text in TENANTS {
-            let mut spec = tenant_pool_spec(text, root("p", "10.0.0.0/26"));
+            let mut spec = tenant_pool_spec(text, root_pool_spec("p", "10.0.0.0/26"));
             spec.shared_with = if text == "acme" { Sharing::Everyone } else { Sharing::Private };
             let lifecycle = PoolLifecycle { grace_seconds: Some(grace), ..PoolLifecycle::default() };
             let spec = with_lifecycle(with_prefix_lengths(spec, Some(26), Some(32), Some(32)), lifecycle);
-            naive.record_outcome(&Outcome::PoolCreated(Box::new(harness.pool(spec))));
+            naive.record_outcome(&Outcome::PoolCreated(Box::new(harness.create_pool(spec))));
         }
         for numbers in before {
             apply_and_record(&mut harness, &mut naive, random_tenant_command(numbers));
         }
         // Without changes, the pages add up to the full list.
-        let mut still = Pagination { kind, claims: None, allocations: None, has_started: false };
+        let mut still = ListCursors { kind, claims: None, allocations: None, has_started: false };
         let mut all = Vec::new();
         while let Some(page) = still.next(&harness, 3) {
             all.extend(page.into_iter().map(|(text, _)| text));
@@ -471,7 +477,7 @@ proptest! {
         // With changes between pages, objects that exist throughout are listed, and none twice.
         let mut throughout = naive.objects(kind);
         let mut seen: BTreeMap<String, BTreeSet<u64>> = BTreeMap::new();
-        let mut walk = Pagination { kind, claims: None, allocations: None, has_started: false };
+        let mut walk = ListCursors { kind, claims: None, allocations: None, has_started: false };
         let mut steps = pages.into_iter();
         loop {
             let (limit, changes) = steps.next().unwrap_or((50, Vec::new()));

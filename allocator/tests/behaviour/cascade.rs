@@ -13,7 +13,7 @@ pub(crate) fn cascade_command(pool: &str, as_of_revision: u64, limit: Option<u32
     })
 }
 
-fn run_cascade_step(harness: &mut Harness, command: Command) -> PoolCascaded {
+fn run_cascade_step(harness: &mut StateHarness, command: Command) -> PoolCascaded {
     match harness.ok(command) {
         Outcome::PoolCascaded(cascaded) => *cascaded,
         other => panic!("{other:?}"),
@@ -22,7 +22,7 @@ fn run_cascade_step(harness: &mut Harness, command: Command) -> PoolCascaded {
 
 /// Released, remaining, newer, and whether the pool is gone.
 fn cascade_at_current_revision(
-    harness: &mut Harness,
+    harness: &mut StateHarness,
     pool: &str,
     limit: Option<u32>,
 ) -> (u64, u64, u64, bool) {
@@ -34,22 +34,22 @@ fn cascade_counts(found: &PoolCascaded) -> (u64, u64, u64, bool) {
     (found.released, found.remaining, found.newer, found.deleted)
 }
 
-fn list_pool_names(harness: &Harness) -> String {
+fn list_pool_names(harness: &StateHarness) -> String {
     harness.pool_names(&PoolFilter::default())
 }
 
 /// `top` with a claim before and one after a child, which has a claim and a child of its own.
-fn nested_pools_harness() -> Harness {
-    let mut harness = Harness::new();
-    harness.pool(exclude(
-        root("top", "10.0.0.0/16"),
+fn nested_pools_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_exclusions(
+        root_pool_spec("top", "10.0.0.0/16"),
         &[("10.0.255.0-10.0.255.255", "edge")],
     ));
-    harness.pool(root("other", "10.1.0.0/16"));
+    harness.create_pool(root_pool_spec("other", "10.1.0.0/16"));
     harness.claim_block("a", "top", "10.0.0.0/32");
-    harness.pool(child("mid", "top", "10.0.1.0/24"));
+    harness.create_pool(child_pool_spec("mid", "top", "10.0.1.0/24"));
     harness.claim_block("b", "mid", "10.0.1.0/32");
-    harness.pool(child("low", "mid", "10.0.1.128/25"));
+    harness.create_pool(child_pool_spec("low", "mid", "10.0.1.128/25"));
     harness.claim_block("c", "low", "10.0.1.200/32");
     harness.claim_block("d", "top", "10.0.2.0/32");
     harness.claim_block("elsewhere", "other", "");
@@ -115,7 +115,7 @@ fn stepwise_cascade_drains_first_and_releases_contents_before_pools() {
     for pool in ["top", "mid", "low"] {
         assert!(harness.pool_view(pool).spec.drain, "{pool}");
     }
-    harness.assert_rejected(claim("late", "low", ""), "pool_draining acme low");
+    harness.assert_rejected(claim_request("late", "low", ""), "pool_draining acme low");
     let second = run_cascade_step(&mut harness, cascade_command("top", seen_revision, Some(2)));
     assert_eq!(cascade_counts(&second), (2, 2, 0, false));
     assert_eq!(list_pool_names(&harness), "mid other top");
@@ -131,7 +131,7 @@ fn cascade_spares_newer_allocations_and_their_pools() {
     let mut harness = nested_pools_harness();
     let seen_revision = harness.state.revision();
     harness.claim_block("new", "mid", "10.0.1.1/32");
-    harness.pool(child("fresh", "top", "10.0.4.0/24"));
+    harness.create_pool(child_pool_spec("fresh", "top", "10.0.4.0/24"));
     harness.claim_block("in-fresh", "fresh", "");
     let found = run_cascade_step(&mut harness, cascade_command("top", seen_revision, None));
     // a, b, c, d and low go; new, mid around it, and fresh stay.
@@ -156,7 +156,7 @@ fn late_cascade_retry_spares_recreated_pool() {
     let mut harness = nested_pools_harness();
     let seen_revision = harness.state.revision();
     run_cascade_step(&mut harness, cascade_command("top", seen_revision, None));
-    harness.pool(root("top", "10.0.0.0/16"));
+    harness.create_pool(root_pool_spec("top", "10.0.0.0/16"));
     let repeat = run_cascade_step(&mut harness, cascade_command("top", seen_revision, None));
     assert_eq!(cascade_counts(&repeat), (0, 0, 1, false));
     assert!(!harness.pool_view("top").spec.drain);
@@ -174,14 +174,17 @@ fn late_cascade_retry_spares_recreated_pool() {
 
 #[test]
 fn cascade_skips_grace_periods() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         grace_seconds: Some(3_600),
         allow_retain: Some(true),
         ..PoolLifecycle::default()
     };
-    harness.pool(with_lifecycle(root("p", "10.0.0.0/24"), lifecycle));
-    let mut spec = claim("retained", "p", "");
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
+        lifecycle,
+    ));
+    let mut spec = claim_request("retained", "p", "");
     spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     harness.claim(spec);
     harness.claim_block("left", "p", "");
@@ -196,17 +199,17 @@ fn cascade_skips_grace_periods() {
     );
     let tally: Vec<u64> = found.pools.iter().map(|tally| tally.released).collect();
     assert_eq!(tally, [1]);
-    harness.pool(root("p", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     assert_eq!(harness.claim_block("next", "p", ""), "10.0.0.0/32");
 }
 
 #[test]
 fn cascade_over_size_limit_is_rejected() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     for from in (0..10_005).step_by(667) {
         let operations = (from..from + 667).map(|number| {
-            let spec = claim(&format!("c{number}"), "p", "");
+            let spec = claim_request(&format!("c{number}"), "p", "");
             Operation::CreateClaim(Box::new(spec))
         });
         harness.ok(Command::Batch {
@@ -232,8 +235,8 @@ fn cascade_over_size_limit_is_rejected() {
 
 #[test]
 fn childs_reservations_count_toward_cascade_step_limit() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     let odd = ["10.0.0.1", "10.0.0.3", "10.0.0.5", "10.0.0.7"];
     for (text, block) in [("a", 0), ("b", 1), ("c", 2)] {
         let there: Vec<String> = odd
@@ -241,7 +244,7 @@ fn childs_reservations_count_toward_cascade_step_limit() {
             .map(|address| address.replace("10.0.0.", &format!("10.0.{block}.")))
             .collect();
         let excluded: Vec<(&str, &str)> = there.iter().map(|address| (&**address, "")).collect();
-        harness.pool(exclude(child(text, "p", "24"), &excluded));
+        harness.create_pool(with_exclusions(child_pool_spec(text, "p", "24"), &excluded));
     }
     // A child and its reservations count as five blocks. A child larger than a step gets a step of its own.
     assert_eq!(

@@ -94,7 +94,7 @@ fn pick_claim_source(number: u8) -> ClaimFrom {
     }))
 }
 
-fn claim_spec([a, b, c, d, e, f, ..]: CommandSeed) -> ClaimSpec {
+fn pick_claim_spec([a, b, c, d, e, f, ..]: CommandSeed) -> ClaimSpec {
     let mut spec = ClaimSpec::new(pick_tenant(a), pick_claim_name(b), pick_pool_ref(c));
     spec.from = pick_claim_source(c);
     spec.reservation = d % 7 == 0;
@@ -111,7 +111,7 @@ fn claim_spec([a, b, c, d, e, f, ..]: CommandSeed) -> ClaimSpec {
     spec
 }
 
-fn pool_change([a, b, c, ..]: CommandSeed) -> PoolChange {
+fn pick_pool_change([a, b, c, ..]: CommandSeed) -> PoolChange {
     match a % 16 {
         0 => PoolChange::Drain(b % 2 == 0),
         1 => PoolChange::SharedWith(match b % 3 {
@@ -165,7 +165,7 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
     let revision = state.revision().saturating_sub(u64::from(g % 8));
     let (cidr, generation) = pick_allocation(state, h);
     match which % 16 {
-        0..=4 => Command::ClaimCreate(Box::new(claim_spec(numbers))),
+        0..=4 => Command::ClaimCreate(Box::new(pick_claim_spec(numbers))),
         5 => Command::ClaimRelease(ClaimRelease {
             tenant: pick_tenant(a),
             name: pick_claim_name(b),
@@ -196,7 +196,7 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
             tenant: pick_tenant(a),
             pool: pick_editable_pool(b),
             if_revision: None,
-            changes: vec![pool_change([c, d, e, f, g, h, a, b])],
+            changes: vec![pick_pool_change([c, d, e, f, g, h, a, b])],
         })),
         8 => Command::PoolCascade(PoolCascade {
             tenant: pick_tenant(a),
@@ -286,7 +286,7 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
             atomic: b % 2 == 0,
             operations: (0..c % 4)
                 .map(|step| {
-                    let mut spec = claim_spec([a, d.wrapping_add(step), e, f, g, h, b, c]);
+                    let mut spec = pick_claim_spec([a, d.wrapping_add(step), e, f, g, h, b, c]);
                     spec.tenant = pick_tenant(a);
                     Operation::CreateClaim(Box::new(spec))
                 })
@@ -296,14 +296,14 @@ fn random_command(state: &State, which: u8, numbers: CommandSeed) -> Command {
 }
 
 /// A pool's effective network configuration, computed from the views of its ancestors.
-fn network_config_of(state: &State, tenant: &Name, pool: &Name) -> NetworkConfig {
+fn expected_network_config(state: &State, tenant: &Name, pool: &Name) -> NetworkConfig {
     let view = state.pool(tenant, pool).unwrap();
     let own = view.spec.network_config;
     let above = match view.spec.source {
         PoolSource::Root { .. } => return own,
         PoolSource::Child { parent, .. } => {
             let above = parent.tenant.unwrap_or_else(|| tenant.clone());
-            network_config_of(state, &above, &parent.name)
+            expected_network_config(state, &above, &parent.name)
         }
     };
     NetworkConfig {
@@ -330,7 +330,8 @@ fn run_all_queries(state: &State) {
             let found = state.lookup(&tenant, &space, item.cidr).unwrap();
             assert!(found.allocation.is_some(), "{} of {tenant}", item.cidr);
             if let Some(claim) = found.claim {
-                let network_config = network_config_of(state, &claim.pool_tenant, &claim.pool);
+                let network_config =
+                    expected_network_config(state, &claim.pool_tenant, &claim.pool);
                 assert_eq!(
                     claim.network_config, network_config,
                     "{} of {tenant}",
@@ -356,7 +357,7 @@ fn run_all_queries(state: &State) {
             if let Ok(view) = state.pool(&tenant, &pool) {
                 assert_eq!(
                     view.network_config,
-                    network_config_of(state, &tenant, &pool)
+                    expected_network_config(state, &tenant, &pool)
                 );
                 state.map(&tenant, &pool, None, None, 1_000).unwrap();
                 state.tree(&tenant, &pool).unwrap();
@@ -373,9 +374,9 @@ proptest! {
         asked in prop::collection::vec((any::<u8>(), any::<CommandSeed>(), 0_u64..1_500), 1..90),
         strategy in prop::sample::select(&Strategy::ALL),
     ) {
-        let mut harness = Harness::new();
-        harness.ok(Command::TenantCreate(Box::new(tenant(OTHER_TENANT))));
-        let mut spec = root("p0", "10.0.0.0/26");
+        let mut harness = StateHarness::new();
+        harness.ok(Command::TenantCreate(Box::new(tenant_spec(OTHER_TENANT))));
+        let mut spec = root_pool_spec("p0", "10.0.0.0/26");
         spec.strategy = strategy;
         spec.shared_with = Sharing::Everyone;
         spec.labels = labels(&[("zone", "a")]);
@@ -384,7 +385,7 @@ proptest! {
             allow_retain: Some(true),
             ..PoolLifecycle::default()
         };
-        harness.pool(spec);
+        harness.create_pool(spec);
         for (which, numbers, later_ms) in asked {
             harness.advance_time(later_ms);
             let command = random_command(&harness.state, which, numbers);

@@ -4,9 +4,9 @@ use crate::prelude::*;
 
 #[test]
 fn conditional_change_applies_only_at_expected_revision() {
-    let mut harness = Harness::newest();
-    harness.pool(root("p", "10.0.0.0/24"));
-    let seen = harness.claim(claim("web", "p", "")).revision;
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    let seen = harness.claim(claim_request("web", "p", "")).revision;
     let if_revision = |revision, change| Command::IfRevision { revision, change };
     let edit = |text: &str| {
         Conditional::ClaimEdit(Box::new(ClaimEdit {
@@ -20,10 +20,10 @@ fn conditional_change_applies_only_at_expected_revision() {
     };
     for change in [
         edit("two"),
-        Conditional::ClaimRelease(release("web", None)),
+        Conditional::ClaimRelease(release_request("web", None)),
         Conditional::TenantDelete(name(TENANT)),
     ] {
-        let refused = harness.refused(if_revision(seen, change));
+        let refused = harness.expect_rejection(if_revision(seen, change));
         assert!(
             matches!(refused, Rejection::RevisionMismatch { given, .. } if given == seen),
             "{refused:?}"
@@ -31,12 +31,12 @@ fn conditional_change_applies_only_at_expected_revision() {
     }
     harness.ok(if_revision(
         edited.revision,
-        Conditional::ClaimRelease(release("web", None)),
+        Conditional::ClaimRelease(release_request("web", None)),
     ));
     // A released claim has no revision, so the result is that of a repeated release.
-    let gone = harness.refused(if_revision(
+    let gone = harness.expect_rejection(if_revision(
         seen,
-        Conditional::ClaimRelease(release("web", None)),
+        Conditional::ClaimRelease(release_request("web", None)),
     ));
     assert!(matches!(gone, Rejection::ClaimNotFound { .. }), "{gone:?}");
 
@@ -46,5 +46,5 @@ fn conditional_change_applies_only_at_expected_revision() {
         changes: vec![TenantChange::Description("one".into())],
     }));
     harness.ok(if_revision(tenant, described.clone()));
-    harness.refused(if_revision(tenant, described));
+    harness.expect_rejection(if_revision(tenant, described));
 }

@@ -3,7 +3,7 @@
 use crate::prelude::*;
 
 /// The pool's reservations, by address.
-fn reserved_blocks(harness: &Harness, pool: &str) -> String {
+fn reserved_blocks(harness: &StateHarness, pool: &str) -> String {
     let filter = AllocationFilter {
         purpose: Some(Purpose::Reservation),
         pool: Some(name(pool)),
@@ -16,12 +16,12 @@ fn reserved_blocks(harness: &Harness, pool: &str) -> String {
 
 #[test]
 fn a_pool_grows_and_shrinks_by_cidr() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/30"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
     for number in 0..4 {
         harness.claim_block(&format!("c{number}"), "p", "");
     }
-    harness.refused(claim("more", "p", ""));
+    harness.expect_rejection(claim_request("more", "p", ""));
     let before = harness.pool_view("p");
     assert!(before.exhausted_since_ms.is_some());
     let grown = harness.edit_pool("p", vec![cidrs_change("10.0.0.0/30 10.0.1.0/30")]);
@@ -35,7 +35,8 @@ fn a_pool_grows_and_shrinks_by_cidr() {
     // No claim changed its addresses.
     assert_eq!(harness.claim_view("c3").block.to_string(), "10.0.0.3/32");
     // A CIDR with allocations cannot be removed. An empty one can, and another pool may then take it.
-    let refused = harness.refused(pool_edit("p", vec![cidrs_change("10.0.0.0/30")]));
+    let refused =
+        harness.expect_rejection(pool_edit_command("p", vec![cidrs_change("10.0.0.0/30")]));
     let Rejection::CidrInUse { cidr, holders, .. } = refused else {
         panic!("{refused:?}")
     };
@@ -46,20 +47,20 @@ fn a_pool_grows_and_shrinks_by_cidr() {
     assert_eq!(holders[0].claim, Some((name(TENANT), name("more"))));
     harness.release("more");
     harness.edit_pool("p", vec![cidrs_change("10.0.0.0/30")]);
-    harness.refused(claim("more", "p", ""));
-    harness.pool(root("q", "10.0.1.0/24"));
+    harness.expect_rejection(claim_request("more", "p", ""));
+    harness.create_pool(root_pool_spec("q", "10.0.1.0/24"));
     // It can be added again, in any order.
-    harness.ok(pool_delete("q"));
+    harness.ok(pool_delete_command("q"));
     harness.edit_pool("p", vec![cidrs_change("10.0.1.0/30 10.0.0.0/30")]);
     assert_eq!(harness.claim_block("more", "p", ""), "10.0.1.0/32");
 }
 
 #[test]
 fn reservations_follow_added_and_removed_cidrs() {
-    let mut harness = Harness::new();
-    let mut spec = root("p", "10.0.0.0/29");
+    let mut harness = StateHarness::new();
+    let mut spec = root_pool_spec("p", "10.0.0.0/29");
     (spec.usable_only, spec.gateway) = (true, Some(Gateway::First));
-    harness.pool(spec);
+    harness.create_pool(spec);
     assert_eq!(
         reserved_blocks(&harness, "p"),
         "10.0.0.0/32 10.0.0.1/32 10.0.0.7/32"
@@ -97,9 +98,9 @@ fn reservations_follow_added_and_removed_cidrs() {
 
 #[test]
 fn allocations_that_violate_new_policy_stay_and_are_counted() {
-    let mut harness = Harness::new();
-    harness.pool(with_prefix_lengths(
-        root("p", "10.0.0.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_prefix_lengths(
+        root_pool_spec("p", "10.0.0.0/24"),
         None,
         None,
         Some(28),
@@ -107,8 +108,8 @@ fn allocations_that_violate_new_policy_stay_and_are_counted() {
     harness.claim_block("wide", "p", "10.0.0.0/26");
     harness.claim_block("a", "p", "10.0.0.64/28");
     harness.claim_block("b", "p", "10.0.0.80/28");
-    harness.pool(child("kid", "p", "10.0.0.96/28"));
-    let count = |harness: &Harness| {
+    harness.create_pool(child_pool_spec("kid", "p", "10.0.0.96/28"));
+    let count = |harness: &StateHarness| {
         let view = harness.pool_view("p");
         assert_eq!(
             view.out_of_policy > 0,
@@ -142,7 +143,7 @@ fn allocations_that_violate_new_policy_stay_and_are_counted() {
         harness.pool_view("p").capacity.available,
         available.checked_add(Count::new(9)).unwrap()
     );
-    harness.ok(pool_delete("kid"));
+    harness.ok(pool_delete_command("kid"));
     assert_eq!(count(&harness), 1);
     harness.release("wide");
     assert_eq!(count(&harness), 0);
@@ -158,8 +159,8 @@ fn allocations_that_violate_new_policy_stay_and_are_counted() {
 
 #[test]
 fn exclusion_around_allocation_reserves_both_sides() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/28"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/28"));
     harness.claim_block("c", "p", "10.0.0.5/32");
     let view = harness.edit_pool("p", vec![exclusions_change(&[("10.0.0.0-10.0.0.9", "x")])]);
     assert_eq!(
@@ -184,8 +185,8 @@ fn exclusion_around_allocation_reserves_both_sides() {
 
 #[test]
 fn edit_with_current_values_changes_nothing() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let before = harness.state.revision();
     let view = harness.edit_pool(
         "p",
@@ -212,16 +213,16 @@ fn edit_with_current_values_changes_nothing() {
 
 #[test]
 fn draining_begins_and_ends_by_an_edit() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.claim_block("c", "p", "");
     let since = harness
         .edit_pool("p", vec![PoolChange::Drain(true)])
         .draining_since_ms;
     assert!(since.is_some());
-    harness.assert_rejected(claim("d", "p", ""), "pool_draining");
+    harness.assert_rejected(claim_request("d", "p", ""), "pool_draining");
     // A holder keeps its block, and can repeat its claim and release it.
-    harness.assert_treated_as_retry(claim("c", "p", ""));
+    harness.assert_treated_as_retry(claim_request("c", "p", ""));
     let view = harness.edit_pool("p", vec![PoolChange::Description("still".into())]);
     assert_eq!(view.draining_since_ms, since);
     harness.release("c");
@@ -236,8 +237,8 @@ fn draining_begins_and_ends_by_an_edit() {
 
 #[test]
 fn changed_strategy_accounts_for_existing_allocations() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24 10.0.1.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24 10.0.1.0/24"));
     harness.claim_block("a", "p", "25");
     harness.edit_pool("p", vec![PoolChange::Strategy(Strategy::LeastUtilized)]);
     assert_eq!(harness.claim_block("b", "p", ""), "10.0.1.0/32");
@@ -253,14 +254,14 @@ fn changed_strategy_accounts_for_existing_allocations() {
 
 #[test]
 fn child_pool_keeps_settings_inherited_at_creation() {
-    let mut harness = Harness::new();
-    let mut spec = root("p", "10.0.0.0/16");
+    let mut harness = StateHarness::new();
+    let mut spec = root_pool_spec("p", "10.0.0.0/16");
     spec.gateway = Some(Gateway::First);
-    harness.pool(spec);
-    let mut child_spec = child("kid", "p", "24");
+    harness.create_pool(spec);
+    let mut child_spec = child_pool_spec("kid", "p", "24");
     child_spec.owner = Some(owner("node-1"));
-    harness.pool(child_spec);
-    let gateway = |harness: &Harness| {
+    harness.create_pool(child_spec);
+    let gateway = |harness: &StateHarness| {
         harness.pool_view("kid").cidrs[0]
             .gateway
             .map(|gateway| gateway.to_string())
@@ -280,10 +281,10 @@ fn child_pool_keeps_settings_inherited_at_creation() {
 
 #[test]
 fn tenant_and_claim_edits_change_their_metadata() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.claim_block("c", "p", "");
-    let tenant_edit = tenant_edit(vec![
+    let tenant_edit = tenant_edit_command(vec![
         TenantChange::QuotaClaims(Some(1)),
         TenantChange::Description("d".into()),
     ]);
@@ -294,12 +295,12 @@ fn tenant_and_claim_edits_change_their_metadata() {
         (view.spec.quota.claims, &*view.spec.description),
         (Some(1), "d")
     );
-    harness.assert_rejected(claim("d", "p", ""), "quota");
+    harness.assert_rejected(claim_request("d", "p", ""), "quota");
     let before = harness.state.revision();
     harness.ok(tenant_edit);
     assert_eq!(harness.state.revision(), before);
     let set = labels_change(&[("app", Some("web"))]);
-    let claim_edit = claim_edit("c", vec![ClaimChange::Labels(set)]);
+    let claim_edit = claim_edit_command("c", vec![ClaimChange::Labels(set)]);
     let Outcome::ClaimEdited(view) = harness.ok(claim_edit) else {
         panic!()
     };
@@ -308,7 +309,7 @@ fn tenant_and_claim_edits_change_their_metadata() {
         (labels(&[("app", "web")]), before + 1)
     );
     // A retry compares the request, not the metadata.
-    harness.assert_treated_as_retry(claim("c", "p", ""));
+    harness.assert_treated_as_retry(claim_request("c", "p", ""));
     assert_eq!(harness.release("c").spec.labels, labels(&[("app", "web")]));
     let kinds = harness.event_kinds_after(0);
     assert_eq!(
@@ -324,10 +325,10 @@ fn tenant_and_claim_edits_change_their_metadata() {
 #[test]
 fn resized_cidr_keeps_its_reservations() {
     for after in ["10.0.0.0/23", "10.0.0.0/25", "10.0.0.0/24 10.0.2.0/24"] {
-        let mut harness = Harness::new();
-        let mut spec = root("p", "10.0.0.0/24");
+        let mut harness = StateHarness::new();
+        let mut spec = root_pool_spec("p", "10.0.0.0/24");
         spec.gateway = Some(Gateway::First);
-        harness.pool(spec);
+        harness.create_pool(spec);
         harness.edit_pool(
             "p",
             vec![exclusions_change(&[("10.0.0.9-10.0.0.9", "edge")])],
@@ -342,16 +343,16 @@ fn resized_cidr_keeps_its_reservations() {
 
 #[test]
 fn empty_pool_cannot_change_its_family() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "2001:db8::/58"));
-    harness.pool(root("q", "10.1.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "2001:db8::/58"));
+    harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
     for (pool, others, place) in [
         ("p", "10.0.0.48/28", 0),
         ("p", "2001:db8::/58 10.0.0.48/28", 1),
         ("q", "2001:db8:1::/64", 0),
     ] {
         let before = harness.pool_view(pool);
-        let refused = harness.refused(pool_edit(pool, vec![cidrs_change(others)]));
+        let refused = harness.expect_rejection(pool_edit_command(pool, vec![cidrs_change(others)]));
         assert_eq!(
             refused,
             Rejection::FamilyMismatch {

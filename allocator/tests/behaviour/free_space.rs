@@ -9,11 +9,11 @@ use proptest::strategy::Strategy;
 use crate::prelude::*;
 
 /// The model: a plain list of allocated blocks.
-struct Model<A> {
+struct FreeSpaceModel<A> {
     allocations: Vec<(Block<A>, u32)>,
 }
 
-impl<A: Width> Model<A> {
+impl<A: Width> FreeSpaceModel<A> {
     /// The allocated blocks that overlap a block, by address.
     fn overlapping(&self, block: Block<A>) -> Option<(Block<A>, u32)> {
         self.allocations
@@ -24,7 +24,7 @@ impl<A: Width> Model<A> {
     }
 
     /// The maximal free blocks of a CIDR, found by halving partly allocated blocks.
-    fn free(&self, cidr: Block<A>, out: &mut Vec<Block<A>>) {
+    fn collect_free_blocks(&self, cidr: Block<A>, out: &mut Vec<Block<A>>) {
         if self
             .allocations
             .iter()
@@ -44,14 +44,14 @@ impl<A: Width> Model<A> {
             address: cidr.address,
             length: cidr.length + 1,
         };
-        self.free(low, out);
-        self.free(low.sibling(), out);
+        self.collect_free_blocks(low, out);
+        self.collect_free_blocks(low.sibling(), out);
     }
 
     /// The layout in cells of a length, found by halving partly allocated blocks down to a cell.
-    fn cells(&self, block: Block<A>, length: u8, out: &mut Vec<Piece<A>>) {
+    fn collect_cells(&self, block: Block<A>, length: u8, out: &mut Vec<Piece<A>>) {
         let mut free = Vec::new();
-        self.free(block, &mut free);
+        self.collect_free_blocks(block, &mut free);
         if free.contains(&block) {
             out.push(Piece::Free(block));
         } else if let Some((_, allocation)) =
@@ -68,8 +68,8 @@ impl<A: Width> Model<A> {
                 address: block.address,
                 length: block.length + 1,
             };
-            self.cells(half, length, out);
-            self.cells(half.sibling(), length, out);
+            self.collect_cells(half, length, out);
+            self.collect_cells(half.sibling(), length, out);
         }
     }
 }
@@ -125,7 +125,7 @@ fn check_trie_against_model<A: Width>(
 ) {
     let mut nodes = Nodes::default();
     let mut trie = Trie::new(cidr);
-    let mut model = Model {
+    let mut model = FreeSpaceModel {
         allocations: Vec::new(),
     };
     let length_of = |height: u8| cidr.length.max(smallest - height);
@@ -170,7 +170,7 @@ fn check_trie_against_model<A: Width>(
 fn allocate_in_trie_and_model<A: Width>(
     trie: &mut Trie<A>,
     nodes: &mut Nodes<A>,
-    model: &mut Model<A>,
+    model: &mut FreeSpaceModel<A>,
     (block, allocation): (Block<A>, u32),
 ) {
     let expected = model
@@ -188,7 +188,7 @@ fn allocate_in_trie_and_model<A: Width>(
 fn release_in_trie_and_model<A: Width>(
     trie: &mut Trie<A>,
     nodes: &mut Nodes<A>,
-    model: &mut Model<A>,
+    model: &mut FreeSpaceModel<A>,
     position: usize,
 ) {
     if model.allocations.is_empty() {
@@ -211,7 +211,7 @@ fn release_in_trie_and_model<A: Width>(
 fn assert_trie_matches_model<A: Width>(
     trie: &Trie<A>,
     nodes: &Nodes<A>,
-    model: &mut Model<A>,
+    model: &mut FreeSpaceModel<A>,
     smallest: u8,
     at: &impl Fn(u16) -> A,
 ) {
@@ -222,7 +222,7 @@ fn assert_trie_matches_model<A: Width>(
     let lengths = lengths.step_by(1 + usize::from(longest - cidr.length) / 12);
     model.allocations.sort_unstable();
     let mut free = Vec::new();
-    model.free(cidr, &mut free);
+    model.collect_free_blocks(cidr, &mut free);
     let mut found = Vec::new();
     let visited = trie.free(nodes, Wanted::UpTo(A::BITS), &mut |block| {
         found.push(block);
@@ -289,7 +289,7 @@ fn assert_trie_matches_model<A: Width>(
         .zip([0, 77, 0, 130, 0, 5, 64, 0].into_iter().cycle())
     {
         let mut expected = Vec::new();
-        model.cells(cidr, length, &mut expected);
+        model.collect_cells(cidr, length, &mut expected);
         expected.retain(|piece| {
             let (Piece::Free(block) | Piece::Held(block, _) | Piece::Mixed(block, _)) = piece;
             at(from) <= block.last()

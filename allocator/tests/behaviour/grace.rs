@@ -7,20 +7,20 @@ const DAY_S: u32 = 86_400;
 const DAY_MS: u64 = 86_400_000;
 
 /// A pool of /24 blocks in `cidr`, with a grace period of one day.
-fn grace_pool_harness(cidr: &str) -> Harness {
-    let mut harness = Harness::new();
-    let spec = with_prefix_lengths(root("p", cidr), None, None, Some(24));
-    harness.pool(with_lifecycle(spec, grace_lifecycle(DAY_S)));
+fn grace_pool_harness(cidr: &str) -> StateHarness {
+    let mut harness = StateHarness::new();
+    let spec = with_prefix_lengths(root_pool_spec("p", cidr), None, None, Some(24));
+    harness.create_pool(with_lifecycle(spec, grace_lifecycle(DAY_S)));
     harness
 }
 
 fn owned_claim_spec(text: &str, key: &str) -> ClaimSpec {
-    let mut spec = claim(text, "p", "");
+    let mut spec = claim_request(text, "p", "");
     spec.owner = Some(owner(key));
     spec
 }
 
-fn ended_claim_view(harness: &Harness, text: &str) -> Option<ClaimView> {
+fn ended_claim_view(harness: &StateHarness, text: &str) -> Option<ClaimView> {
     match harness.state.claim(&name(TENANT), &name(text)) {
         Err(Rejection::ClaimNotFound { ended, .. }) => ended.map(|view| *view),
         other => panic!("{other:?}"),
@@ -114,7 +114,7 @@ fn released_block_is_shown_in_grace_period() {
     assert_eq!(pool.utilization_e4, 2_500);
     // A release of that generation is a retry, even once the name has a new holder.
     harness.claim(owned_claim_spec("c", "node-2"));
-    let again = harness.ok(release("c", Some(held.generation)));
+    let again = harness.ok(release_request("c", Some(held.generation)));
     assert_eq!(
         again,
         Outcome::ClaimAlreadyReleased(Box::new(ClaimView {
@@ -129,20 +129,20 @@ fn released_block_is_shown_in_grace_period() {
     );
     // It counts as held.
     harness.release("c");
-    match harness.refused(pool_delete("p")) {
+    match harness.expect_rejection(pool_delete_command("p")) {
         Rejection::PoolInUse {
             claims, holders, ..
         } => assert_eq!((claims, holders.len()), (2, 2)),
         other => panic!("{other:?}"),
     }
-    harness.refused(Command::TenantDelete {
+    harness.expect_rejection(Command::TenantDelete {
         tenant: name(TENANT),
     });
     harness.advance_time(DAY_MS);
     assert_eq!(harness.expire().reclaimed, 2);
     let last = ended_claim_view(&harness, "c").unwrap();
     assert_eq!((last.phase, last.reclaim_at_ms), (Phase::Released, None));
-    harness.ok(pool_delete("p"));
+    harness.ok(pool_delete_command("p"));
 }
 
 #[test]
@@ -199,8 +199,8 @@ fn returned_block_is_a_new_allocation() {
 #[test]
 fn block_returns_only_for_same_holder_length_and_pool() {
     let mut harness = grace_pool_harness("10.1.0.0/20");
-    harness.pool(with_lifecycle(
-        with_prefix_lengths(root("q", "10.2.0.0/20"), None, None, Some(24)),
+    harness.create_pool(with_lifecycle(
+        with_prefix_lengths(root_pool_spec("q", "10.2.0.0/20"), None, None, Some(24)),
         grace_lifecycle(DAY_S),
     ));
     let block_of = |view: ClaimView| view.block.to_string();
@@ -229,12 +229,12 @@ fn block_returns_only_for_same_holder_length_and_pool() {
     assert_eq!(block_of(harness.claim(long)), "10.1.6.0/25");
     // Exactly another block; exactly the kept one, by its holder only.
     let exact = |text: &str, key: &str, cidr: &str| {
-        let mut spec = claim(text, "p", cidr);
+        let mut spec = claim_request(text, "p", cidr);
         spec.owner = Some(owner(key));
         spec
     };
     assert!(!harness.claim(exact("e", "x", "10.1.7.0/24")).returned);
-    match harness.refused(exact("f", "z", "10.1.2.0/23")) {
+    match harness.expect_rejection(exact("f", "z", "10.1.2.0/23")) {
         Rejection::AddressTaken { held, .. } => assert_eq!(held.phase, Phase::Released),
         other => panic!("{other:?}"),
     }
@@ -244,21 +244,21 @@ fn block_returns_only_for_same_holder_length_and_pool() {
     assert!(harness.claim(owned_claim_spec("g", "x")).returned);
     // Without an owner it is the claim's name.
     assert_eq!(harness.release("a").block.to_string(), "10.1.5.0/24");
-    assert!(harness.claim(claim("a", "p", "")).returned);
+    assert!(harness.claim(claim_request("a", "p", "")).returned);
 }
 
 #[test]
 fn full_quota_does_not_prevent_block_from_returning() {
-    let mut harness = Harness::default();
-    let mut spec = tenant(TENANT);
+    let mut harness = StateHarness::default();
+    let mut spec = tenant_spec(TENANT);
     spec.quota = Quota {
         claims: Some(1),
         ipv4_addresses: Some(256),
         ..Quota::default()
     };
     harness.ok(spec);
-    harness.pool(with_lifecycle(
-        with_prefix_lengths(root("p", "10.1.0.0/22"), None, None, Some(24)),
+    harness.create_pool(with_lifecycle(
+        with_prefix_lengths(root_pool_spec("p", "10.1.0.0/22"), None, None, Some(24)),
         grace_lifecycle(DAY_S),
     ));
     harness.claim(owned_claim_spec("a", "x"));
@@ -274,13 +274,16 @@ fn retained_block_stays_until_operator_reclaims_it() {
         (ReclaimPolicy::Delete, "10.0.0.0/32", 0),
         (ReclaimPolicy::Retain, "10.0.0.1/32", 1),
     ] {
-        let mut harness = Harness::new();
+        let mut harness = StateHarness::new();
         let lifecycle = PoolLifecycle {
             reclaim_policy: Some(policy),
             ..PoolLifecycle::default()
         };
-        harness.pool(with_lifecycle(root("p", "10.0.0.0/31"), lifecycle));
-        let first = harness.claim(claim("a", "p", ""));
+        harness.create_pool(with_lifecycle(
+            root_pool_spec("p", "10.0.0.0/31"),
+            lifecycle,
+        ));
+        let first = harness.claim(claim_request("a", "p", ""));
         let view = harness.release("a");
         let freed = (policy == ReclaimPolicy::Delete).then_some(view.released_at_ms);
         assert_eq!(view.reclaim_at_ms, freed.flatten());
@@ -290,13 +293,13 @@ fn retained_block_stays_until_operator_reclaims_it() {
         assert_eq!(used, Some(released), "{policy:?}");
         assert_eq!(harness.claim_block("b", "p", ""), next);
         if policy == ReclaimPolicy::Retain {
-            harness.assert_rejected(claim("c", "p", ""), "pool_exhausted");
+            harness.assert_rejected(claim_request("c", "p", ""), "pool_exhausted");
             // Its events were compacted, but the allocation is still known.
             assert_eq!(
                 ended_claim_view(&harness, "a").unwrap().generation,
                 first.generation
             );
-            harness.ok(reclaim("10.0.0.0/32", first.generation));
+            harness.ok(reclaim_command("10.0.0.0/32", first.generation));
             assert_eq!(harness.claim_block("c", "p", ""), "10.0.0.0/32");
         }
     }
@@ -307,14 +310,14 @@ fn reclaim_needs_released_block_and_matching_generation() {
     let mut harness = grace_pool_harness("10.1.0.0/22");
     let held = harness.claim(owned_claim_spec("a", "x"));
     let cidr = "10.1.0.0/24";
-    match harness.refused(reclaim(cidr, held.generation)) {
+    match harness.expect_rejection(reclaim_command(cidr, held.generation)) {
         Rejection::NotReleased { held } => assert_eq!(held.phase, Phase::Allocated),
         other => panic!("{other:?}"),
     }
     harness.release("a");
     for stale in [0, held.generation - 1, held.generation + 1] {
         assert_eq!(
-            harness.refused(reclaim(cidr, stale)),
+            harness.expect_rejection(reclaim_command(cidr, stale)),
             Rejection::GenerationStale {
                 given: stale,
                 current: Some(held.generation)
@@ -322,14 +325,20 @@ fn reclaim_needs_released_block_and_matching_generation() {
         );
     }
     for elsewhere in ["10.1.0.0/25", "10.1.0.0/23", "10.1.1.0/24", "10.9.0.0/24"] {
-        harness.assert_rejected(reclaim(elsewhere, held.generation), "allocation_not_found");
+        harness.assert_rejected(
+            reclaim_command(elsewhere, held.generation),
+            "allocation_not_found",
+        );
     }
     // The block has returned to its holder meanwhile, so the generation is stale.
     let back = harness.claim(owned_claim_spec("a", "x"));
-    harness.assert_rejected(reclaim(cidr, held.generation), "generation_stale");
+    harness.assert_rejected(reclaim_command(cidr, held.generation), "generation_stale");
     harness.release("a");
-    harness.ok(reclaim(cidr, back.generation));
-    harness.assert_rejected(reclaim(cidr, back.generation), "allocation_not_found");
+    harness.ok(reclaim_command(cidr, back.generation));
+    harness.assert_rejected(
+        reclaim_command(cidr, back.generation),
+        "allocation_not_found",
+    );
     assert!(!harness.claim(owned_claim_spec("a", "x")).returned);
     let events = harness.state.events(None, 100).unwrap().items;
     let reclaimed = events
@@ -343,14 +352,17 @@ fn reclaim_needs_released_block_and_matching_generation() {
 
 #[test]
 fn claim_sets_own_grace_period_up_to_pool_maximum() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         grace_seconds: Some(10),
         max_grace_seconds: Some(20),
         allow_retain: Some(true),
         ..PoolLifecycle::default()
     };
-    harness.pool(with_lifecycle(root("p", "10.0.0.0/24"), lifecycle));
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
+        lifecycle,
+    ));
     let table = [
         (None, None, Some(10)),
         (Some(0), None, Some(0)),
@@ -358,7 +370,7 @@ fn claim_sets_own_grace_period_up_to_pool_maximum() {
         (Some(5), Some(ReclaimPolicy::Delete), Some(5)),
     ];
     for (row, (grace_seconds, reclaim_policy, kept_s)) in table.into_iter().enumerate() {
-        let mut spec = claim(&format!("c{row}"), "p", "");
+        let mut spec = claim_request(&format!("c{row}"), "p", "");
         (spec.lifecycle.grace_seconds, spec.lifecycle.reclaim_policy) =
             (grace_seconds, reclaim_policy);
         assert_eq!(harness.claim(spec.clone()).spec, spec);
@@ -375,15 +387,15 @@ fn claim_sets_own_grace_period_up_to_pool_maximum() {
 
 #[test]
 fn expired_grace_blocks_are_merged_for_wider_claim() {
-    let mut harness = Harness::new();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/30"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/30"),
         grace_lifecycle(10),
     ));
     for text in ["a", "b", "c", "d"] {
         harness.claim_block(text, "p", "");
     }
-    let coming = |harness: &Harness, length| {
+    let coming = |harness: &StateHarness, length| {
         let coming = harness.state.coming_free(&name("acme"), &name("p"), length);
         coming.unwrap().at_ms
     };
@@ -394,7 +406,7 @@ fn expired_grace_blocks_are_merged_for_wider_claim() {
     harness.advance_time(3_000);
     harness.release("c");
     // It is available once all its parts are free.
-    let after_s = |harness: &Harness, length| {
+    let after_s = |harness: &StateHarness, length| {
         let first_ms = coming(harness, 32).unwrap();
         coming(harness, length).map(|at_ms| (at_ms - first_ms) / 1_000)
     };
@@ -409,9 +421,9 @@ fn claim_in_full_pool_sweeps_bounded_number_of_expired_blocks() {
     // 128 blocks of one address, all kept until the same moment: 64 of them are ended, which is
     // enough for an address and for a /26, not for a /25.
     let fill = || {
-        let mut harness = Harness::new();
-        harness.pool(with_lifecycle(
-            root("p", "10.0.0.0/25"),
+        let mut harness = StateHarness::new();
+        harness.create_pool(with_lifecycle(
+            root_pool_spec("p", "10.0.0.0/25"),
             grace_lifecycle(10),
         ));
         for number in 0..128 {
@@ -425,24 +437,24 @@ fn claim_in_full_pool_sweeps_bounded_number_of_expired_blocks() {
     let mut harness = fill();
     harness.advance_time(60_000);
     let digest_before = harness.state.revision();
-    harness.assert_rejected(claim("wide", "p", "25"), "pool_exhausted");
+    harness.assert_rejected(claim_request("wide", "p", "25"), "pool_exhausted");
     assert_eq!(harness.state.revision(), digest_before);
     assert_eq!(harness.pool_view("p").claims.released, 128);
     assert_eq!(harness.claim_block("some", "p", "26"), "10.0.0.0/26");
     assert_eq!(harness.pool_view("p").claims.released, 64);
     // A holder can still get its block back while no other claim has needed it.
-    assert!(harness.claim(claim("c127", "p", "")).returned);
+    assert!(harness.claim(claim_request("c127", "p", "")).returned);
 }
 
 #[test]
-fn expired_leases_do_not_hide_block_with_ended_grace_period() {
-    let mut harness = Harness::new();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/24"),
+fn full_pool_sweep_skips_expired_leases_to_free_expired_grace_block() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
         grace_lifecycle(3_600),
     ));
     for number in 0..256 {
-        let mut spec = claim(&format!("c{number}"), "p", "");
+        let mut spec = claim_request(&format!("c{number}"), "p", "");
         if number < 200 {
             spec.lifecycle.ttl_seconds = Some(1_800);
         }
@@ -452,7 +464,7 @@ fn expired_leases_do_not_hide_block_with_ended_grace_period() {
     // 200 leases expired long before that block's grace period ended; their own has not started.
     harness.advance_time(3_599_000);
     let revision = harness.state.revision();
-    harness.assert_rejected(claim("early", "p", ""), "pool_exhausted");
+    harness.assert_rejected(claim_request("early", "p", ""), "pool_exhausted");
     assert_eq!(harness.state.revision(), revision);
     harness.advance_time(1_000);
     assert_eq!(harness.claim_block("next", "p", ""), "10.0.0.255/32");

@@ -3,17 +3,21 @@
 use crate::prelude::*;
 
 /// A pool of four addresses with a grace of 60 s, at most as long for a claim.
-fn harness() -> Harness {
-    let mut harness = Harness::new();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/30"),
+fn four_address_grace_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/30"),
         grace_lifecycle(60),
     ));
     harness
 }
 
-fn edited(harness: &mut Harness, text: &str, changes: Vec<ClaimChange>) -> ClaimView {
-    match harness.ok(claim_edit(text, changes)) {
+fn apply_claim_edit(
+    harness: &mut StateHarness,
+    text: &str,
+    changes: Vec<ClaimChange>,
+) -> ClaimView {
+    match harness.ok(claim_edit_command(text, changes)) {
         Outcome::ClaimEdited(view) => *view,
         other => panic!("{other:?}"),
     }
@@ -21,22 +25,28 @@ fn edited(harness: &mut Harness, text: &str, changes: Vec<ClaimChange>) -> Claim
 
 #[test]
 fn block_returns_only_if_inside_claims_ranges() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     assert_eq!(harness.claim_block("a", "p", "32"), "10.0.0.0/32");
     harness.release("a");
-    let elsewhere = harness.claim(within_ranges(claim("a", "p", "32"), "10.0.0.2-10.0.0.3"));
+    let elsewhere = harness.claim(within_ranges(
+        claim_request("a", "p", "32"),
+        "10.0.0.2-10.0.0.3",
+    ));
     assert_eq!(
         (elsewhere.block, elsewhere.returned),
-        (block("10.0.0.2/32"), false)
+        (parse_cidr("10.0.0.2/32"), false)
     );
     harness.release("a");
-    let back = harness.claim(within_ranges(claim("a", "p", "32"), "10.0.0.0/31"));
-    assert_eq!((back.block, back.returned), (block("10.0.0.0/32"), true));
+    let back = harness.claim(within_ranges(claim_request("a", "p", "32"), "10.0.0.0/31"));
+    assert_eq!(
+        (back.block, back.returned),
+        (parse_cidr("10.0.0.0/32"), true)
+    );
 }
 
 #[test]
 fn newly_excluded_block_does_not_return_to_its_holder() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     harness.claim_block("a", "p", "32");
     harness.release("a");
     harness.edit_pool(
@@ -56,17 +66,17 @@ fn newly_excluded_block_does_not_return_to_its_holder() {
 
 #[test]
 fn block_returns_to_its_holder_in_draining_pool() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     harness.claim_block("a", "p", "32");
     harness.release("a");
     harness.edit_pool("p", vec![PoolChange::Drain(true)]);
-    harness.assert_rejected(claim("b", "p", "32"), "pool_draining");
-    assert!(harness.claim(claim("a", "p", "32")).returned);
+    harness.assert_rejected(claim_request("b", "p", "32"), "pool_draining");
+    assert!(harness.claim(claim_request("a", "p", "32")).returned);
 }
 
 #[test]
 fn edited_grace_period_applies_only_to_later_releases() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     for text in ["a", "b"] {
         harness.claim_block(text, "p", "32");
     }
@@ -85,7 +95,7 @@ fn edited_grace_period_applies_only_to_later_releases() {
 
 #[test]
 fn pool_edit_with_inconsistent_grace_or_lease_is_rejected() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     let table = rows![
         vec![PoolChange::MaxGraceSeconds(Some(60))] => None,
         vec![PoolChange::MaxGraceSeconds(Some(59))] => Some("graceSeconds"),
@@ -99,7 +109,7 @@ fn pool_edit_with_inconsistent_grace_or_lease_is_rejected() {
             None => {
                 harness.edit_pool("p", changes);
             }
-            Some(field) => match harness.refused(pool_edit("p", changes)) {
+            Some(field) => match harness.expect_rejection(pool_edit_command("p", changes)) {
                 Rejection::InvalidField(fields) => assert_eq!(fields[0].field, field),
                 other => panic!("{other:?}"),
             },
@@ -109,44 +119,44 @@ fn pool_edit_with_inconsistent_grace_or_lease_is_rejected() {
 
 #[test]
 fn edited_claim_ttl_counts_from_the_edit() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     harness.claim_block("a", "p", "32");
     harness.advance_time(10_000);
-    let leased = edited(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(30))]);
+    let leased = apply_claim_edit(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(30))]);
     assert!(leased.expires_at_ms.is_some());
     harness.advance_time(10_000);
     // The same again changes nothing: a lease is renewed by its own request.
-    let same = edited(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(30))]);
+    let same = apply_claim_edit(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(30))]);
     assert_eq!(same.revision, leased.revision);
-    let shorter = edited(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(5))]);
+    let shorter = apply_claim_edit(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(5))]);
     assert!(shorter.expires_at_ms < leased.expires_at_ms);
     harness.advance_time(4_900);
     harness.expire();
     assert_eq!(harness.pool_view("p").claims.allocated, 1);
-    let none = edited(&mut harness, "a", vec![ClaimChange::TtlSeconds(None)]);
+    let none = apply_claim_edit(&mut harness, "a", vec![ClaimChange::TtlSeconds(None)]);
     assert_eq!(none.expires_at_ms, None);
     harness.advance_time(1_000_000);
     harness.expire();
     harness.edit_pool("p", vec![PoolChange::MaxTtlSeconds(Some(100))]);
-    let bounded = edited(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(100))]);
+    let bounded = apply_claim_edit(&mut harness, "a", vec![ClaimChange::TtlSeconds(Some(100))]);
     assert_eq!(bounded.phase, Phase::Allocated);
     harness.assert_rejected(
-        claim_edit("a", vec![ClaimChange::TtlSeconds(Some(101))]),
+        claim_edit_command("a", vec![ClaimChange::TtlSeconds(Some(101))]),
         "invalid_field ttlSeconds",
     );
 }
 
 #[test]
 fn claim_edit_changes_its_grace_period() {
-    let mut harness = harness();
+    let mut harness = four_address_grace_harness();
     harness.claim_block("a", "p", "32");
-    edited(&mut harness, "a", vec![ClaimChange::GraceSeconds(Some(7))]);
+    apply_claim_edit(&mut harness, "a", vec![ClaimChange::GraceSeconds(Some(7))]);
     harness.assert_rejected(
-        claim_edit("a", vec![ClaimChange::GraceSeconds(Some(61))]),
+        claim_edit_command("a", vec![ClaimChange::GraceSeconds(Some(61))]),
         "invalid_field graceSeconds",
     );
     harness.assert_rejected(
-        claim_edit(
+        claim_edit_command(
             "a",
             vec![ClaimChange::ReclaimPolicy(Some(ReclaimPolicy::Retain))],
         ),
@@ -171,7 +181,7 @@ fn edit_may_repeat_requested_or_resolved_value_of_immutable_field() {
     };
     let length = |length| ClaimChange::PrefixLength(Some(length));
     let family = |family| ClaimChange::Family(Some(family));
-    let cidr = |text: &str| ClaimChange::Cidr(Some(block(text)));
+    let cidr = |text: &str| ClaimChange::Cidr(Some(parse_cidr(text)));
     let any = || {
         Box::new(PoolSelector {
             tenant: None,
@@ -180,33 +190,33 @@ fn edit_may_repeat_requested_or_resolved_value_of_immutable_field() {
         })
     };
     let by_selector = |text: &str| {
-        let mut spec = claim(text, "unused", "32");
+        let mut spec = claim_request(text, "unused", "32");
         spec.from = ClaimFrom::Selector(any());
         spec
     };
     // The original request, the later edit, and the rejected field.
     let table = rows![
         // By its block, as an import asks.
-        claim("c", "p", "10.0.0.0/32"), length(32) => None,
-        claim("c", "p", "10.0.0.0/32"), length(31) => Some("prefixLength"),
-        claim("c", "p", "10.0.0.0/32"), family(Family::IPv4) => None,
-        claim("c", "p", "10.0.0.0/32"), family(Family::IPv6) => Some("family"),
-        claim("c", "p", "10.0.0.0/32"), cidr("10.0.0.0/32") => None,
-        claim("c", "p", "10.0.0.0/32"), ClaimChange::Cidr(None) => Some("cidr"),
+        claim_request("c", "p", "10.0.0.0/32"), length(32) => None,
+        claim_request("c", "p", "10.0.0.0/32"), length(31) => Some("prefixLength"),
+        claim_request("c", "p", "10.0.0.0/32"), family(Family::IPv4) => None,
+        claim_request("c", "p", "10.0.0.0/32"), family(Family::IPv6) => Some("family"),
+        claim_request("c", "p", "10.0.0.0/32"), cidr("10.0.0.0/32") => None,
+        claim_request("c", "p", "10.0.0.0/32"), ClaimChange::Cidr(None) => Some("cidr"),
         // By its length, or by nothing.
-        claim("c", "p", "32"), cidr("10.0.0.0/32") => None,
-        claim("c", "p", "32"), cidr("10.0.0.1/32") => Some("cidr"),
-        claim("c", "p", "32"), ClaimChange::PrefixLength(None) => Some("prefixLength"),
-        claim("c", "p", ""), length(32) => None,
-        claim("c", "p", ""), ClaimChange::PrefixLength(None) => None,
-        claim("c", "p", ""), ClaimChange::Family(None) => None,
+        claim_request("c", "p", "32"), cidr("10.0.0.0/32") => None,
+        claim_request("c", "p", "32"), cidr("10.0.0.1/32") => Some("cidr"),
+        claim_request("c", "p", "32"), ClaimChange::PrefixLength(None) => Some("prefixLength"),
+        claim_request("c", "p", ""), length(32) => None,
+        claim_request("c", "p", ""), ClaimChange::PrefixLength(None) => None,
+        claim_request("c", "p", ""), ClaimChange::Family(None) => None,
         // From a pool, or from one of several.
-        claim("c", "p", ""), pool(None, "p") => None,
-        claim("c", "p", ""), pool(Some(TENANT), "p") => None,
-        claim("c", "p", ""), pool(None, "q") => Some("pool"),
-        claim("c", "p", ""), pool(Some("other"), "p") => Some("pool"),
-        claim("c", "p", ""), ClaimChange::Pool(None) => Some("pool"),
-        claim("c", "p", ""), ClaimChange::PoolSelector(Some(any())) => Some("poolSelector"),
+        claim_request("c", "p", ""), pool(None, "p") => None,
+        claim_request("c", "p", ""), pool(Some(TENANT), "p") => None,
+        claim_request("c", "p", ""), pool(None, "q") => Some("pool"),
+        claim_request("c", "p", ""), pool(Some("other"), "p") => Some("pool"),
+        claim_request("c", "p", ""), ClaimChange::Pool(None) => Some("pool"),
+        claim_request("c", "p", ""), ClaimChange::PoolSelector(Some(any())) => Some("poolSelector"),
         by_selector("c"), ClaimChange::PoolSelector(Some(any())) => None,
         by_selector("c"), ClaimChange::PoolSelector(None) => Some("poolSelector"),
         by_selector("c"), ClaimChange::Pool(None) => None,
@@ -214,12 +224,12 @@ fn edit_may_repeat_requested_or_resolved_value_of_immutable_field() {
         by_selector("c"), pool(None, "q") => Some("pool"),
     ];
     for (asked, stated, refused) in table {
-        let mut harness = harness();
+        let mut harness = four_address_grace_harness();
         let before = harness.claim(asked.clone());
         let revision = harness.state.revision();
         let case = format!("{asked:?} {stated:?}");
         let answer = harness
-            .apply_and_verify(claim_edit("c", vec![stated]))
+            .apply_and_verify(claim_edit_command("c", vec![stated]))
             .result;
         match (answer, refused) {
             (Ok(Outcome::ClaimEdited(view)), None) => assert_eq!(*view, before, "{case}"),

@@ -5,23 +5,23 @@ use crate::prelude::*;
 
 /// A state under test.
 #[derive(Default)]
-pub(crate) struct Harness {
+pub(crate) struct StateHarness {
     pub(crate) state: State,
     pub(crate) index: u64,
     /// Time that has passed between commands.
     pub(crate) skipped_ms: u64,
 }
 
-impl Harness {
+impl StateHarness {
     /// A state with the tenant.
     pub(crate) fn new() -> Self {
         let mut harness = Self::default();
-        harness.ok(tenant(TENANT));
+        harness.ok(tenant_spec(TENANT));
         harness
     }
 
     /// A state with the tenant, at the newest version.
-    pub(crate) fn newest() -> Self {
+    pub(crate) fn at_newest_version() -> Self {
         Self::at_version(rules::NEWEST)
     }
 
@@ -103,7 +103,7 @@ impl Harness {
             .unwrap_or_else(|rejection| panic!("refused: {rejection:?}"))
     }
 
-    pub(crate) fn refused(&mut self, request: impl Into<TestCommand>) -> Rejection {
+    pub(crate) fn expect_rejection(&mut self, request: impl Into<TestCommand>) -> Rejection {
         match self.apply_and_verify(request).result {
             Ok(outcome) => panic!("accepted: {outcome:?}"),
             Err(rejection) => rejection,
@@ -113,7 +113,7 @@ impl Harness {
     /// Asserts that a command is rejected with this line, or with one that begins with this word.
     #[track_caller]
     pub(crate) fn assert_rejected(&mut self, request: impl Into<TestCommand>, expected: &str) {
-        let line = format_rejection(&self.refused(request));
+        let line = format_rejection(&self.expect_rejection(request));
         assert!(
             line == expected || line.split(' ').next() == Some(expected),
             "{line}, not {expected}"
@@ -145,7 +145,7 @@ impl Harness {
     }
 
     /// Creates a pool.
-    pub(crate) fn pool(&mut self, spec: PoolSpec) -> PoolView {
+    pub(crate) fn create_pool(&mut self, spec: PoolSpec) -> PoolView {
         match self.ok(spec) {
             Outcome::PoolCreated(view) => *view,
             other => panic!("not created: {other:?}"),
@@ -154,7 +154,7 @@ impl Harness {
 
     /// Edits a pool.
     pub(crate) fn edit_pool(&mut self, pool: &str, changes: Vec<PoolChange>) -> PoolView {
-        match self.ok(pool_edit(pool, changes)) {
+        match self.ok(pool_edit_command(pool, changes)) {
             Outcome::PoolEdited(view) => *view,
             other => panic!("not edited: {other:?}"),
         }
@@ -170,11 +170,13 @@ impl Harness {
 
     /// Creates a claim, and returns its block.
     pub(crate) fn claim_block(&mut self, text: &str, pool: &str, wanted: &str) -> String {
-        self.claim(claim(text, pool, wanted)).block.to_string()
+        self.claim(claim_request(text, pool, wanted))
+            .block
+            .to_string()
     }
 
     pub(crate) fn release(&mut self, text: &str) -> ClaimView {
-        match self.ok(release(text, None)) {
+        match self.ok(release_request(text, None)) {
             Outcome::ClaimReleased(view) => *view,
             other => panic!("not released: {other:?}"),
         }
@@ -191,11 +193,11 @@ impl Harness {
         tenant: &str,
         filter: &AllocationFilter,
     ) -> Vec<AllocationView> {
-        self.allocations_by(1_000, tenant, filter)
+        self.allocations_paged(1_000, tenant, filter)
     }
 
     /// The same list, read in pages of a limited size.
-    pub(crate) fn allocations_by(
+    pub(crate) fn allocations_paged(
         &self,
         limit: usize,
         tenant: &str,

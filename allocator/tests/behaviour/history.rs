@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::model::{ModelFixture, commands, strategies};
+use crate::model::{ModelFixture, arbitrary_command_sequence, arbitrary_pool_strategy};
 use crate::prelude::*;
 
 /// All pages of the list.
@@ -22,7 +22,7 @@ fn list_all_history(state: &State, filter: &HistoryFilter, limit: usize) -> Vec<
 }
 
 /// A naive implementation of the filter.
-type Predicate = Box<dyn Fn(&HoldingView) -> bool>;
+type HistoryPredicate = Box<dyn Fn(&HoldingView) -> bool>;
 
 fn tenant_history_filter() -> HistoryFilter {
     HistoryFilter {
@@ -32,7 +32,7 @@ fn tenant_history_filter() -> HistoryFilter {
 }
 
 /// Summarizes a lookup for later comparison: holder, generation and phase.
-fn summarize(view: &LookupView) -> String {
+fn summarize_lookup(view: &LookupView) -> String {
     let allocation = view.allocation.as_ref().map(|held| {
         format!(
             "{:?} {:?} {:?} {} {:?} {} {}",
@@ -60,7 +60,7 @@ fn is_reserved(view: &LookupView) -> bool {
 }
 
 /// Whether a claim or child pool has an allocation inside a block.
-fn allocations_inside(state: &State, query: Prefix) -> bool {
+fn has_allocation_inside(state: &State, query: Prefix) -> bool {
     let filter = AllocationFilter {
         within: Some(query),
         ..AllocationFilter::default()
@@ -76,7 +76,7 @@ fn allocations_inside(state: &State, query: Prefix) -> bool {
 
 fn sample_lookup_blocks() -> Vec<Prefix> {
     let mut queries: Vec<Prefix> = (0..32)
-        .map(|last| block(&format!("10.0.0.{last}/32")))
+        .map(|last| parse_cidr(&format!("10.0.0.{last}/32")))
         .collect();
     queries.extend(
         [
@@ -91,7 +91,7 @@ fn sample_lookup_blocks() -> Vec<Prefix> {
             "2001:db8::ffd0/127",
             "192.0.2.1/32",
         ]
-        .map(block),
+        .map(parse_cidr),
     );
     queries
 }
@@ -100,9 +100,9 @@ proptest! {
     #![proptest_config(crate::prelude::property_test_config(64))]
 
     #[test]
-    fn past_lookup_matches_live_lookup_at_every_revision(commands in commands(70), strategy in strategies()) {
+    fn past_lookup_matches_live_lookup_at_every_revision(commands in arbitrary_command_sequence(70), strategy in arbitrary_pool_strategy()) {
         let (space, tenant) = (name("default"), name(TENANT));
-        let mut harness = Harness::default();
+        let mut harness = StateHarness::default();
         let world = ModelFixture::new(strategy);
         for command in world.setup() {
             harness.ok(command);
@@ -120,7 +120,7 @@ proptest! {
             let wall_ms = harness.state.clock().wall_ms();
             for query in sample_lookup_blocks() {
                 let view = harness.state.lookup(&tenant, &space, query).unwrap();
-                let inside = view.held_in_part && allocations_inside(&harness.state, query);
+                let inside = view.held_in_part && has_allocation_inside(&harness.state, query);
                 then.push((revision, wall_ms, query, view, inside));
             }
         }
@@ -132,20 +132,20 @@ proptest! {
             }
             for state in [&harness.state, &other] {
                 let past = state.lookup_at(&tenant, &space, *query, Moment::Revision(*revision)).unwrap();
-                prop_assert_eq!(summarize(&past.lookup), summarize(view), "{} at {}", query, revision);
+                prop_assert_eq!(summarize_lookup(&past.lookup), summarize_lookup(view), "{} at {}", query, revision);
                 // Former reservations are not in the history.
                 let in_part = past.lookup.held_in_part;
                 prop_assert!((*inside <= in_part) && (in_part <= view.held_in_part), "{} at {}", query, revision);
             }
             let past = other.lookup_at(&tenant, &space, *query, Moment::Time(*wall_ms)).unwrap();
-            prop_assert_eq!(summarize(&past.lookup), summarize(view), "{} at {} ms", query, wall_ms);
+            prop_assert_eq!(summarize_lookup(&past.lookup), summarize_lookup(view), "{} at {} ms", query, wall_ms);
         }
     }
 
     #[test]
-    fn history_lists_each_allocation_once_and_filters_select_subset(commands in commands(70), strategy in strategies()) {
+    fn history_lists_each_allocation_once_and_filters_select_subset(commands in arbitrary_command_sequence(70), strategy in arbitrary_pool_strategy()) {
         use EventKind::{Allocated, PoolCreated, Returned};
-        let mut harness = Harness::default();
+        let mut harness = StateHarness::default();
         let world = ModelFixture::new(strategy);
         for command in world.setup().into_iter().chain(commands.iter().filter_map(|one| world.command(one))) {
             harness.apply_and_verify(command).result.ok();
@@ -165,10 +165,10 @@ proptest! {
             let end = holding.end.as_ref();
             prop_assert!(end.is_none_or(|end| from <= end.revision && end.gone_revision.is_none_or(|gone| end.revision <= gone)));
         }
-        let cidr = block("10.0.0.8/29");
-        let filters: Vec<(HistoryFilter, Predicate)> = vec![
+        let cidr = parse_cidr("10.0.0.8/29");
+        let filters: Vec<(HistoryFilter, HistoryPredicate)> = vec![
             (HistoryFilter { cidr: Some(cidr), ..tenant_history_filter() }, Box::new(move |one| one.cidr.overlaps(cidr))),
-            (HistoryFilter { cidr: Some(block("10.0.9.1/32")), ..tenant_history_filter() }, Box::new(|one| one.cidr.overlaps(block("10.0.9.1/32")))),
+            (HistoryFilter { cidr: Some(parse_cidr("10.0.9.1/32")), ..tenant_history_filter() }, Box::new(|one| one.cidr.overlaps(parse_cidr("10.0.9.1/32")))),
             (HistoryFilter { claim: Some(name("c3")), ..tenant_history_filter() }, Box::new(|one| one.purpose == Purpose::Claim && one.holder.1 == name("c3"))),
             (HistoryFilter { pool: Some(name("pool0")), ..tenant_history_filter() }, Box::new(|one| one.pool == name("pool0"))),
             (HistoryFilter { owner: Some(owner("owner1")), ..tenant_history_filter() }, Box::new(|one| one.owner == Some(owner("owner1")))),
@@ -199,33 +199,36 @@ fn format_history_lines(holdings: &[HoldingView]) -> Vec<String> {
 
 #[test]
 fn history_records_why_allocation_ended() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         grace_seconds: Some(60),
         allow_retain: Some(true),
         ..PoolLifecycle::default()
     };
-    harness.pool(with_lifecycle(root("p", "10.0.0.0/28"), lifecycle));
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/28"),
+        lifecycle,
+    ));
     let leased = ClaimLifecycle {
         ttl_seconds: Some(10),
         grace_seconds: Some(0),
         ..ClaimLifecycle::default()
     };
-    let mut expired = claim("expired", "p", "");
+    let mut expired = claim_request("expired", "p", "");
     expired.lifecycle = leased;
     harness.claim(expired);
     harness.advance_time(10_000);
     harness.expire();
     harness.claim_block("returned", "p", "");
-    harness.ok(release("returned", None));
+    harness.ok(release_request("returned", None));
     harness.claim_block("returned", "p", "");
-    harness.ok(release("returned", None));
+    harness.ok(release_request("returned", None));
     harness.advance_time(60_000);
     harness.expire();
-    let mut retained = claim("retained", "p", "");
+    let mut retained = claim_request("retained", "p", "");
     retained.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     let generation = harness.claim(retained).generation;
-    harness.ok(release("retained", None));
+    harness.ok(release_request("retained", None));
     let kept = list_all_history(&harness.state, &tenant_history_filter(), 10)
         .pop()
         .unwrap();
@@ -233,12 +236,12 @@ fn history_records_why_allocation_ended() {
         (kept.generation, kept.end.unwrap().gone_revision),
         (generation, None)
     );
-    harness.ok(reclaim("10.0.0.0/32", generation));
-    let mut carved = child("kid", "p", "30");
+    harness.ok(reclaim_command("10.0.0.0/32", generation));
+    let mut carved = child_pool_spec("kid", "p", "30");
     carved.owner = Some(owner("node-1"));
     carved.labels = labels(&[("zone", "a")]);
-    harness.pool(carved);
-    harness.ok(pool_delete("kid"));
+    harness.create_pool(carved);
+    harness.ok(pool_delete_command("kid"));
     harness.claim_block("held", "p", "");
     let list = list_all_history(&harness.state, &tenant_history_filter(), 10);
     assert_eq!(
@@ -263,25 +266,25 @@ fn history_records_why_allocation_ended() {
 
 #[test]
 fn past_lookup_works_after_claim_and_pools_are_deleted() {
-    let mut harness = Harness::new();
-    harness.pool(root("site", "10.0.0.0/24"));
-    harness.pool(child("racks", "site", "28"));
-    let mut web = claim("web", "racks", "");
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("site", "10.0.0.0/24"));
+    harness.create_pool(child_pool_spec("racks", "site", "28"));
+    let mut web = claim_request("web", "racks", "");
     web.owner = Some(owner("node-1/eth0"));
     web.labels = labels(&[("app", "web")]);
     harness.claim(web);
     let (revision, wall_ms) = (harness.state.revision(), harness.state.clock().wall_ms());
-    harness.ok(release("web", None));
-    harness.ok(pool_delete("racks"));
-    harness.ok(pool_delete("site"));
+    harness.ok(release_request("web", None));
+    harness.ok(pool_delete_command("racks"));
+    harness.ok(pool_delete_command("site"));
     // The addresses have another holder by now.
-    harness.pool(root("later", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("later", "10.0.0.0/24"));
     harness.claim_block("other", "later", "10.0.0.0/32");
     let ask = |query: &str, moment| {
         let (tenant, space) = (name(TENANT), name("default"));
         harness
             .state
-            .lookup_at(&tenant, &space, block(query), moment)
+            .lookup_at(&tenant, &space, parse_cidr(query), moment)
     };
     for moment in [Moment::Revision(revision), Moment::Time(wall_ms)] {
         let past = ask("10.0.0.0/32", moment).unwrap();
@@ -329,7 +332,7 @@ fn past_lookup_works_after_claim_and_pools_are_deleted() {
     let refused = harness.state.lookup_at(
         &nobody,
         &name("default"),
-        block("10.0.0.0/32"),
+        parse_cidr("10.0.0.0/32"),
         Moment::Revision(1),
     );
     assert!(matches!(refused, Err(PastError::Refused(_))), "{refused:?}");
@@ -337,11 +340,11 @@ fn past_lookup_works_after_claim_and_pools_are_deleted() {
 
 #[test]
 fn past_lookup_scans_block_with_many_cidrs_once() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let cidrs: Vec<String> = (0..256)
         .map(|number| format!("10.0.{number}.0/24"))
         .collect();
-    harness.pool(root("p", &cidrs.join(" ")));
+    harness.create_pool(root_pool_spec("p", &cidrs.join(" ")));
     let before = Moment::Revision(harness.state.revision());
     for number in 0..8 {
         harness.claim_block(&format!("c{number}"), "p", "");
@@ -351,7 +354,7 @@ fn past_lookup_scans_block_with_many_cidrs_once() {
         let past = harness.state.lookup_at(
             &name(TENANT),
             &name("default"),
-            block("10.0.0.0/16"),
+            parse_cidr("10.0.0.0/16"),
             moment,
         );
         assert_eq!(past.unwrap().lookup.held_in_part, expected);
@@ -360,16 +363,16 @@ fn past_lookup_scans_block_with_many_cidrs_once() {
 
 #[test]
 fn past_lookup_by_revision_ignores_later_change_with_same_timestamp() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/30"));
-    let confirm = confirm("c", None, None);
-    let take = TestCommand::from(claim("c", "p", "")).0;
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
+    let confirm = confirm_command("c", None, None);
+    let take = TestCommand::from(claim_request("c", "p", "")).0;
     harness.apply_in_one_entry(vec![take, confirm]);
     let (confirmed, wall_ms) = (harness.state.revision(), harness.state.clock().wall_ms());
     let given = confirmed - 1;
-    let ask = |harness: &Harness, revision| {
+    let ask = |harness: &StateHarness, revision| {
         let moment = Moment::Revision(revision);
-        let query = block("10.0.0.0/32");
+        let query = parse_cidr("10.0.0.0/32");
         let past = harness
             .state
             .lookup_at(&name(TENANT), &name("default"), query, moment);

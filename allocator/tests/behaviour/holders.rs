@@ -17,12 +17,12 @@ fn claim_shows_subnet_and_gateway_of_its_block() {
         "2001:db8::/64", "", Some(Gateway::First), "127", "2001:db8::2/127" => "2001:db8::2",
     ];
     for (cidr, subnet, rule, length, expected_subnet, expected_gateway) in table {
-        let mut harness = Harness::new();
-        let mut spec = root("p", cidr);
-        spec.subnet = (!subnet.is_empty()).then(|| block(subnet));
+        let mut harness = StateHarness::new();
+        let mut spec = root_pool_spec("p", cidr);
+        spec.subnet = (!subnet.is_empty()).then(|| parse_cidr(subnet));
         spec.gateway = rule;
-        harness.pool(spec);
-        let view = harness.claim(claim("c", "p", length));
+        harness.create_pool(spec);
+        let view = harness.claim(claim_request("c", "p", length));
         let found = view
             .gateway
             .map(|gateway| gateway.to_string())
@@ -49,14 +49,15 @@ fn children_inherit_the_gateway_and_share_a_stated_subnet() {
         "10.0.0.0/16", Some(Gateway::First), None, "10.0.0.0/16" => "10.0.0.1",
     ];
     for (subnet, rule, own_rule, expected_subnet, expected_gateway) in table {
-        let mut harness = Harness::new();
-        let mut parent = with_prefix_lengths(root("p", "10.0.0.0/16"), Some(24), Some(24), None);
-        parent.subnet = (!subnet.is_empty()).then(|| block(subnet));
+        let mut harness = StateHarness::new();
+        let mut parent =
+            with_prefix_lengths(root_pool_spec("p", "10.0.0.0/16"), Some(24), Some(24), None);
+        parent.subnet = (!subnet.is_empty()).then(|| parse_cidr(subnet));
         parent.gateway = rule;
-        harness.pool(parent);
-        let mut spec = child("kid", "p", "10.0.1.0/24");
+        harness.create_pool(parent);
+        let mut spec = child_pool_spec("kid", "p", "10.0.1.0/24");
         spec.gateway = own_rule;
-        let view = harness.pool(spec).cidrs[0];
+        let view = harness.create_pool(spec).cidrs[0];
         let found = view
             .gateway
             .map(|gateway| gateway.to_string())
@@ -66,7 +67,9 @@ fn children_inherit_the_gateway_and_share_a_stated_subnet() {
             (expected_subnet, expected_gateway)
         );
         // And the grandchild again.
-        let grandchild = harness.pool(child("grandkid", "kid", "28")).cidrs[0];
+        let grandchild = harness
+            .create_pool(child_pool_spec("grandkid", "kid", "28"))
+            .cidrs[0];
         let flat = !subnet.is_empty();
         assert_eq!(grandchild.subnet == view.subnet, flat);
     }
@@ -83,15 +86,15 @@ fn a_claim_without_a_length_gets_the_default_or_one_address() {
         (Some(26), None, None, "10.0.0.0/32"),
     ];
     for (min, max, default, expected) in table {
-        let mut harness = Harness::new();
-        harness.pool(with_prefix_lengths(
-            root("p", "10.0.0.0/24"),
+        let mut harness = StateHarness::new();
+        harness.create_pool(with_prefix_lengths(
+            root_pool_spec("p", "10.0.0.0/24"),
             min,
             max,
             default,
         ));
         if expected.is_empty() {
-            let refused = harness.refused(claim("c", "p", ""));
+            let refused = harness.expect_rejection(claim_request("c", "p", ""));
             assert!(
                 matches!(
                     refused,
@@ -112,15 +115,15 @@ fn a_claim_without_a_length_gets_the_default_or_one_address() {
 
 #[test]
 fn a_gateway_of_a_flat_network_is_reserved_in_the_child_that_has_it() {
-    let mut harness = Harness::new();
-    let mut parent = gateway(
-        with_prefix_lengths(root("p", "10.0.0.0/16"), Some(24), Some(24), None),
+    let mut harness = StateHarness::new();
+    let mut parent = with_gateway(
+        with_prefix_lengths(root_pool_spec("p", "10.0.0.0/16"), Some(24), Some(24), None),
         Gateway::First,
     );
-    parent.subnet = Some(block("10.0.0.0/16"));
-    harness.pool(parent);
-    harness.pool(child("one", "p", "24"));
-    harness.pool(child("two", "p", "24"));
+    parent.subnet = Some(parse_cidr("10.0.0.0/16"));
+    harness.create_pool(parent);
+    harness.create_pool(child_pool_spec("one", "p", "24"));
+    harness.create_pool(child_pool_spec("two", "p", "24"));
     assert_eq!(harness.pool_view("one").capacity.reserved, Count::new(1));
     assert_eq!(harness.pool_view("two").capacity.reserved, Count::ZERO);
     assert_eq!(harness.claim_block("a", "one", ""), "10.0.0.0/32");
@@ -129,7 +132,7 @@ fn a_gateway_of_a_flat_network_is_reserved_in_the_child_that_has_it() {
 }
 
 #[test]
-fn a_gateway_is_reserved_where_a_claim_without_a_length_gets_one_address() {
+fn gateway_is_reserved_in_pools_that_default_to_single_addresses() {
     // Minimum, maximum, default of the pool; addresses reserved.
     let table = [
         (None, None, None, 1),
@@ -139,9 +142,9 @@ fn a_gateway_is_reserved_where_a_claim_without_a_length_gets_one_address() {
         (Some(16), Some(24), Some(24), 0),
     ];
     for (min, max, default, expected) in table {
-        let mut harness = Harness::new();
-        let spec = with_prefix_lengths(root("p", "10.0.0.0/8"), min, max, default);
-        let view = harness.pool(gateway(spec, Gateway::First));
+        let mut harness = StateHarness::new();
+        let spec = with_prefix_lengths(root_pool_spec("p", "10.0.0.0/8"), min, max, default);
+        let view = harness.create_pool(with_gateway(spec, Gateway::First));
         assert_eq!(
             view.capacity.reserved,
             Count::new(expected),

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 type ClaimSpecMutation = fn(&mut ClaimSpec);
 
-fn selector(zone: &str) -> ClaimFrom {
+fn from_zone_selector(zone: &str) -> ClaimFrom {
     ClaimFrom::Selector(Box::new(PoolSelector {
         tenant: None,
         family: None,
@@ -18,29 +18,29 @@ fn selector(zone: &str) -> ClaimFrom {
 }
 
 /// Two pools. The first has a claim, a reservation and an owned claim, all by exact block, as an import creates them.
-fn with_imported_claims(mut harness: Harness) -> Harness {
-    let mut pool = with_lifecycle(root("g", "10.0.0.0/24"), grace_lifecycle(300));
+fn with_imported_claims(mut harness: StateHarness) -> StateHarness {
+    let mut pool = with_lifecycle(root_pool_spec("g", "10.0.0.0/24"), grace_lifecycle(300));
     pool.labels = labels(&[("zone", "a")]);
-    harness.pool(pool);
-    harness.pool(root("h", "10.1.0.0/24"));
-    harness.claim(claim("app1", "g", "10.0.0.16/28"));
+    harness.create_pool(pool);
+    harness.create_pool(root_pool_spec("h", "10.1.0.0/24"));
+    harness.claim(claim_request("app1", "g", "10.0.0.16/28"));
     harness.claim(ClaimSpec {
         reservation: true,
-        ..claim("gate", "g", "10.0.0.1/32")
+        ..claim_request("gate", "g", "10.0.0.1/32")
     });
     harness.claim(ClaimSpec {
         owner: Some(owner("node-1")),
-        ..claim("pod", "g", "10.0.0.2/32")
+        ..claim_request("pod", "g", "10.0.0.2/32")
     });
     harness
 }
 
 fn retry_claim(
-    harness: &mut Harness,
+    harness: &mut StateHarness,
     text: &str,
     change: ClaimSpecMutation,
 ) -> Result<String, String> {
-    let mut spec = claim(text, "g", "");
+    let mut spec = claim_request(text, "g", "");
     change(&mut spec);
     match harness.apply_and_verify(spec).result {
         Ok(Outcome::ClaimRepeated(view)) => Ok(view.block.to_string()),
@@ -51,14 +51,14 @@ fn retry_claim(
 
 #[test]
 fn retry_does_not_compare_omitted_fields() {
-    let mut harness = with_imported_claims(Harness::newest());
+    let mut harness = with_imported_claims(StateHarness::at_newest_version());
     let same: [(&str, ClaimSpecMutation); 13] = rows![
         "nothing" => |_| {},
         "length" => |spec| spec.prefix_length = Some(28),
-        "block" => |spec| spec.cidr = Some(block("10.0.0.16/28")),
+        "block" => |spec| spec.cidr = Some(parse_cidr("10.0.0.16/28")),
         "family" => |spec| spec.family = Some(Family::IPv4),
         "pool of a tenant" => |spec| spec.from = from_pool("acme/g"),
-        "a selector that means the pool" => |spec| spec.from = selector("a"),
+        "a selector that means the pool" => |spec| spec.from = from_zone_selector("a"),
         "within" => |spec| *spec = within_ranges(spec.clone(), "10.0.0.0/24"),
         "within two halves" => |spec| *spec = within_ranges(spec.clone(), "10.0.0.24-10.0.0.40 10.0.0.0-10.0.0.23"),
         "grace of the pool" => |spec| spec.lifecycle.grace_seconds = Some(300),
@@ -75,14 +75,14 @@ fn retry_does_not_compare_omitted_fields() {
 
 #[test]
 fn retry_with_different_field_is_rejected() {
-    let mut harness = with_imported_claims(Harness::newest());
+    let mut harness = with_imported_claims(StateHarness::at_newest_version());
     let others: [(&str, ClaimSpecMutation); 11] = [
         ("pool", |spec| spec.from = from_pool("h")),
         ("pool", |spec| spec.from = from_pool("nothing")),
-        ("poolSelector", |spec| spec.from = selector("b")),
+        ("poolSelector", |spec| spec.from = from_zone_selector("b")),
         ("purpose", |spec| spec.reservation = true),
         ("prefixLength", |spec| spec.prefix_length = Some(27)),
-        ("cidr", |spec| spec.cidr = Some(block("10.0.0.32/28"))),
+        ("cidr", |spec| spec.cidr = Some(parse_cidr("10.0.0.32/28"))),
         ("within", |spec| {
             *spec = within_ranges(spec.clone(), "10.0.0.0/28 10.0.0.24/29");
         }),
@@ -105,7 +105,7 @@ fn retry_with_different_field_is_rejected() {
 
 #[test]
 fn retry_compares_omitted_owner_but_not_omitted_purpose() {
-    let mut harness = with_imported_claims(Harness::newest());
+    let mut harness = with_imported_claims(StateHarness::at_newest_version());
     assert_eq!(
         retry_claim(&mut harness, "pod", |_| {}),
         Err("owner".to_owned())
@@ -128,12 +128,12 @@ fn retry_compares_omitted_owner_but_not_omitted_purpose() {
 
 #[test]
 fn before_version_2_omitted_field_is_a_mismatch() {
-    let mut harness = with_imported_claims(Harness::new());
+    let mut harness = with_imported_claims(StateHarness::new());
     assert_eq!(
         retry_claim(&mut harness, "app1", |_| {}),
         Err("cidr".to_owned())
     );
-    let exact: ClaimSpecMutation = |spec| spec.cidr = Some(block("10.0.0.16/28"));
+    let exact: ClaimSpecMutation = |spec| spec.cidr = Some(parse_cidr("10.0.0.16/28"));
     assert_eq!(
         retry_claim(&mut harness, "app1", exact),
         Ok("10.0.0.16/28".to_owned())
@@ -142,15 +142,15 @@ fn before_version_2_omitted_field_is_a_mismatch() {
 
 /// The commands of a log in which the rule changes half way.
 fn rule_change_commands() -> Vec<Command> {
-    let asked = || Command::ClaimCreate(Box::new(claim("app1", "g", "")));
+    let asked = || Command::ClaimCreate(Box::new(claim_request("app1", "g", "")));
     vec![
-        Command::TenantCreate(Box::new(tenant(TENANT))),
-        Command::PoolCreate(Box::new(root("g", "10.0.0.0/24"))),
-        Command::ClaimCreate(Box::new(claim("app1", "g", "10.0.0.16/28"))),
+        Command::TenantCreate(Box::new(tenant_spec(TENANT))),
+        Command::PoolCreate(Box::new(root_pool_spec("g", "10.0.0.0/24"))),
+        Command::ClaimCreate(Box::new(claim_request("app1", "g", "10.0.0.16/28"))),
         asked(),
         Command::ActivateVersion { version: 2 },
         asked(),
-        Command::ClaimCreate(Box::new(claim("app2", "g", "28"))),
+        Command::ClaimCreate(Box::new(claim_request("app2", "g", "28"))),
         Command::TenantDelete {
             tenant: name("nobody"),
         },

@@ -9,25 +9,28 @@ fn expect_claim_view(outcome: Outcome) -> ClaimView {
     }
 }
 
-fn lease_pool_harness(max_ttl_seconds: Option<u32>) -> Harness {
-    let mut harness = Harness::new();
+fn lease_pool_harness(max_ttl_seconds: Option<u32>) -> StateHarness {
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         max_ttl_seconds,
         ..PoolLifecycle::default()
     };
-    harness.pool(with_lifecycle(root("p", "10.0.0.0/24"), lifecycle));
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
+        lifecycle,
+    ));
     harness
 }
 
-fn lease_remaining_ms(harness: &Harness, view: &ClaimView) -> Option<u64> {
+fn lease_remaining_ms(harness: &StateHarness, view: &ClaimView) -> Option<u64> {
     Some(view.expires_at_ms? - harness.state.clock().wall_ms())
 }
 
 #[test]
 fn a_confirmed_claim_is_in_use_until_it_is_released() {
     let mut harness = lease_pool_harness(None);
-    let held = harness.claim(claim("c", "p", ""));
-    let used = expect_claim_view(harness.ok(confirm("c", None, Some(held.generation))));
+    let held = harness.claim(claim_request("c", "p", ""));
+    let used = expect_claim_view(harness.ok(confirm_command("c", None, Some(held.generation))));
     assert_eq!(used.phase, Phase::InUse);
     assert_eq!(used.in_use_at_ms, Some(harness.state.clock().wall_ms()));
     let pool = harness.pool_view("p");
@@ -35,7 +38,7 @@ fn a_confirmed_claim_is_in_use_until_it_is_released() {
     // A repeat changes nothing.
     let revision = harness.state.revision();
     assert_eq!(
-        expect_claim_view(harness.ok(confirm("c", None, None))),
+        expect_claim_view(harness.ok(confirm_command("c", None, None))),
         used
     );
     assert_eq!(harness.state.revision(), revision);
@@ -58,7 +61,7 @@ fn lease_is_claims_ttl_or_pool_maximum() {
     ];
     for (row, (most, asked, given)) in table.into_iter().enumerate() {
         let mut harness = lease_pool_harness(most);
-        let mut spec = claim("c", "p", "");
+        let mut spec = claim_request("c", "p", "");
         spec.lifecycle.ttl_seconds = asked;
         let held = harness.claim(spec);
         assert_eq!(held.spec.lifecycle.ttl_seconds, asked);
@@ -73,7 +76,7 @@ fn lease_is_claims_ttl_or_pool_maximum() {
 #[test]
 fn lease_expires_when_due_and_never_earlier() {
     let mut harness = lease_pool_harness(Some(100));
-    let held = harness.claim(claim("c", "p", ""));
+    let held = harness.claim(claim_request("c", "p", ""));
     // The `expiring` event comes once, ten seconds before the end.
     harness.advance_time(89_970);
     assert_eq!(harness.expire(), Swept::default());
@@ -106,7 +109,7 @@ fn lease_expires_when_due_and_never_earlier() {
     );
     // A late release by its holder succeeds.
     assert!(matches!(
-        harness.ok(release("c", Some(held.generation))),
+        harness.ok(release_request("c", Some(held.generation))),
         Outcome::ClaimAlreadyReleased(_)
     ));
     let kinds = harness.event_kinds_after(2);
@@ -123,60 +126,64 @@ fn lease_expires_when_due_and_never_earlier() {
 #[test]
 fn a_renewal_counts_from_now() {
     let mut harness = lease_pool_harness(Some(100));
-    let held = harness.claim(claim("c", "p", ""));
+    let held = harness.claim(claim_request("c", "p", ""));
     harness.advance_time(60_000);
-    let renewed = expect_claim_view(harness.ok(renew("c", None, Some(held.generation), None)));
+    let renewed =
+        expect_claim_view(harness.ok(renew_command("c", None, Some(held.generation), None)));
     assert_eq!(renewed.generation, held.generation);
     assert_eq!(lease_remaining_ms(&harness, &renewed), Some(100_000));
     // A shorter one is the lease from then on.
-    let renewed = expect_claim_view(harness.ok(renew("c", None, None, Some(40))));
+    let renewed = expect_claim_view(harness.ok(renew_command("c", None, None, Some(40))));
     assert_eq!(renewed.spec.lifecycle.ttl_seconds, Some(40));
     assert_eq!(lease_remaining_ms(&harness, &renewed), Some(40_000));
     harness.advance_time(36_500);
     assert_eq!(harness.expire().expiring, 1);
-    let renewed = expect_claim_view(harness.ok(renew("c", None, None, None)));
+    let renewed = expect_claim_view(harness.ok(renew_command("c", None, None, None)));
     assert_eq!(lease_remaining_ms(&harness, &renewed), Some(40_000));
     assert_eq!(renewed.expiring_since_ms, None);
     // A lease that is due but not yet swept can still be renewed.
     harness.advance_time(90_000);
-    expect_claim_view(harness.ok(renew("c", None, None, None)));
+    expect_claim_view(harness.ok(renew_command("c", None, None, None)));
     assert_eq!(harness.expire(), Swept::default());
     // A claim without a lease gets one only if the renewal has a TTL.
     let mut harness = lease_pool_harness(None);
-    harness.claim(claim("c", "p", ""));
-    harness.assert_rejected(renew("c", None, None, None), "invalid_field");
-    let renewed = expect_claim_view(harness.ok(renew("c", None, None, Some(7))));
+    harness.claim(claim_request("c", "p", ""));
+    harness.assert_rejected(renew_command("c", None, None, None), "invalid_field");
+    let renewed = expect_claim_view(harness.ok(renew_command("c", None, None, Some(7))));
     assert_eq!(lease_remaining_ms(&harness, &renewed), Some(7_000));
 }
 
 #[test]
 fn expired_lease_starts_grace_period() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         grace_seconds: Some(50),
         max_ttl_seconds: Some(100),
         ..PoolLifecycle::default()
     };
-    harness.pool(with_lifecycle(root("p", "10.0.0.0/32"), lifecycle));
-    harness.claim(claim("c", "p", ""));
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/32"),
+        lifecycle,
+    ));
+    harness.claim(claim_request("c", "p", ""));
     harness.advance_time(100_000);
     // Nobody else gets the block: first the lease ends, then the grace.
-    harness.refused(claim("d", "p", ""));
+    harness.expect_rejection(claim_request("d", "p", ""));
     assert_eq!(harness.expire().expired, 1);
     harness.advance_time(49_900);
-    harness.refused(claim("d", "p", ""));
-    assert!(harness.claim(claim("c", "p", "")).returned);
+    harness.expect_rejection(claim_request("d", "p", ""));
+    assert!(harness.claim(claim_request("c", "p", "")).returned);
     harness.release("c");
     harness.advance_time(50_000);
-    assert!(!harness.claim(claim("d", "p", "")).returned);
+    assert!(!harness.claim(claim_request("d", "p", "")).returned);
 }
 
 #[test]
 fn expiry_step_is_bounded_and_takes_earliest_first() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     for number in 0..20 {
-        let mut spec = claim(&format!("c{number}"), "p", "");
+        let mut spec = claim_request(&format!("c{number}"), "p", "");
         spec.lifecycle.ttl_seconds = Some(200 - number);
         harness.claim(spec);
     }

@@ -2,7 +2,7 @@
 
 use crate::prelude::*;
 
-fn names(claims: &Page<ClaimView, Name>) -> String {
+fn join_claim_names(claims: &Page<ClaimView, Name>) -> String {
     claims
         .items
         .iter()
@@ -11,21 +11,24 @@ fn names(claims: &Page<ClaimView, Name>) -> String {
         .join(" ")
 }
 
-pub(crate) fn populated_harness() -> Harness {
-    let mut harness = Harness::new();
-    harness.pool(exclude(root("p", "10.0.0.0/24"), &[("10.0.0.0", "net")]));
-    harness.pool(root("six", "2001:db8::/64"));
-    let mut child_spec = child("kid", "p", "10.0.0.128/25");
+pub(crate) fn populated_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_exclusions(
+        root_pool_spec("p", "10.0.0.0/24"),
+        &[("10.0.0.0", "net")],
+    ));
+    harness.create_pool(root_pool_spec("six", "2001:db8::/64"));
+    let mut child_spec = child_pool_spec("kid", "p", "10.0.0.128/25");
     child_spec.owner = Some(owner("node-1"));
     child_spec.labels = labels(&[("tier", "node")]);
-    harness.pool(child_spec);
+    harness.create_pool(child_spec);
     for (text, pool, wanted, held_by, zone) in [
         ("a", "p", "", "node-1/eth0", "x"),
         ("b", "kid", "28", "node-1/eth1", "y"),
         ("c", "six", "", "node-10/eth0", "x"),
         ("d", "kid", "", "", ""),
     ] {
-        let mut spec = claim(text, pool, wanted);
+        let mut spec = claim_request(text, pool, wanted);
         spec.owner = (!held_by.is_empty()).then(|| owner(held_by));
         spec.labels = if zone.is_empty() {
             labels(&[])
@@ -55,7 +58,7 @@ fn claims_are_listed_by_name_and_filtered() {
         ClaimFilter { owner: Some(owner("node-1")), ..none() } => "",
         ClaimFilter { owner: Some(owner("node-1/eth1")), ..none() } => "b",
         ClaimFilter { owner_prefix: Some(owner("node-1")), ..none() } => "a b",
-        ClaimFilter { within: Some(block("10.0.0.128/25")), ..none() } => "b d",
+        ClaimFilter { within: Some(parse_cidr("10.0.0.128/25")), ..none() } => "b d",
         ClaimFilter { contains: Some(address("10.0.0.130")), ..none() } => "b",
         ClaimFilter { allocated_before_ms: Some(0), ..none() } => "",
         ClaimFilter { labels: requirement(LabelRequirement::In(Box::from("zone"), vec![Box::from("x")])), ..none() } => "a c",
@@ -85,7 +88,7 @@ fn pools_are_listed_by_name_and_filtered() {
         PoolFilter { family: Some(Family::IPv4), ..none() } => "kid p",
         PoolFilter { owner_prefix: Some(owner("node-1")), ..none() } => "kid",
         PoolFilter { owner: Some(owner("node")), ..none() } => "",
-        PoolFilter { within: Some(block("10.0.0.0/24")), ..none() } => "kid p",
+        PoolFilter { within: Some(parse_cidr("10.0.0.0/24")), ..none() } => "kid p",
         PoolFilter { contains: Some(address("10.0.0.200")), ..none() } => "kid p",
         PoolFilter { space: Some(name("blue")), ..none() } => "",
         PoolFilter { labels: LabelSelector { requirements: vec![LabelRequirement::Exists(Box::from("tier"))] }, ..none() } => "kid",
@@ -93,10 +96,10 @@ fn pools_are_listed_by_name_and_filtered() {
     for (filter, expected) in table {
         assert_eq!(harness.pool_names(&filter), expected, "{filter:?}");
     }
-    harness.ok(tenant("zoo"));
-    let mut spec = root("animals", "10.0.0.0/24");
+    harness.ok(tenant_spec("zoo"));
+    let mut spec = root_pool_spec("animals", "10.0.0.0/24");
     spec.tenant = name("zoo");
-    harness.pool(spec);
+    harness.create_pool(spec);
     let filter = PoolFilter::default();
     let found = all_pages(|after| harness.state.pools_everywhere(&filter, after, 1));
     let found: Vec<String> = found
@@ -129,7 +132,7 @@ fn allocations_are_listed_by_pool_and_address_and_filtered() {
         AllocationFilter { family: Some(Family::IPv6), ..none() } => "2001:db8::/128",
         AllocationFilter { owner: Some(owner("node-1")), ..none() } => "10.0.0.128/25",
         AllocationFilter { owner_prefix: Some(owner("node-1")), ..none() } => "10.0.0.128/28 10.0.0.1/32 10.0.0.128/25",
-        AllocationFilter { within: Some(block("10.0.0.144/28")), ..none() } => "10.0.0.144/32",
+        AllocationFilter { within: Some(parse_cidr("10.0.0.144/28")), ..none() } => "10.0.0.144/32",
         AllocationFilter { contains: Some(address("10.0.0.130")), ..none() } => "10.0.0.128/28 10.0.0.128/25",
         AllocationFilter { space: Some(name("blue")), ..none() } => "",
         AllocationFilter { allocated_before_ms: Some(0), ..none() } => "",
@@ -138,7 +141,7 @@ fn allocations_are_listed_by_pool_and_address_and_filtered() {
     ];
     for (filter, expected) in table {
         for limit in [1, 2, 100] {
-            let found = harness.allocations_by(limit, TENANT, &filter);
+            let found = harness.allocations_paged(limit, TENANT, &filter);
             let found: Vec<String> = found.iter().map(|item| item.cidr.to_string()).collect();
             assert_eq!(found.join(" "), expected, "{filter:?}");
         }
@@ -147,13 +150,13 @@ fn allocations_are_listed_by_pool_and_address_and_filtered() {
 
 #[test]
 fn list_scan_is_bounded_and_resumes_after_last_key() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     for thousand in 0..5 {
         let operations = (0..1_000)
-            .map(|number| create_claim(&format!("c{thousand}-{number:03}"), "p", ""))
+            .map(|number| claim_operation(&format!("c{thousand}-{number:03}"), "p", ""))
             .collect();
-        harness.ok(batch(true, operations));
+        harness.ok(batch_command(true, operations));
     }
     let last = ClaimFilter {
         contains: Some(address("10.0.19.135")),
@@ -162,16 +165,19 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
     let page = |after: Option<&Name>| harness.state.claims(&name(TENANT), &last, after, 10);
     let first = page(None).unwrap();
     assert_eq!(
-        (names(&first).as_str(), &first.next),
+        (join_claim_names(&first).as_str(), &first.next),
         ("", &Some(name("c1-999")))
     );
     let second = page(first.next.as_ref()).unwrap();
     assert_eq!(
-        (names(&second).as_str(), &second.next),
+        (join_claim_names(&second).as_str(), &second.next),
         ("", &Some(name("c3-999")))
     );
     let third = page(second.next.as_ref()).unwrap();
-    assert_eq!((names(&third).as_str(), third.next), ("c4-999", None));
+    assert_eq!(
+        (join_claim_names(&third).as_str(), third.next),
+        ("c4-999", None)
+    );
     let all = harness
         .state
         .claims(&name(TENANT), &ClaimFilter::default(), None, usize::MAX)
@@ -187,7 +193,7 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
         .unwrap();
     assert!(matches!(
         page.next,
-        Some(AllocationKey::Own { cidr, .. }) if cidr == block("10.0.7.207/32")
+        Some(AllocationKey::Own { cidr, .. }) if cidr == parse_cidr("10.0.7.207/32")
     ));
 }
 
@@ -204,12 +210,12 @@ fn pagination_continues_after_its_key_is_deleted() {
             100,
         )
         .unwrap();
-    assert_eq!(names(&page), "c d");
+    assert_eq!(join_claim_names(&page), "c d");
     // The cursor's block is now split, so the parts at its start are listed again.
     harness.claim_block("part", "kid", "10.0.0.128/32");
     let after = AllocationKey::Own {
         pool: name("kid"),
-        cidr: block("10.0.0.128/28"),
+        cidr: parse_cidr("10.0.0.128/28"),
     };
     let page = harness
         .state
@@ -223,7 +229,7 @@ fn pagination_continues_after_its_key_is_deleted() {
     assert_eq!(found, ["10.0.0.128/32", "10.0.0.144/32"]);
     let gone = AllocationKey::Own {
         pool: name("l"),
-        cidr: block("10.0.0.0/8"),
+        cidr: parse_cidr("10.0.0.0/8"),
     };
     let page = harness
         .state

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use crate::prelude::*;
 
 /// The whole map, page by page.
-fn read_pool_map(harness: &Harness, length: Option<u8>, limit: usize) -> Vec<MapRun> {
+fn read_pool_map(harness: &StateHarness, length: Option<u8>, limit: usize) -> Vec<MapRun> {
     let mut runs = Vec::new();
     let mut from = None;
     loop {
@@ -36,7 +36,7 @@ fn format_map_run(run: &MapRun) -> String {
     format!("{}-{} {kind}", run.first, run.last)
 }
 
-fn format_pool_map(harness: &Harness, length: Option<u8>) -> Vec<String> {
+fn format_pool_map(harness: &StateHarness, length: Option<u8>) -> Vec<String> {
     read_pool_map(harness, length, 1_000)
         .iter()
         .map(format_map_run)
@@ -45,13 +45,13 @@ fn format_pool_map(harness: &Harness, length: Option<u8>) -> Vec<String> {
 
 #[test]
 fn map_shows_layout_at_several_cell_sizes() {
-    let mut harness = Harness::new();
-    let spec = exclude(
-        root("p", "10.0.0.0/24 10.0.9.0/30"),
+    let mut harness = StateHarness::new();
+    let spec = with_exclusions(
+        root_pool_spec("p", "10.0.0.0/24 10.0.9.0/30"),
         &[("10.0.0.255", "broadcast")],
     );
-    harness.pool(spec);
-    harness.pool(child("c", "p", "10.0.0.64/26"));
+    harness.create_pool(spec);
+    harness.create_pool(child_pool_spec("c", "p", "10.0.0.64/26"));
     for number in 0..4 {
         harness.claim_block(&format!("a{number}"), "p", &format!("10.0.0.{number}/32"));
     }
@@ -94,8 +94,8 @@ fn map_shows_layout_at_several_cell_sizes() {
 
 #[test]
 fn cell_filled_by_several_claims_has_no_free_space() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/30"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
     for text in ["a", "b"] {
         harness.claim_block(text, "p", "31");
     }
@@ -110,9 +110,9 @@ fn cell_filled_by_several_claims_has_no_free_space() {
 }
 
 #[test]
-fn parameters_of_another_family_are_refused() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+fn pool_map_rejects_length_or_address_of_another_family() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let ask = |length, from| {
         harness
             .state
@@ -131,17 +131,17 @@ fn parameters_of_another_family_are_refused() {
 
 #[test]
 fn a_full_pool_of_single_addresses_is_returned_in_bounded_pages() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/19"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/19"));
     // Every other one, so that no two are neighbours.
     let numbers: Vec<u32> = (0..2_500).collect();
     for part in numbers.chunks(500) {
         let claim = |number: &u32| {
             let [.., high, low] = (number * 2).to_be_bytes();
             let cidr = format!("10.0.{high}.{low}/32");
-            create_claim(&format!("c{number}"), "p", &cidr)
+            claim_operation(&format!("c{number}"), "p", &cidr)
         };
-        harness.ok(batch(false, part.iter().map(claim).collect()));
+        harness.ok(batch_command(false, part.iter().map(claim).collect()));
     }
     let first = harness
         .state
@@ -172,15 +172,15 @@ proptest! {
         length in 22_u8..=32,
         limit in 1_usize..6,
     ) {
-        let mut harness = Harness::new();
-        harness.pool(root("p", "10.0.0.0/23 10.0.7.0/26"));
+        let mut harness = StateHarness::new();
+        harness.create_pool(root_pool_spec("p", "10.0.0.0/23 10.0.7.0/26"));
         let mut held: Vec<(Prefix, &'static str)> = Vec::new();
         for (number, (size, low, what)) in wanted.into_iter().enumerate() {
             let Some(cidr) = Prefix::around(Address::from([10, 0, u8::from(low > 127), low]), size) else {
                 continue;
             };
             let text = format!("c{number}");
-            let taken = crate::prelude::claim(&text, "p", &cidr.to_string());
+            let taken = crate::prelude::claim_request(&text, "p", &cidr.to_string());
             if harness.apply_and_verify(taken).result.is_ok() {
                 if what == 2 {
                     harness.release(&text);
@@ -191,7 +191,7 @@ proptest! {
         }
         let runs = read_pool_map(&harness, Some(length), limit);
         let mut states = Vec::new();
-        for cidr in [block("10.0.0.0/23"), block("10.0.7.0/26")] {
+        for cidr in [parse_cidr("10.0.0.0/23"), parse_cidr("10.0.7.0/26")] {
             let size = length.max(cidr.length());
             let mut number = address_number(cidr.first());
             while number <= address_number(cidr.last()) {

@@ -4,7 +4,7 @@ use crate::prelude::*;
 
 pub(crate) fn route(dst: &str, gw: &str) -> Route {
     Route {
-        dst: block(dst),
+        dst: parse_cidr(dst),
         gw: (!gw.is_empty()).then(|| address(gw)),
         mtu: None,
         advmss: None,
@@ -40,36 +40,42 @@ pub(crate) fn with_network(mut spec: PoolSpec, network_config: NetworkConfig) ->
     spec
 }
 
-fn mtu(mtu: u32) -> NetworkConfig {
+fn mtu_network_config(mtu: u32) -> NetworkConfig {
     NetworkConfig {
         mtu: Some(mtu),
         ..NetworkConfig::default()
     }
 }
 
-fn get_claim_view(harness: &Harness, text: &str) -> ClaimView {
+fn get_claim_view(harness: &StateHarness, text: &str) -> ClaimView {
     harness.claim_view(text)
 }
 
 #[test]
 fn each_network_setting_is_inherited_from_nearest_pool_that_sets_it() {
-    let mut harness = Harness::new();
-    harness.pool(with_network(
-        root("top", "10.0.0.0/8"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_network(
+        root_pool_spec("top", "10.0.0.0/8"),
         full_network_config(),
     ));
-    harness.pool(with_network(child("mid", "top", "16"), mtu(9_000)));
+    harness.create_pool(with_network(
+        child_pool_spec("mid", "top", "16"),
+        mtu_network_config(9_000),
+    ));
     let own = NetworkConfig {
         routes: Some([].into()),
         parameters: Some(labels(&[("vlan", "8")]).into()),
         ..NetworkConfig::default()
     };
-    let leaf = harness.pool(with_network(child("leaf", "mid", "24"), own.clone()));
+    let leaf = harness.create_pool(with_network(
+        child_pool_spec("leaf", "mid", "24"),
+        own.clone(),
+    ));
     assert_eq!(
         leaf.spec.network_config, own,
         "what is stated is shown as stated"
     );
-    harness.pool(child("plain", "leaf", "28"));
+    harness.create_pool(child_pool_spec("plain", "leaf", "28"));
     let of_mid = NetworkConfig {
         mtu: Some(9_000),
         ..full_network_config()
@@ -91,7 +97,7 @@ fn each_network_setting_is_inherited_from_nearest_pool_that_sets_it() {
             network_config,
             "{pool}"
         );
-        let given = harness.claim(claim(&format!("of-{pool}"), pool, ""));
+        let given = harness.claim(claim_request(&format!("of-{pool}"), pool, ""));
         assert_eq!(given.network_config, network_config, "{pool}");
         assert_eq!(
             get_claim_view(&harness, &format!("of-{pool}")).network_config,
@@ -102,21 +108,33 @@ fn each_network_setting_is_inherited_from_nearest_pool_that_sets_it() {
 
 #[test]
 fn network_edit_reaches_all_descendant_claims_with_one_event() {
-    let mut harness = Harness::new();
-    harness.pool(root("top", "10.0.0.0/8"));
-    harness.pool(child("mid", "top", "16"));
-    let leaf = harness.pool(child("leaf", "mid", "24"));
-    let before = harness.claim(claim("c", "leaf", ""));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("top", "10.0.0.0/8"));
+    harness.create_pool(child_pool_spec("mid", "top", "16"));
+    let leaf = harness.create_pool(child_pool_spec("leaf", "mid", "24"));
+    let before = harness.claim(claim_request("c", "leaf", ""));
     assert_eq!(before.network_config, NetworkConfig::default());
     harness.edit_pool("top", vec![PoolChange::Mtu(Some(1_400))]);
-    assert_eq!(get_claim_view(&harness, "c").network_config, mtu(1_400));
+    assert_eq!(
+        get_claim_view(&harness, "c").network_config,
+        mtu_network_config(1_400)
+    );
     harness.edit_pool("leaf", vec![PoolChange::Mtu(Some(1_300))]);
-    assert_eq!(get_claim_view(&harness, "c").network_config, mtu(1_300));
+    assert_eq!(
+        get_claim_view(&harness, "c").network_config,
+        mtu_network_config(1_300)
+    );
     // An unset field is inherited again.
     harness.edit_pool("leaf", vec![PoolChange::Mtu(None)]);
-    assert_eq!(get_claim_view(&harness, "c").network_config, mtu(1_400));
+    assert_eq!(
+        get_claim_view(&harness, "c").network_config,
+        mtu_network_config(1_400)
+    );
     harness.edit_pool("mid", vec![PoolChange::Mtu(Some(1_200))]);
-    assert_eq!(get_claim_view(&harness, "c").network_config, mtu(1_200));
+    assert_eq!(
+        get_claim_view(&harness, "c").network_config,
+        mtu_network_config(1_200)
+    );
     assert_eq!(get_claim_view(&harness, "c").revision, before.revision);
     let now = harness.pool_view("leaf");
     assert_eq!(
@@ -139,9 +157,9 @@ fn network_edit_reaches_all_descendant_claims_with_one_event() {
 
 #[test]
 fn dns_and_parameters_are_edited_per_key() {
-    let mut harness = Harness::new();
-    harness.pool(with_network(
-        root("p", "10.0.0.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_network(
+        root_pool_spec("p", "10.0.0.0/24"),
         full_network_config(),
     ));
     let entries = |pairs: &[(&str, Option<&str>)]| {
@@ -181,7 +199,10 @@ fn dns_and_parameters_are_edited_per_key() {
         after.spec.network_config.parameters.as_deref(),
         Some(&labels(&[]))
     );
-    harness.pool(with_network(child("kid", "p", "28"), mtu(1_000)));
+    harness.create_pool(with_network(
+        child_pool_spec("kid", "p", "28"),
+        mtu_network_config(1_000),
+    ));
     let child_spec = harness.edit_pool("kid", vec![PoolChange::Dns(Some(vec![]))]);
     assert_eq!(
         child_spec.network_config.dns.as_deref(),
@@ -204,11 +225,14 @@ fn dns_and_parameters_are_edited_per_key() {
 
 #[test]
 fn claim_in_shared_pool_gets_that_pools_network_config() {
-    let mut harness = Harness::new();
-    harness.ok(tenant("b"));
-    let mut spec = with_network(root("shared", "10.0.0.0/16"), full_network_config());
+    let mut harness = StateHarness::new();
+    harness.ok(tenant_spec("b"));
+    let mut spec = with_network(
+        root_pool_spec("shared", "10.0.0.0/16"),
+        full_network_config(),
+    );
     spec.shared_with = Sharing::Everyone;
-    harness.pool(spec);
+    harness.create_pool(spec);
     let shared = PoolRef {
         tenant: Some(name(TENANT)),
         name: name("shared"),
@@ -220,7 +244,10 @@ fn claim_in_shared_pool_gets_that_pools_network_config() {
         block: ChildBlock::Length(24),
     };
     let own = PoolSpec::new(name("b"), name("own"), source);
-    assert_eq!(harness.pool(own).network_config, full_network_config());
+    assert_eq!(
+        harness.create_pool(own).network_config,
+        full_network_config()
+    );
     harness.edit_pool("shared", vec![PoolChange::Mtu(Some(1_200))]);
     let of_own = PoolRef {
         tenant: None,
@@ -232,43 +259,53 @@ fn claim_in_shared_pool_gets_that_pools_network_config() {
 
 #[test]
 fn root_network_config_reaches_maximum_depth() {
-    let mut harness = Harness::new();
-    harness.pool(with_network(
-        root("p8", "10.0.0.0/8"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_network(
+        root_pool_spec("p8", "10.0.0.0/8"),
         full_network_config(),
     ));
     for length in 9..24 {
         let parent = format!("p{}", length - 1);
-        harness.pool(child(&format!("p{length}"), &parent, &length.to_string()));
+        harness.create_pool(child_pool_spec(
+            &format!("p{length}"),
+            &parent,
+            &length.to_string(),
+        ));
     }
-    harness.assert_rejected(child("p24", "p23", "24"), "invalid_field");
+    harness.assert_rejected(child_pool_spec("p24", "p23", "24"), "invalid_field");
     assert_eq!(
-        harness.claim(claim("c", "p23", "")).network_config,
+        harness.claim(claim_request("c", "p23", "")).network_config,
         full_network_config()
     );
 }
 
 #[test]
 fn network_config_is_shown_during_grace_period_but_not_after() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         max_grace_seconds: Some(60),
         ..Default::default()
     };
-    harness.pool(with_network(
-        with_lifecycle(root("p", "10.0.0.0/24"), lifecycle),
-        mtu(1_400),
+    harness.create_pool(with_network(
+        with_lifecycle(root_pool_spec("p", "10.0.0.0/24"), lifecycle),
+        mtu_network_config(1_400),
     ));
-    let mut kept = claim("kept", "p", "");
+    let mut kept = claim_request("kept", "p", "");
     kept.lifecycle.grace_seconds = Some(60);
-    for spec in [kept, claim("gone", "p", "")] {
-        assert_eq!(harness.claim(spec).network_config, mtu(1_400));
+    for spec in [kept, claim_request("gone", "p", "")] {
+        assert_eq!(
+            harness.claim(spec).network_config,
+            mtu_network_config(1_400)
+        );
     }
-    assert_eq!(harness.release("kept").network_config, mtu(1_400));
+    assert_eq!(
+        harness.release("kept").network_config,
+        mtu_network_config(1_400)
+    );
     let gone = harness.release("gone");
     assert_eq!(gone.network_config, NetworkConfig::default());
     // A late repeat has the same answer.
-    match harness.ok(release("gone", Some(gone.generation))) {
+    match harness.ok(release_request("gone", Some(gone.generation))) {
         Outcome::ClaimAlreadyReleased(view) => {
             assert_eq!(view.network_config, NetworkConfig::default());
         }
@@ -278,9 +315,9 @@ fn network_config_is_shown_during_grace_period_but_not_after() {
 
 #[test]
 fn repeated_pool_create_compares_each_network_setting() {
-    let mut harness = Harness::new();
-    let spec = || with_network(root("p", "10.0.0.0/24"), full_network_config());
-    harness.pool(spec());
+    let mut harness = StateHarness::new();
+    let spec = || with_network(root_pool_spec("p", "10.0.0.0/24"), full_network_config());
+    harness.create_pool(spec());
     harness.assert_treated_as_retry(spec());
     let table: [(&str, NetworkConfigMutation); 6] = rows![
         "routes" => |network_config| network_config.routes = None,
@@ -294,7 +331,7 @@ fn repeated_pool_create_compares_each_network_setting() {
     for (field, change) in table {
         let mut other = spec();
         change(&mut other.network_config);
-        match harness.refused(other) {
+        match harness.expect_rejection(other) {
             Rejection::AlreadyExists { field: found, .. } => assert_eq!(found, field),
             refusal => panic!("{refusal:?}"),
         }
@@ -304,8 +341,11 @@ fn repeated_pool_create_compares_each_network_setting() {
 #[test]
 fn network_config_is_in_digest_and_snapshot() {
     let made = |network_config: NetworkConfig| {
-        let mut harness = Harness::new();
-        harness.pool(with_network(root("p", "10.0.0.0/24"), network_config));
+        let mut harness = StateHarness::new();
+        harness.create_pool(with_network(
+            root_pool_spec("p", "10.0.0.0/24"),
+            network_config,
+        ));
         harness.state
     };
     let mut state = made(full_network_config());
@@ -332,12 +372,12 @@ fn network_config_is_in_digest_and_snapshot() {
 
 #[test]
 fn a_dry_run_of_an_edit_shows_it_and_changes_nothing() {
-    let mut harness = Harness::new();
-    harness.pool(with_network(
-        root("p", "10.0.0.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_network(
+        root_pool_spec("p", "10.0.0.0/24"),
         full_network_config(),
     ));
-    let edit = pool_edit("p", vec![PoolChange::Routes(None)]);
+    let edit = pool_edit_command("p", vec![PoolChange::Routes(None)]);
     let answer = harness.state.dry_run(&envelope(edit));
     match answer.result {
         Ok(Outcome::PoolEdited(view)) => assert_eq!(view.network_config.routes, None),
@@ -351,7 +391,7 @@ fn a_dry_run_of_an_edit_shows_it_and_changes_nothing() {
         changes: vec![PoolChange::Routes(None)],
     }));
     assert!(matches!(
-        harness.refused(stale),
+        harness.expect_rejection(stale),
         Rejection::RevisionMismatch { given: 1, .. }
     ));
 }

@@ -6,7 +6,7 @@ use crate::prelude::*;
 
 /// A claim from a host's blocks of `net`: at most two of this length, each deleted after a minute of being empty.
 fn node_block_claim_spec(node: &str, text: &str, length: u8) -> ClaimSpec {
-    let mut spec = claim(text, "net", "");
+    let mut spec = claim_request(text, "net", "");
     spec.owner = Some(owner(&format!("{node}/{text}")));
     spec.node_block = Some(Box::new(NodeBlock {
         node: name(node),
@@ -17,13 +17,13 @@ fn node_block_claim_spec(node: &str, text: &str, length: u8) -> ClaimSpec {
     spec
 }
 
-fn net_pool_harness(cidr: &str) -> Harness {
-    let mut harness = Harness::newest();
-    harness.pool(root("net", cidr));
+fn net_pool_harness(cidr: &str) -> StateHarness {
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(root_pool_spec("net", cidr));
     harness
 }
 
-impl Harness {
+impl StateHarness {
     fn claim_on_node(&mut self, node: &str, text: &str) -> String {
         self.claim(node_block_claim_spec(node, text, 30))
             .block
@@ -85,9 +85,9 @@ fn repeated_node_block_claim_returns_same_address_only_to_its_host() {
     harness.claim_on_node("a", "pod");
     harness.assert_treated_as_retry(node_block_claim_spec("a", "pod", 30));
     harness.assert_rejected(node_block_claim_spec("b", "pod", 30), "claim_mismatch");
-    harness.assert_rejected(claim("pod", "net", ""), "claim_mismatch");
+    harness.assert_rejected(claim_request("pod", "net", ""), "claim_mismatch");
     let block = harness.claim_view("pod").spec.pool().unwrap().name.clone();
-    let mut plain = claim("pod", block.as_str(), "");
+    let mut plain = claim_request("pod", block.as_str(), "");
     plain.owner = Some(owner("a/pod"));
     harness.assert_treated_as_retry(plain);
 }
@@ -107,7 +107,7 @@ fn empty_node_block_is_deleted_after_timeout_unless_reused() {
     assert!(harness.state.next_due_ms().is_some());
     harness.expire();
     assert_eq!(harness.pool_view("net").children, 1);
-    assert_eq!(harness.claim_view("three").block, block("10.0.0.5/32"));
+    assert_eq!(harness.claim_view("three").block, parse_cidr("10.0.0.5/32"));
     assert_eq!(harness.state.next_due_ms(), None);
     harness.release("three");
     harness.advance_time(61_000);
@@ -117,16 +117,16 @@ fn empty_node_block_is_deleted_after_timeout_unless_reused() {
 
 #[test]
 fn address_in_grace_period_keeps_its_node_block_and_returns() {
-    let mut harness = Harness::newest();
-    harness.pool(with_lifecycle(
-        root("net", "10.0.0.0/24"),
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("net", "10.0.0.0/24"),
         grace_lifecycle(300),
     ));
     for pod in 0..5 {
         harness.claim_on_node("a", &format!("pod{pod}"));
     }
     // The only one in the second block.
-    assert_eq!(harness.release("pod4").block, block("10.0.0.4/32"));
+    assert_eq!(harness.release("pod4").block, parse_cidr("10.0.0.4/32"));
     harness.release("pod0");
     harness.advance_time(120_000);
     harness.expire();
@@ -136,8 +136,11 @@ fn address_in_grace_period_keeps_its_node_block_and_returns() {
 
 #[test]
 fn node_blocks_on_flat_network_skip_unusable_addresses() {
-    let mut harness = Harness::newest();
-    harness.pool(gateway(root("net", "10.0.0.0/24"), Gateway::First));
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(with_gateway(
+        root_pool_spec("net", "10.0.0.0/24"),
+        Gateway::First,
+    ));
     let given: Vec<String> = ["x", "y"].map(|pod| harness.claim_on_node("a", pod)).into();
     // The pool reserves its gateway, so the first usable block is the second one.
     assert_eq!(given, ["10.0.0.6/32", "10.0.0.10/32"]);
@@ -151,7 +154,7 @@ fn node_blocks_on_flat_network_skip_unusable_addresses() {
 fn fields_incompatible_with_node_blocks_are_rejected() {
     let mut harness = net_pool_harness("10.0.0.0/24");
     let mut exact = node_block_claim_spec("a", "c", 30);
-    exact.cidr = Some(block("10.0.0.9/32"));
+    exact.cidr = Some(parse_cidr("10.0.0.9/32"));
     harness.assert_rejected(exact, "invalid_field");
     harness.assert_rejected(
         within_ranges(node_block_claim_spec("a", "c", 30), "10.0.0.0/25"),
@@ -164,7 +167,7 @@ fn fields_incompatible_with_node_blocks_are_rejected() {
         node_block_claim_spec("a", "c", 8),
         "length nodeBlock.prefixLength Some(8) 24 32",
     );
-    let mut pool = root("other", "10.1.0.0/24");
+    let mut pool = root_pool_spec("other", "10.1.0.0/24");
     pool.keep_empty_seconds = Some(1);
     harness.assert_rejected(pool, "invalid_field");
     assert_eq!(harness.pool_view("net").children, 0);
@@ -173,7 +176,7 @@ fn fields_incompatible_with_node_blocks_are_rejected() {
 #[test]
 fn keep_empty_seconds_can_be_set_and_cleared() {
     let mut harness = net_pool_harness("10.0.0.0/24");
-    harness.pool(child("part", "net", "26"));
+    harness.create_pool(child_pool_spec("part", "net", "26"));
     assert_eq!(harness.state.next_due_ms(), None);
     harness.edit_pool("part", vec![PoolChange::KeepEmptySeconds(Some(10))]);
     assert!(harness.state.next_due_ms().is_some());

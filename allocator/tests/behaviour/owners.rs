@@ -3,13 +3,13 @@
 use crate::prelude::*;
 
 /// The claims' allocations, as text.
-pub(crate) fn format_allocations(harness: &Harness) -> String {
+pub(crate) fn format_allocations(harness: &StateHarness) -> String {
     harness.claim_names(&ClaimFilter::default())
 }
 
 /// A claim of an owner.
-pub(crate) fn create_owned_claim(harness: &mut Harness, text: &str, pool: &str, key: &str) {
-    let mut spec = claim(text, pool, "");
+pub(crate) fn create_owned_claim(harness: &mut StateHarness, text: &str, pool: &str, key: &str) {
+    let mut spec = claim_request(text, pool, "");
     spec.owner = Some(owner(key));
     harness.claim(spec);
 }
@@ -34,7 +34,7 @@ pub(crate) fn release_listed_command(holdings: &[(&str, u64)]) -> Command {
     let holdings = holdings.iter().map(|(cidr, generation)| HoldingRef {
         tenant: None,
         space: name("default"),
-        cidr: block(cidr),
+        cidr: parse_cidr(cidr),
         generation: *generation,
     });
     Command::OwnerRelease(Box::new(OwnerRelease {
@@ -51,7 +51,7 @@ fn owner_prefix_match(key: &str) -> OwnerMatch {
     OwnerMatch::Prefix(owner(key))
 }
 
-fn apply_owner_release(harness: &mut Harness, command: Command) -> OwnerReleased {
+fn apply_owner_release(harness: &mut StateHarness, command: Command) -> OwnerReleased {
     match harness.ok(command) {
         Outcome::OwnerReleased(released) => *released,
         other => panic!("{other:?}"),
@@ -60,7 +60,7 @@ fn apply_owner_release(harness: &mut Harness, command: Command) -> OwnerReleased
 
 /// Released, and left for the next step.
 fn run_owner_release_step(
-    harness: &mut Harness,
+    harness: &mut StateHarness,
     owners: OwnerMatch,
     limit: Option<u32>,
 ) -> (u64, u64) {
@@ -72,10 +72,10 @@ fn run_owner_release_step(
 }
 
 /// Claims of owners whose names begin alike.
-fn similar_owners_harness() -> Harness {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.pool(root("q", "10.1.0.0/24"));
+fn similar_owners_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
     for (text, key) in [
         ("a", "node-1/net/eth1"),
         ("b", "node-1"),
@@ -129,9 +129,9 @@ fn late_owner_release_retry_spares_newer_allocations() {
     // The revision at which an allocation began counts, not that of its last change.
     let mut harness = similar_owners_harness();
     let seen_revision = harness.state.revision();
-    harness.ok(confirm("b", Some("node-1"), None));
+    harness.ok(confirm_command("b", Some("node-1"), None));
     let change = ClaimChange::Description("edited".into());
-    harness.ok(claim_edit("c", vec![change]));
+    harness.ok(claim_edit_command("c", vec![change]));
     let released = apply_owner_release(
         &mut harness,
         release_by_owner_command(owner_prefix_match("node-1"), seen_revision, None),
@@ -141,9 +141,9 @@ fn late_owner_release_retry_spares_newer_allocations() {
 
 #[test]
 fn owner_release_treats_returned_block_as_new_allocation() {
-    let mut harness = Harness::new();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
         grace_lifecycle(60),
     ));
     create_owned_claim(&mut harness, "a", "p", "node-1");
@@ -169,7 +169,7 @@ fn owner_release_treats_returned_block_as_new_allocation() {
     );
     let kept = harness
         .state
-        .allocation(&name(TENANT), &name("default"), block("10.0.0.0/32"));
+        .allocation(&name(TENANT), &name("default"), parse_cidr("10.0.0.0/32"));
     assert_eq!(kept.unwrap().phase, Phase::Released);
 }
 
@@ -260,7 +260,7 @@ fn release_by_list_treats_ended_allocations_as_released() {
     let repeated = apply_owner_release(&mut harness, command);
     assert_eq!((repeated.released, repeated.already_ended), (0, 4));
     // A live allocation at another block has not ended, so the whole command is rejected.
-    let elsewhere = harness.refused(release_listed_command(&[
+    let elsewhere = harness.expect_rejection(release_listed_command(&[
         ("10.0.0.4/32", 5),
         ("10.9.9.9/32", 3),
     ]));
@@ -273,11 +273,11 @@ fn release_by_list_treats_ended_allocations_as_released() {
 
 #[test]
 fn owner_release_keeps_owners_child_pools() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
-    let mut spec = child("node-1", "p", "24");
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
+    let mut spec = child_pool_spec("node-1", "p", "24");
     spec.owner = Some(owner("node-1"));
-    harness.pool(spec);
+    harness.create_pool(spec);
     create_owned_claim(&mut harness, "pod", "node-1", "node-1/pod");
     assert_eq!(
         run_owner_release_step(&mut harness, owner_prefix_match("node-1"), None),
@@ -287,7 +287,7 @@ fn owner_release_keeps_owners_child_pools() {
 }
 
 /// How many claims a list of that owner has, each once and in order.
-fn count_claims_under_owner(harness: &Harness, key: &str) -> usize {
+fn count_claims_under_owner(harness: &StateHarness, key: &str) -> usize {
     let filter = ClaimFilter {
         owner_prefix: Some(owner(key)),
         ..Default::default()
@@ -301,14 +301,14 @@ fn count_claims_under_owner(harness: &Harness, key: &str) -> usize {
 
 #[test]
 fn list_by_owner_scans_only_that_owners_rows() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     for text in ["z", "m", "a"] {
         create_owned_claim(&mut harness, text, "p", "node-1/eth0");
     }
     for number in 0..3 {
         let operations = (0..999).map(|other| {
-            let spec = claim(&format!("b{number}-{other}"), "p", "");
+            let spec = claim_request(&format!("b{number}-{other}"), "p", "");
             Operation::CreateClaim(Box::new(spec))
         });
         harness.ok(Command::Batch {
@@ -328,12 +328,12 @@ fn list_by_owner_scans_only_that_owners_rows() {
 
 #[test]
 fn owner_release_over_size_limit_needs_steps() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
     // Bypass the harness's verification: 10,001 claims, in batches.
     let batch = |from: u32| {
         let operations = (from..from + 667).map(|number| {
-            let mut spec = claim(&format!("c{number}"), "p", "");
+            let mut spec = claim_request(&format!("c{number}"), "p", "");
             spec.owner = Some(owner("node-1"));
             Operation::CreateClaim(Box::new(spec))
         });
@@ -363,17 +363,20 @@ fn owner_release_over_size_limit_needs_steps() {
 }
 
 /// Owners with objects of every kind in several pools: claims, grace periods and child pools.
-fn populated_harness() -> Harness {
-    let mut harness = Harness::new();
+fn populated_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
     for (text, cidr) in [("z", "10.0.0.0/16"), ("a", "10.1.0.0/16")] {
-        harness.pool(with_lifecycle(root(text, cidr), grace_lifecycle(60)));
+        harness.create_pool(with_lifecycle(
+            root_pool_spec(text, cidr),
+            grace_lifecycle(60),
+        ));
         for (part, key) in [(1, "node-1"), (2, "node-1/x"), (3, "node-10")] {
             create_owned_claim(&mut harness, &format!("{text}{part}"), text, key);
             create_owned_claim(&mut harness, &format!("left-{text}{part}"), text, key);
             harness.release(&format!("left-{text}{part}"));
-            let mut spec = child(&format!("kid-{text}{part}"), text, "24");
+            let mut spec = child_pool_spec(&format!("kid-{text}{part}"), text, "24");
             spec.owner = Some(owner(key));
-            harness.pool(spec);
+            harness.create_pool(spec);
         }
         harness.claim_block(&format!("nobody-{text}"), text, "");
     }
@@ -385,7 +388,7 @@ fn list_by_owner_equals_filtered_full_list() {
     let harness = populated_harness();
     let tenant = name(TENANT);
     let everything =
-        |filter: &AllocationFilter, limit| harness.allocations_by(limit, TENANT, filter);
+        |filter: &AllocationFilter, limit| harness.allocations_paged(limit, TENANT, filter);
     let pools = |filter: &PoolFilter, limit| {
         all_pages(|after| harness.state.pools(&tenant, filter, after, limit).unwrap())
     };

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use allocator::snapshot::{LOADED, LoadError, Page, PageChange, PageKey, Snapshot};
 use proptest::prelude::*;
 
-use crate::model::{ModelFixture, commands, strategies};
+use crate::model::{ModelFixture, arbitrary_command_sequence, arbitrary_pool_strategy};
 use crate::prelude::*;
 
 /// Encoded pages by key, as on a disk.
 #[derive(Default, Clone)]
-struct Store(BTreeMap<PageKey, Vec<u8>>);
+struct InMemoryPageStore(BTreeMap<PageKey, Vec<u8>>);
 
-impl Store {
+impl InMemoryPageStore {
     /// Updates the store from an earlier snapshot to this one.
     fn write(&mut self, snapshot: &Snapshot, since: u64) -> usize {
         let mut written = 0;
@@ -45,7 +45,7 @@ impl Store {
     }
 }
 
-fn apply(state: &mut State, index: u64, command: &Command) -> Answer {
+fn apply_at_log_index(state: &mut State, index: u64, command: &Command) -> Answer {
     let mut answers = state.apply(
         Position {
             term: 1,
@@ -62,23 +62,23 @@ proptest! {
     #![proptest_config(crate::prelude::property_test_config(2_000))]
 
     #[test]
-    fn same_log_gives_same_state_with_or_without_snapshots(commands in commands(60), strategy in strategies(), every in 3_u64..9) {
+    fn same_log_gives_same_state_with_or_without_snapshots(commands in arbitrary_command_sequence(60), strategy in arbitrary_pool_strategy(), every in 3_u64..9) {
         let world = ModelFixture::new(strategy);
         let log: Vec<Command> = world.setup().into_iter().chain(commands.iter().filter_map(|one| world.command(one))).collect();
         let (mut one, mut other, mut third) = (State::new(), State::new(), State::new());
-        let (mut steps, mut since) = (Store::default(), 0);
+        let (mut steps, mut since) = (InMemoryPageStore::default(), 0);
         let mut cuts: Vec<(Snapshot, u128)> = Vec::new();
         for (index, command) in (1..).zip(&log) {
-            let answer = apply(&mut one, index, command);
-            prop_assert_eq!(&apply(&mut other, index, command), &answer);
-            prop_assert_eq!(&apply(&mut third, index, command), &answer);
+            let answer = apply_at_log_index(&mut one, index, command);
+            prop_assert_eq!(&apply_at_log_index(&mut other, index, command), &answer);
+            prop_assert_eq!(&apply_at_log_index(&mut third, index, command), &answer);
             prop_assert_eq!(one.digest(), other.digest());
             prop_assert_eq!(one.digest(), third.digest());
             if index % every == 0 {
                 // From a full snapshot.
                 let snapshot = other.snapshot();
                 prop_assert_eq!(snapshot.digest(), one.digest());
-                let mut full = Store::default();
+                let mut full = InMemoryPageStore::default();
                 full.write(&snapshot, 0);
                 other = full.load().unwrap();
                 other.verify().unwrap();
@@ -103,9 +103,9 @@ proptest! {
 }
 
 fn populated_state() -> State {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
-    harness.pool(child("kid", "p", "24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
+    harness.create_pool(child_pool_spec("kid", "p", "24"));
     for number in 0..100 {
         harness.claim_block(&format!("c{number}"), "p", "");
     }
@@ -116,14 +116,14 @@ fn populated_state() -> State {
 #[test]
 fn small_change_writes_few_pages() {
     let mut state = populated_state();
-    let mut store = Store::default();
+    let mut store = InMemoryPageStore::default();
     let first = state.snapshot();
     let all = store.write(&first, 0);
     assert!(all > 10, "{all}");
-    apply(
+    apply_at_log_index(
         &mut state,
         1_000,
-        &Command::ClaimRelease(release("c7", None)),
+        &Command::ClaimRelease(release_request("c7", None)),
     );
     let second = state.snapshot();
     // The counters, the pool's content, the allocation, its event, and its record.
@@ -140,7 +140,7 @@ fn small_change_writes_few_pages() {
 #[test]
 fn damaged_pages_fail_to_load() {
     let mut state = populated_state();
-    let mut store = Store::default();
+    let mut store = InMemoryPageStore::default();
     store.write(&state.snapshot(), 0);
     let digest = store.load().unwrap().digest();
     assert_eq!(digest, state.digest());
@@ -198,7 +198,7 @@ fn damaged_pages_fail_to_load() {
 #[test]
 fn digest_detects_changed_record_byte() {
     let mut state = populated_state();
-    let mut store = Store::default();
+    let mut store = InMemoryPageStore::default();
     store.write(&state.snapshot(), 0);
     let mut changed = 0;
     for (key, bytes) in store.0.clone() {
@@ -220,20 +220,21 @@ fn digest_detects_changed_record_byte() {
 fn loaded_state_assigns_same_ids_as_original() {
     let mut state = populated_state();
     for number in [3, 9, 60, 61, 62] {
-        apply(
+        apply_at_log_index(
             &mut state,
             2_000 + number,
-            &Command::ClaimRelease(release(&format!("c{number}"), None)),
+            &Command::ClaimRelease(release_request(&format!("c{number}"), None)),
         );
     }
-    let mut store = Store::default();
+    let mut store = InMemoryPageStore::default();
     store.write(&state.snapshot(), 0);
     let mut loaded = store.load().unwrap();
     for index in 3_000..3_020 {
-        let command = Command::ClaimCreate(Box::new(claim(&format!("new{index}"), "p", "")));
+        let command =
+            Command::ClaimCreate(Box::new(claim_request(&format!("new{index}"), "p", "")));
         assert_eq!(
-            apply(&mut state, index, &command),
-            apply(&mut loaded, index, &command)
+            apply_at_log_index(&mut state, index, &command),
+            apply_at_log_index(&mut loaded, index, &command)
         );
         assert_eq!(state.digest(), loaded.digest());
     }
@@ -242,15 +243,15 @@ fn loaded_state_assigns_same_ids_as_original() {
 #[test]
 fn rejected_batch_leaves_pages_unchanged() {
     let mut state = populated_state();
-    let mut store = Store::default();
+    let mut store = InMemoryPageStore::default();
     let first = state.snapshot();
     store.write(&first, 0);
     let digest = state.digest();
     let mut operations: Vec<_> = (0..300)
-        .map(|number| create_claim(&format!("n{number}"), "p", ""))
+        .map(|number| claim_operation(&format!("n{number}"), "p", ""))
         .collect();
-    operations.push(create_claim("bad", "nothing", ""));
-    let TestCommand(command, _) = batch(true, operations).into();
+    operations.push(claim_operation("bad", "nothing", ""));
+    let TestCommand(command, _) = batch_command(true, operations).into();
     let answer = state.command_apply(&envelope(command));
     assert!(answer.result.is_err());
     assert_eq!(state.digest(), digest);
@@ -263,11 +264,11 @@ fn different_states_have_different_digests() {
     let digest = |commands: Vec<Command>| {
         let mut state = State::new();
         for (index, command) in (1..).zip(commands) {
-            apply(&mut state, index, &command);
+            apply_at_log_index(&mut state, index, &command);
         }
         state.digest()
     };
-    let tenant = || Command::TenantCreate(Box::new(tenant(TENANT)));
+    let tenant = || Command::TenantCreate(Box::new(tenant_spec(TENANT)));
     let digests = [
         digest(vec![]),
         digest(vec![Command::Tick]),

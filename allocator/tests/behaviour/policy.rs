@@ -21,10 +21,10 @@ fn usable_only_skips_network_and_broadcast_addresses() {
             => "10.0.0.1/32",
     ];
     for (cidrs, rule, runs, reserved_blocks, next) in table {
-        let mut harness = Harness::new();
-        let mut spec = exclude(root("p", cidrs), runs);
+        let mut harness = StateHarness::new();
+        let mut spec = with_exclusions(root_pool_spec("p", cidrs), runs);
         (spec.usable_only, spec.gateway) = (true, rule);
-        harness.pool(spec);
+        harness.create_pool(spec);
         assert_eq!(harness.reserved_blocks(), reserved_blocks, "{cidrs}");
         assert_eq!(harness.claim_block("next", "p", ""), next, "{cidrs}");
     }
@@ -32,20 +32,20 @@ fn usable_only_skips_network_and_broadcast_addresses() {
 
 #[test]
 fn usable_only_in_flat_network_skips_subnet_ends_but_not_block_ends() {
-    let mut harness = Harness::new();
-    let mut spec = root("net", "10.0.0.0/24");
-    spec.subnet = Some(block("10.0.0.0/24"));
-    harness.pool(spec);
+    let mut harness = StateHarness::new();
+    let mut spec = root_pool_spec("net", "10.0.0.0/24");
+    spec.subnet = Some(parse_cidr("10.0.0.0/24"));
+    harness.create_pool(spec);
     let expected = [
         ("10.0.0.0/26", 1),
         ("10.0.0.64/26", 0),
         ("10.0.0.192/26", 1),
     ];
     for (position, (cidr, reserved)) in expected.into_iter().enumerate() {
-        let mut spec = child(&format!("node{position}"), "net", cidr);
+        let mut spec = child_pool_spec(&format!("node{position}"), "net", cidr);
         spec.usable_only = true;
         assert_eq!(
-            harness.pool(spec).capacity.reserved,
+            harness.create_pool(spec).capacity.reserved,
             Count::new(reserved),
             "{cidr}"
         );
@@ -55,10 +55,10 @@ fn usable_only_in_flat_network_skips_subnet_ends_but_not_block_ends() {
 /// Five addresses of a /29, then none: the broadcast address is never given.
 #[test]
 fn usable_only_pool_with_gateway_matches_host_local() {
-    let mut harness = Harness::new();
-    let mut spec = gateway(root("p", "192.168.1.0/29"), Gateway::First);
+    let mut harness = StateHarness::new();
+    let mut spec = with_gateway(root_pool_spec("p", "192.168.1.0/29"), Gateway::First);
     (spec.usable_only, spec.strategy) = (true, Strategy::NextFit);
-    harness.pool(spec);
+    harness.create_pool(spec);
     let given: Vec<String> = (0..5)
         .map(|number| harness.claim_block(&format!("c{number}"), "p", ""))
         .collect();
@@ -72,7 +72,7 @@ fn usable_only_pool_with_gateway_matches_host_local() {
             "192.168.1.6/32"
         ]
     );
-    harness.refused(claim("c5", "p", ""));
+    harness.expect_rejection(claim_request("c5", "p", ""));
 }
 
 #[test]
@@ -99,17 +99,17 @@ fn each_strategy_chooses_inside_the_ranges() {
         LeastUtilized, "10.0.0.0/24 10.0.1.0/24", "10.0.0.0/32", "10.0.0.0/31 10.0.1.0/32", 32 => "10.0.1.0/32 10.0.0.1/32 -",
     ];
     for (strategy, cidrs, held, ranges, length, expected) in table {
-        let mut harness = Harness::new();
-        let mut spec = root("p", cidrs);
+        let mut harness = StateHarness::new();
+        let mut spec = root_pool_spec("p", cidrs);
         spec.strategy = strategy;
-        harness.pool(spec);
+        harness.create_pool(spec);
         for (position, held) in held.split_whitespace().enumerate() {
             harness.claim_block(&format!("held-{position}"), "p", held);
         }
         let found: Vec<String> = (0..expected.split_whitespace().count())
             .map(|position| {
                 let asked = within_ranges(
-                    claim(&format!("c{position}"), "p", &length.to_string()),
+                    claim_request(&format!("c{position}"), "p", &length.to_string()),
                     ranges,
                 );
                 match harness.apply_and_verify(asked).result {
@@ -125,13 +125,13 @@ fn each_strategy_chooses_inside_the_ranges() {
 
 #[test]
 fn next_fit_wraps_inside_ranges_with_one_cursor() {
-    let mut harness = Harness::new();
-    let mut spec = root("p", "10.0.0.0/24");
+    let mut harness = StateHarness::new();
+    let mut spec = root_pool_spec("p", "10.0.0.0/24");
     spec.strategy = Strategy::NextFit;
-    harness.pool(spec);
+    harness.create_pool(spec);
     let mut take = |text: &str, ranges: &str| {
         let block = harness
-            .claim(within_ranges(claim(text, "p", ""), ranges))
+            .claim(within_ranges(claim_request(text, "p", ""), ranges))
             .block
             .to_string();
         harness.release(text);
@@ -157,10 +157,10 @@ fn next_fit_wraps_inside_ranges_with_one_cursor() {
 
 #[test]
 fn claim_view_shows_its_ranges() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     let view = harness.claim(within_ranges(
-        claim("c", "p", ""),
+        claim_request("c", "p", ""),
         "10.0.0.16/28 10.0.0.9 10.0.0.1-10.0.0.5",
     ));
     let shown: Vec<String> = view.spec.within.iter().map(ToString::to_string).collect();

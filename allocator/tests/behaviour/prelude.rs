@@ -8,7 +8,7 @@ pub(crate) use allocator::{
 
 use allocator::access::PresentedCredential;
 
-pub(crate) use crate::harness::Harness;
+pub(crate) use crate::harness::StateHarness;
 pub(crate) use crate::refusals::format_rejection;
 
 /// A table with one row per line: the input, an arrow, and the expected result.
@@ -43,7 +43,7 @@ pub(crate) fn owner(text: &str) -> Owner {
     Owner::new(text).unwrap()
 }
 
-pub(crate) fn block(text: &str) -> Prefix {
+pub(crate) fn parse_cidr(text: &str) -> Prefix {
     text.parse()
         .unwrap_or_else(|error| panic!("{text}: {error}"))
 }
@@ -59,7 +59,7 @@ pub(crate) fn labels(pairs: &[(&str, &str)]) -> Labels {
         .collect()
 }
 
-pub(crate) fn tenant(text: &str) -> TenantSpec {
+pub(crate) fn tenant_spec(text: &str) -> TenantSpec {
     TenantSpec {
         name: name(text),
         labels: Labels::new(),
@@ -69,30 +69,30 @@ pub(crate) fn tenant(text: &str) -> TenantSpec {
     }
 }
 
-fn pool(text: &str, source: PoolSource) -> PoolSpec {
+fn pool_spec(text: &str, source: PoolSource) -> PoolSpec {
     PoolSpec::new(name(TENANT), name(text), source)
 }
 
 /// A root pool of these CIDRs, divided by spaces.
-pub(crate) fn root(text: &str, cidrs: &str) -> PoolSpec {
+pub(crate) fn root_pool_spec(text: &str, cidrs: &str) -> PoolSpec {
     let cidrs = cidrs
         .split_whitespace()
         .map(|cidr| PoolCidr {
-            cidr: block(cidr),
+            cidr: parse_cidr(cidr),
             subnet: None,
             gateway: None,
         })
         .collect();
-    pool(text, PoolSource::Root { space: None, cidrs })
+    pool_spec(text, PoolSource::Root { space: None, cidrs })
 }
 
 /// A child pool of a length (`24`) or of a block (`10.0.0.0/24`).
-pub(crate) fn child(text: &str, parent: &str, wanted: &str) -> PoolSpec {
+pub(crate) fn child_pool_spec(text: &str, parent: &str, wanted: &str) -> PoolSpec {
     let wanted = match wanted.parse() {
         Ok(length) => ChildBlock::Length(length),
-        Err(_) => ChildBlock::Cidr(block(wanted)),
+        Err(_) => ChildBlock::Cidr(parse_cidr(wanted)),
     };
-    pool(
+    pool_spec(
         text,
         PoolSource::Child {
             parent: PoolRef {
@@ -140,20 +140,20 @@ pub(crate) fn within_ranges(mut spec: ClaimSpec, ranges: &str) -> ClaimSpec {
                 first: address(first),
                 last: address(last),
             },
-            None if range.contains('/') => Range::from(block(range)),
+            None if range.contains('/') => Range::from(parse_cidr(range)),
             None => Range::from(Prefix::single(address(range))),
         })
         .collect();
     spec
 }
 
-pub(crate) fn gateway(mut spec: PoolSpec, rule: Gateway) -> PoolSpec {
+pub(crate) fn with_gateway(mut spec: PoolSpec, rule: Gateway) -> PoolSpec {
     spec.gateway = Some(rule);
     spec
 }
 
 /// Excludes ranges: `10.0.0.0-10.0.0.9` or a single address.
-pub(crate) fn exclude(mut spec: PoolSpec, runs: &[(&str, &str)]) -> PoolSpec {
+pub(crate) fn with_exclusions(mut spec: PoolSpec, runs: &[(&str, &str)]) -> PoolSpec {
     spec.exclude = runs
         .iter()
         .map(|(run, reason)| {
@@ -170,12 +170,12 @@ pub(crate) fn exclude(mut spec: PoolSpec, runs: &[(&str, &str)]) -> PoolSpec {
 }
 
 /// A claim of the pool's default length, of a length (`28`), or of a block (`10.0.0.0/28`).
-pub(crate) fn claim(text: &str, pool: &str, wanted: &str) -> ClaimSpec {
+pub(crate) fn claim_request(text: &str, pool: &str, wanted: &str) -> ClaimSpec {
     let length = wanted.parse().ok();
     let cidr = if wanted.is_empty() || length.is_some() {
         None
     } else {
-        Some(block(wanted))
+        Some(parse_cidr(wanted))
     };
     ClaimSpec {
         prefix_length: length,
@@ -203,7 +203,7 @@ pub(crate) fn from_pool(text: &str) -> ClaimFrom {
     })
 }
 
-pub(crate) fn release(text: &str, generation: Option<u64>) -> ClaimRelease {
+pub(crate) fn release_request(text: &str, generation: Option<u64>) -> ClaimRelease {
     ClaimRelease {
         tenant: name(TENANT),
         name: name(text),
@@ -211,15 +211,15 @@ pub(crate) fn release(text: &str, generation: Option<u64>) -> ClaimRelease {
     }
 }
 
-pub(crate) fn create_claim(text: &str, pool: &str, wanted: &str) -> Operation {
-    Operation::CreateClaim(Box::new(claim(text, pool, wanted)))
+pub(crate) fn claim_operation(text: &str, pool: &str, wanted: &str) -> Operation {
+    Operation::CreateClaim(Box::new(claim_request(text, pool, wanted)))
 }
 
-pub(crate) fn release_claim(text: &str, generation: Option<u64>) -> Operation {
-    Operation::ReleaseClaim(release(text, generation))
+pub(crate) fn release_operation(text: &str, generation: Option<u64>) -> Operation {
+    Operation::ReleaseClaim(release_request(text, generation))
 }
 
-pub(crate) fn batch(atomic: bool, operations: Vec<Operation>) -> Command {
+pub(crate) fn batch_command(atomic: bool, operations: Vec<Operation>) -> Command {
     Command::Batch {
         tenant: name(TENANT),
         atomic,
@@ -227,7 +227,7 @@ pub(crate) fn batch(atomic: bool, operations: Vec<Operation>) -> Command {
     }
 }
 
-pub(crate) fn pool_delete(text: &str) -> Command {
+pub(crate) fn pool_delete_command(text: &str) -> Command {
     Command::PoolDelete {
         tenant: name(TENANT),
         pool: name(text),
@@ -236,7 +236,7 @@ pub(crate) fn pool_delete(text: &str) -> Command {
 }
 
 /// An edit of a pool.
-pub(crate) fn pool_edit(text: &str, changes: Vec<PoolChange>) -> Command {
+pub(crate) fn pool_edit_command(text: &str, changes: Vec<PoolChange>) -> Command {
     Command::PoolEdit(Box::new(PoolEdit {
         tenant: name(TENANT),
         pool: name(text),
@@ -245,7 +245,7 @@ pub(crate) fn pool_edit(text: &str, changes: Vec<PoolChange>) -> Command {
     }))
 }
 
-pub(crate) fn claim_edit(text: &str, changes: Vec<ClaimChange>) -> Command {
+pub(crate) fn claim_edit_command(text: &str, changes: Vec<ClaimChange>) -> Command {
     Command::ClaimEdit(Box::new(ClaimEdit {
         tenant: name(TENANT),
         name: name(text),
@@ -253,7 +253,7 @@ pub(crate) fn claim_edit(text: &str, changes: Vec<ClaimChange>) -> Command {
     }))
 }
 
-pub(crate) fn confirm(text: &str, key: Option<&str>, generation: Option<u64>) -> Command {
+pub(crate) fn confirm_command(text: &str, key: Option<&str>, generation: Option<u64>) -> Command {
     Command::ClaimConfirm(ClaimConfirm {
         tenant: name(TENANT),
         name: name(text),
@@ -262,7 +262,7 @@ pub(crate) fn confirm(text: &str, key: Option<&str>, generation: Option<u64>) ->
     })
 }
 
-pub(crate) fn renew(
+pub(crate) fn renew_command(
     text: &str,
     key: Option<&str>,
     generation: Option<u64>,
@@ -277,16 +277,16 @@ pub(crate) fn renew(
     })
 }
 
-pub(crate) fn reclaim(cidr: &str, generation: u64) -> Command {
+pub(crate) fn reclaim_command(cidr: &str, generation: u64) -> Command {
     Command::AllocationReclaim(AllocationReclaim {
         tenant: name(TENANT),
         space: name("default"),
-        cidr: block(cidr),
+        cidr: parse_cidr(cidr),
         generation,
     })
 }
 
-pub(crate) fn tenant_edit(changes: Vec<TenantChange>) -> Command {
+pub(crate) fn tenant_edit_command(changes: Vec<TenantChange>) -> Command {
     Command::TenantEdit(Box::new(TenantEdit {
         tenant: name(TENANT),
         changes,
@@ -304,7 +304,7 @@ pub(crate) fn labels_change(entries: &[(&str, Option<&str>)]) -> LabelsChange {
 
 /// The blocks of a root pool as an edit.
 pub(crate) fn cidrs_change(texts: &str) -> PoolChange {
-    match root("p", texts).source {
+    match root_pool_spec("p", texts).source {
         PoolSource::Root { cidrs, .. } => PoolChange::Cidrs(cidrs),
         PoolSource::Child { .. } => unreachable!("a root is made of CIDRs"),
     }
@@ -312,7 +312,7 @@ pub(crate) fn cidrs_change(texts: &str) -> PoolChange {
 
 /// The exclusions of a pool as an edit.
 pub(crate) fn exclusions_change(runs: &[(&str, &str)]) -> PoolChange {
-    PoolChange::Exclude(exclude(root("p", ""), runs).exclude)
+    PoolChange::Exclude(with_exclusions(root_pool_spec("p", ""), runs).exclude)
 }
 
 impl From<PoolSpec> for TestCommand {

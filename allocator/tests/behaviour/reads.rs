@@ -26,7 +26,7 @@ fn a_lookup_names_the_pools_and_the_holder() {
     for (query, pools, allocation, held_by) in table {
         let view = harness
             .state
-            .lookup(&name(TENANT), &name("default"), block(query))
+            .lookup(&name(TENANT), &name("default"), parse_cidr(query))
             .unwrap();
         let found: Vec<&str> = view.pools.iter().map(|(_, pool)| pool.as_str()).collect();
         assert_eq!(found.join(" "), pools, "{query}");
@@ -44,7 +44,7 @@ fn a_lookup_names_the_pools_and_the_holder() {
     assert!(
         harness
             .state
-            .lookup(&name(TENANT), &name("blue"), block("10.0.0.1/32"))
+            .lookup(&name(TENANT), &name("blue"), parse_cidr("10.0.0.1/32"))
             .unwrap()
             .pools
             .is_empty()
@@ -52,7 +52,7 @@ fn a_lookup_names_the_pools_and_the_holder() {
     let exact = |cidr: &str| {
         harness
             .state
-            .allocation(&name(TENANT), &name("default"), block(cidr))
+            .allocation(&name(TENANT), &name("default"), parse_cidr(cidr))
     };
     assert_eq!(
         exact("10.0.0.128/25").unwrap().child,
@@ -72,8 +72,8 @@ fn a_lookup_names_the_pools_and_the_holder() {
 
 #[test]
 fn free_blocks_are_listed_largest_first_or_by_length() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24 10.0.2.0/25"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24 10.0.2.0/25"));
     harness.claim_block("c", "p", "10.0.0.0/28");
     let free = |state: &State, length, limit| {
         let blocks = state
@@ -117,7 +117,7 @@ fn free_blocks_are_listed_largest_first_or_by_length() {
         ),
         ("", "")
     );
-    harness.pool(root("all", "::/0"));
+    harness.create_pool(root_pool_spec("all", "::/0"));
     // No IPv4 block is that long.
     assert_eq!(
         (
@@ -130,7 +130,7 @@ fn free_blocks_are_listed_largest_first_or_by_length() {
         .state
         .free_blocks(&name(TENANT), &name("all"), Some(128), 2)
         .unwrap();
-    assert_eq!(all, [block("::/128"), block("::1/128")]);
+    assert_eq!(all, [parse_cidr("::/128"), parse_cidr("::1/128")]);
     assert_eq!(
         harness
             .state
@@ -141,16 +141,16 @@ fn free_blocks_are_listed_largest_first_or_by_length() {
 
 #[test]
 fn pool_tree_shows_actual_usage() {
-    let mut harness = Harness::new();
-    harness.pool(with_prefix_lengths(
-        root("env", "10.0.0.0/16"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_prefix_lengths(
+        root_pool_spec("env", "10.0.0.0/16"),
         Some(17),
         Some(24),
         None,
     ));
-    harness.pool(child("b", "env", "10.0.128.0/17"));
-    harness.pool(child("a", "env", "10.0.0.0/18"));
-    harness.pool(child("a1", "a", "24"));
+    harness.create_pool(child_pool_spec("b", "env", "10.0.128.0/17"));
+    harness.create_pool(child_pool_spec("a", "env", "10.0.0.0/18"));
+    harness.create_pool(child_pool_spec("a1", "a", "24"));
     harness.claim_block("c", "a1", "28");
     harness.claim_block("d", "a", "30");
     let tree = harness.state.tree(&name(TENANT), &name("env")).unwrap();
@@ -175,18 +175,20 @@ fn pool_tree_shows_actual_usage() {
 }
 
 #[test]
-fn a_tree_has_at_most_a_thousand_pools() {
-    let mut harness = Harness::new();
-    harness.pool(root("top", "10.0.0.0/16"));
+fn pool_tree_view_shows_at_most_1000_pools() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("top", "10.0.0.0/16"));
     for number in 0..1_005 {
-        harness
-            .state
-            .command_apply(&envelope(child(&format!("kid{number}"), "top", "28")));
+        harness.state.command_apply(&envelope(child_pool_spec(
+            &format!("kid{number}"),
+            "top",
+            "28",
+        )));
     }
     harness.state.verify().unwrap();
     let tree = harness.state.tree(&name(TENANT), &name("top")).unwrap();
     assert_eq!((tree.children.len(), tree.children_total), (999, 1_005));
-    assert_eq!(tree.children[998].cidrs, [block("10.0.62.96/28")]);
+    assert_eq!(tree.children[998].cidrs, [parse_cidr("10.0.62.96/28")]);
 }
 
 #[test]

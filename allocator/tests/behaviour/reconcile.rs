@@ -27,12 +27,12 @@ pub(crate) fn reconcile_request(
     }
 }
 
-pub(crate) fn as_command(reconcile: Reconcile) -> Command {
+pub(crate) fn reconcile_command(reconcile: Reconcile) -> Command {
     Command::OwnersReconcile(Box::new(reconcile))
 }
 
-fn apply_reconcile(harness: &mut Harness, reconcile: Reconcile) -> Reconciled {
-    match harness.ok(as_command(reconcile)) {
+fn apply_reconcile(harness: &mut StateHarness, reconcile: Reconcile) -> Reconciled {
+    match harness.ok(reconcile_command(reconcile)) {
         Outcome::Reconciled(reconciled) => *reconciled,
         other => panic!("{other:?}"),
     }
@@ -58,7 +58,10 @@ fn summarize_reconciled(found: &Reconciled) -> (String, String, String) {
     )
 }
 
-fn call_summary(harness: &mut Harness, reconcile: Reconcile) -> (String, String, String) {
+fn reconcile_and_summarize(
+    harness: &mut StateHarness,
+    reconcile: Reconcile,
+) -> (String, String, String) {
     summarize_reconciled(&apply_reconcile(harness, reconcile))
 }
 
@@ -66,9 +69,9 @@ fn expected_summary(one: &str, other: &str, last: &str) -> (String, String, Stri
     (one.to_owned(), other.to_owned(), last.to_owned())
 }
 
-fn node_owners_harness() -> Harness {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+fn node_owners_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     for (text, key) in [
         ("a", "node-1/x"),
         ("b", "node-1/y"),
@@ -83,19 +86,22 @@ fn node_owners_harness() -> Harness {
 }
 
 #[test]
-fn owner_absent_from_two_calls_is_released_after_grace_period() {
+fn owner_absent_from_two_reconciles_is_released_after_grace_period() {
     let mut harness = node_owners_harness();
-    let first = call_summary(&mut harness, reconcile_request("node-1 node-1/x", 7, 2, 60));
+    let first =
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 7, 2, 60));
     assert_eq!(first, expected_summary("node-1/y:2x1", "", ""));
     harness.advance_time(30_000);
-    let second = call_summary(&mut harness, reconcile_request("node-1 node-1/x", 8, 2, 60));
+    let second =
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 8, 2, 60));
     assert_eq!(second, expected_summary("node-1/y:2x2", "", ""));
     harness.advance_time(30_000);
-    let third = call_summary(&mut harness, reconcile_request("node-1 node-1/x", 9, 2, 60));
+    let third =
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 9, 2, 60));
     assert_eq!(third, expected_summary("", "b c", ""));
     assert_eq!(format_allocations(&harness), "a d e f");
     // It holds nothing now, so it would be missing if it were listed as live.
-    let fourth = call_summary(
+    let fourth = reconcile_and_summarize(
         &mut harness,
         reconcile_request("node-1 node-1/x node-1/y", 10, 2, 60),
     );
@@ -103,7 +109,7 @@ fn owner_absent_from_two_calls_is_released_after_grace_period() {
 }
 
 #[test]
-fn threshold_of_one_releases_absent_owners_at_once_by_whole_segments() {
+fn reconcile_with_threshold_one_releases_absent_owners_in_scope_at_once() {
     let mut harness = node_owners_harness();
     let found = apply_reconcile(&mut harness, reconcile_request("", 1, 1, 0));
     assert_eq!(
@@ -123,7 +129,7 @@ fn threshold_of_one_releases_absent_owners_at_once_by_whole_segments() {
         (
             "default",
             "p",
-            block("10.0.0.0/32"),
+            parse_cidr("10.0.0.0/32"),
             1,
             Some(owner("node-1/x"))
         )
@@ -132,7 +138,7 @@ fn threshold_of_one_releases_absent_owners_at_once_by_whole_segments() {
 
 #[test]
 fn holder_activity_clears_suspicion() {
-    let confirm = |harness: &mut Harness| {
+    let confirm = |harness: &mut StateHarness| {
         harness.ok(Command::ClaimConfirm(ClaimConfirm {
             tenant: name(TENANT),
             name: name("b"),
@@ -140,11 +146,12 @@ fn holder_activity_clears_suspicion() {
             generation: None,
         }));
     };
-    let claims_more = |harness: &mut Harness| create_owned_claim(harness, "new", "p", "node-1/y");
-    let acts: [&dyn Fn(&mut Harness); 2] = [&confirm, &claims_more];
+    let claims_more =
+        |harness: &mut StateHarness| create_owned_claim(harness, "new", "p", "node-1/y");
+    let acts: [&dyn Fn(&mut StateHarness); 2] = [&confirm, &claims_more];
     for act in acts {
         let mut harness = node_owners_harness();
-        call_summary(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 60));
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 60));
         act(&mut harness);
         harness.advance_time(90_000);
         let second = apply_reconcile(&mut harness, reconcile_request("node-1 node-1/x", 2, 2, 60));
@@ -168,12 +175,13 @@ fn holder_activity_clears_suspicion() {
 #[test]
 fn owner_listed_again_is_no_longer_suspect() {
     let mut harness = node_owners_harness();
-    call_summary(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 0));
-    call_summary(
+    reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 0));
+    reconcile_and_summarize(
         &mut harness,
         reconcile_request("node-1 node-1/x node-1/y", 2, 2, 0),
     );
-    let third = call_summary(&mut harness, reconcile_request("node-1 node-1/x", 3, 2, 0));
+    let third =
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 3, 2, 0));
     assert_eq!(third, expected_summary("node-1/y:2x1", "", ""));
 }
 
@@ -188,17 +196,17 @@ fn claim_newer_than_callers_revision_is_not_suspect() {
         ..reconcile_request("node-1", 1, 1, 0)
     };
     assert_eq!(
-        call_summary(&mut harness, fenced),
+        reconcile_and_summarize(&mut harness, fenced),
         expected_summary("", "b c", "")
     );
     assert_eq!(format_allocations(&harness), "a d e f more new");
 }
 
 #[test]
-fn epoch_applies_once_and_never_decreases() {
+fn reconcile_epoch_applies_once_and_never_decreases() {
     let mut harness = node_owners_harness();
     let asked = reconcile_request("node-1 node-1/x", 5, 2, 0);
-    call_summary(&mut harness, asked.clone());
+    reconcile_and_summarize(&mut harness, asked.clone());
     let revision = harness.state.revision();
     for _ in 0..3 {
         let repeat = apply_reconcile(&mut harness, asked.clone());
@@ -209,7 +217,12 @@ fn epoch_applies_once_and_never_decreases() {
         );
     }
     assert_eq!(harness.state.revision(), revision);
-    let older = harness.refused(as_command(reconcile_request("node-1 node-1/x", 4, 2, 0)));
+    let older = harness.expect_rejection(reconcile_command(reconcile_request(
+        "node-1 node-1/x",
+        4,
+        2,
+        0,
+    )));
     assert_eq!(format_rejection(&older), "epoch_stale 4 5");
     // Each scope has epochs of its own.
     let other = Reconcile {
@@ -217,7 +230,7 @@ fn epoch_applies_once_and_never_decreases() {
         ..reconcile_request("", 1, 2, 0)
     };
     assert_eq!(
-        call_summary(&mut harness, other),
+        reconcile_and_summarize(&mut harness, other),
         expected_summary("node-10/x:1x1", "", "")
     );
     let released = apply_reconcile(&mut harness, reconcile_request("node-1 node-1/x", 6, 2, 0));
@@ -239,19 +252,19 @@ fn reconcile_over_release_limit_changes_nothing() {
         release_at_most: Some(most),
         ..reconcile_request("node-1", 3, 1, 0)
     };
-    let refused = harness.refused(as_command(bounded(2)));
+    let refused = harness.expect_rejection(reconcile_command(bounded(2)));
     assert_eq!(format_rejection(&refused), "too_many_suspects 3 2");
     // The epoch was not used up.
     assert_eq!(
-        call_summary(&mut harness, bounded(3)),
+        reconcile_and_summarize(&mut harness, bounded(3)),
         expected_summary("", "a b c", "")
     );
 }
 
 #[test]
-fn live_claim_protects_its_owner_and_ownerless_claims_count_singly() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+fn reconcile_spares_owner_of_live_claim_and_checks_ownerless_by_name() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     for (text, key, tier) in [
         ("a", "x", "web"),
         ("b", "x", "web"),
@@ -260,7 +273,7 @@ fn live_claim_protects_its_owner_and_ownerless_claims_count_singly() {
         ("e", "", "web"),
         ("f", "", "db"),
     ] {
-        let mut spec = claim(text, "p", "");
+        let mut spec = claim_request(text, "p", "");
         spec.owner = (!key.is_empty()).then(|| owner(key));
         spec.labels = labels(&[("tier", tier), ("app", "shop")]);
         harness.claim(spec);
@@ -272,7 +285,7 @@ fn live_claim_protects_its_owner_and_ownerless_claims_count_singly() {
     };
     // A claim without an owner is ignored by a list of owners.
     assert_eq!(
-        call_summary(&mut harness, owners),
+        reconcile_and_summarize(&mut harness, owners),
         expected_summary("x:2x1", "", "")
     );
     let claims = Reconcile {
@@ -281,7 +294,7 @@ fn live_claim_protects_its_owner_and_ownerless_claims_count_singly() {
         ..reconcile_request("", 2, 1, 0)
     };
     assert_eq!(
-        call_summary(&mut harness, claims),
+        reconcile_and_summarize(&mut harness, claims),
         expected_summary("", "c e", "gone")
     );
     assert_eq!(format_allocations(&harness), "a b d f");
@@ -289,21 +302,21 @@ fn live_claim_protects_its_owner_and_ownerless_claims_count_singly() {
 
 #[test]
 fn released_suspect_follows_its_claims_grace_period() {
-    let mut harness = Harness::new();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
         grace_lifecycle(60),
     ));
     create_owned_claim(&mut harness, "a", "p", "node-1/x");
     let found = apply_reconcile(&mut harness, reconcile_request("", 1, 1, 0));
     let kept = harness
         .state
-        .allocation(&name(TENANT), &name("default"), block("10.0.0.0/32"))
+        .allocation(&name(TENANT), &name("default"), parse_cidr("10.0.0.0/32"))
         .unwrap();
     assert_eq!(kept.phase, Phase::Released);
     // A block in its grace period is not a suspect.
     assert_eq!(
-        call_summary(&mut harness, reconcile_request("", 2, 1, 0)),
+        reconcile_and_summarize(&mut harness, reconcile_request("", 2, 1, 0)),
         expected_summary("", "", "")
     );
     let generation = found.released[0].generation;
@@ -318,13 +331,13 @@ fn released_suspect_follows_its_claims_grace_period() {
 #[test]
 fn scopes_are_deleted_with_tenant_or_after_idle_week() {
     let mut harness = node_owners_harness();
-    call_summary(&mut harness, reconcile_request("", 9, 2, 0));
+    reconcile_and_summarize(&mut harness, reconcile_request("", 9, 2, 0));
     harness.advance_time(SCOPE_IDLE_MS + 1_000);
     let other = Reconcile {
         scope: Scope::OwnerPrefix(owner("other")),
         ..reconcile_request("", 1, 2, 0)
     };
-    call_summary(&mut harness, other);
+    reconcile_and_summarize(&mut harness, other);
     // The scope was forgotten, so any epoch is accepted and there are no sightings.
     let first = apply_reconcile(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 0));
     assert_eq!(
@@ -334,11 +347,11 @@ fn scopes_are_deleted_with_tenant_or_after_idle_week() {
     for text in ["a", "b", "c", "d", "e", "f"] {
         harness.release(text);
     }
-    harness.ok(pool_delete("p"));
+    harness.ok(pool_delete_command("p"));
     harness.ok(Command::TenantDelete {
         tenant: name(TENANT),
     });
-    harness.ok(tenant(TENANT));
+    harness.ok(tenant_spec(TENANT));
     let restarted = apply_reconcile(&mut harness, reconcile_request("", 1, 2, 0));
     assert!(!restarted.repeated);
 }
@@ -346,9 +359,14 @@ fn scopes_are_deleted_with_tenant_or_after_idle_week() {
 #[test]
 fn scope_idle_for_a_week_accepts_any_epoch() {
     let mut harness = node_owners_harness();
-    call_summary(&mut harness, reconcile_request("", EPOCH_END - 1, 2, 0));
+    reconcile_and_summarize(&mut harness, reconcile_request("", EPOCH_END - 1, 2, 0));
     harness.advance_time(SCOPE_IDLE_MS - 1_000);
-    let too_early = harness.refused(as_command(reconcile_request("node-1 node-1/x", 1, 2, 0)));
+    let too_early = harness.expect_rejection(reconcile_command(reconcile_request(
+        "node-1 node-1/x",
+        1,
+        2,
+        0,
+    )));
     assert!(matches!(too_early, Rejection::EpochStale { .. }));
     harness.advance_time(1_000);
     let first = apply_reconcile(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 0));
@@ -359,7 +377,7 @@ fn scope_idle_for_a_week_accepts_any_epoch() {
 }
 
 #[test]
-fn epochs_and_scopes_have_bounds() {
+fn reconcile_rejects_oversized_epoch_or_scope() {
     let mut harness = node_owners_harness();
     let labelled = |bytes: usize| Reconcile {
         scope: Scope::Labels(labels(&[
@@ -380,7 +398,7 @@ fn epochs_and_scopes_have_bounds() {
     ];
     for (one, (other, expected)) in accepted.into_iter().zip(refused) {
         apply_reconcile(&mut harness, one);
-        let refusal = harness.refused(as_command(other));
+        let refusal = harness.expect_rejection(reconcile_command(other));
         assert_eq!(format_rejection(&refusal), expected);
     }
 }
@@ -388,9 +406,9 @@ fn epochs_and_scopes_have_bounds() {
 #[test]
 fn one_tenant_cannot_use_up_the_scope_limit() {
     let mut harness = node_owners_harness();
-    harness.ok(Command::TenantCreate(Box::new(tenant("b"))));
+    harness.ok(Command::TenantCreate(Box::new(tenant_spec("b"))));
     let of = |holder: &str, number: usize| {
-        as_command(Reconcile {
+        reconcile_command(Reconcile {
             tenant: name(holder),
             scope: Scope::OwnerPrefix(owner(&format!("n{number}"))),
             ..reconcile_request("", 1, 2, 0)
@@ -398,7 +416,7 @@ fn one_tenant_cannot_use_up_the_scope_limit() {
     };
     let commands: Vec<Command> = (0..TENANT_SCOPES_MAX).map(|n| of(TENANT, n)).collect();
     harness.apply_in_one_entry(commands);
-    let refusal = harness.refused(of(TENANT, TENANT_SCOPES_MAX));
+    let refusal = harness.expect_rejection(of(TENANT, TENANT_SCOPES_MAX));
     assert_eq!(format_rejection(&refusal), "too_many scopes 10001 10000");
     harness.ok(of("b", TENANT_SCOPES_MAX));
     // An existing scope does not count against the limit again.
@@ -412,14 +430,15 @@ fn one_tenant_cannot_use_up_the_scope_limit() {
 #[test]
 fn suspects_outlive_a_restart() {
     let mut harness = node_owners_harness();
-    call_summary(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 60));
+    reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 60));
     let snapshot = harness.state.snapshot();
     State::verify_snapshot(&snapshot).unwrap();
     harness.state = State::from_pages(snapshot.pages()).unwrap();
     harness.advance_time(60_000);
-    let older = harness.refused(as_command(reconcile_request("", 0, 2, 0)));
+    let older = harness.expect_rejection(reconcile_command(reconcile_request("", 0, 2, 0)));
     assert_eq!(format_rejection(&older), "epoch_stale 0 1");
-    let second = call_summary(&mut harness, reconcile_request("node-1 node-1/x", 2, 2, 60));
+    let second =
+        reconcile_and_summarize(&mut harness, reconcile_request("node-1 node-1/x", 2, 2, 60));
     assert_eq!(second, expected_summary("", "b c", ""));
 }
 
@@ -464,18 +483,18 @@ const OWNER_KEYS: [&str; 6] = [
     "node-1/z",
 ];
 
-fn in_scope(key: &str) -> bool {
+fn is_owner_in_scope(key: &str) -> bool {
     key == "node-1" || key.starts_with("node-1/")
 }
 
 /// A list of suspects: when and at which revision each was seen first, and how often.
 #[derive(Default)]
-struct Model {
+struct ReconcileModel {
     epoch: u64,
     suspects: BTreeMap<String, (u64, u64, u32)>,
 }
 
-impl Model {
+impl ReconcileModel {
     /// The claims that a call of a new epoch releases.
     fn reconcile(
         &mut self,
@@ -490,7 +509,7 @@ impl Model {
         let absent: BTreeSet<String> = held
             .iter()
             .map(key)
-            .filter(|key| in_scope(key) && !live.contains(&key.as_str()))
+            .filter(|key| is_owner_in_scope(key) && !live.contains(&key.as_str()))
             .collect();
         for absent in absent {
             let of_one: Vec<&ClaimView> = held.iter().filter(|one| key(one) == absent).collect();
@@ -510,7 +529,7 @@ impl Model {
     }
 }
 
-fn claims(harness: &Harness) -> Vec<ClaimView> {
+fn list_claims(harness: &StateHarness) -> Vec<ClaimView> {
     let filter = ClaimFilter::default();
     let page = harness.state.claims(&name(TENANT), &filter, None, 1_000);
     page.unwrap().items
@@ -521,22 +540,22 @@ proptest! {
 
     #[test]
     fn reconcile_spares_live_owners_and_releases_absent_ones_atomically(steps in arbitrary_reconcile_steps()) {
-        let mut harness = Harness::new();
-        harness.pool(root("p", "10.0.0.0/24"));
-        let mut naive = Model::default();
+        let mut harness = StateHarness::new();
+        harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+        let mut naive = ReconcileModel::default();
         for step in steps {
             match step {
                 ReconcileStep::Claim(text, key) => {
-                    let mut spec = claim(&format!("c{text}"), "p", "");
+                    let mut spec = claim_request(&format!("c{text}"), "p", "");
                     spec.owner = Some(owner(OWNER_KEYS[usize::from(key)]));
                     harness.apply_and_verify(spec);
                 }
                 ReconcileStep::Release(text) => {
-                    harness.apply_and_verify(release(&format!("c{text}"), None));
+                    harness.apply_and_verify(release_request(&format!("c{text}"), None));
                 }
                 ReconcileStep::Confirm(text) => {
                     let text = name(&format!("c{text}"));
-                    let of = claims(&harness).into_iter().find(|one| one.spec.name == text);
+                    let of = list_claims(&harness).into_iter().find(|one| one.spec.name == text);
                     harness.apply_and_verify(Command::ClaimConfirm(ClaimConfirm {
                         tenant: name(TENANT),
                         name: text,
@@ -548,7 +567,7 @@ proptest! {
                 ReconcileStep::Reconcile { live: keys, uses_old_revision, sightings, grace } => {
                     let alive: Vec<&str> = keys.iter().map(|key| OWNER_KEYS[usize::from(*key)]).collect();
                     let epoch = if uses_old_revision { naive.epoch } else { naive.epoch + 1 };
-                    let before = claims(&harness);
+                    let before = list_claims(&harness);
                     let revision = harness.state.revision();
                     let asked = reconcile_request(&alive.join(" "), epoch, sightings, u32::from(grace));
                     let found = apply_reconcile(&mut harness, asked);
@@ -564,10 +583,10 @@ proptest! {
                     prop_assert_eq!(&released, &expected);
                     for one in &found.released {
                         let key = one.owner.as_ref().unwrap().to_string();
-                        prop_assert!(in_scope(&key) && !alive.contains(&key.as_str()));
+                        prop_assert!(is_owner_in_scope(&key) && !alive.contains(&key.as_str()));
                     }
                     let suspects: BTreeSet<String> = found.suspects.iter().map(|one| one.holder.as_str().to_owned()).collect();
-                    let left: BTreeSet<String> = claims(&harness).iter().map(|one| one.spec.owner.as_ref().unwrap().to_string()).collect();
+                    let left: BTreeSet<String> = list_claims(&harness).iter().map(|one| one.spec.owner.as_ref().unwrap().to_string()).collect();
                     let known = naive.suspects.keys().filter(|key| left.contains(*key) && !(repeated && alive.contains(&key.as_str())));
                     prop_assert_eq!(suspects, known.cloned().collect::<BTreeSet<_>>());
                 }

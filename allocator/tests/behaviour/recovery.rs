@@ -10,19 +10,19 @@ const TOKEN_HASH: TokenHash = TokenHash([7; 32]);
 const HOUR_MS: u64 = 3_600_000;
 
 /// Pool `p` has a grace period, the claim `a` at .0, `gone` in its grace period at .1, and the lease `leased` at .2.
-fn populated_harness() -> Harness {
-    let mut harness = Harness::newest();
+fn populated_harness() -> StateHarness {
+    let mut harness = StateHarness::at_newest_version();
     harness.ok(Command::Form { cluster_id: 1 });
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/24"),
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/24"),
         grace_lifecycle(60),
     ));
-    harness.pool(root("q", "10.0.1.0/24"));
+    harness.create_pool(root_pool_spec("q", "10.0.1.0/24"));
     harness.edit_pool("q", vec![PoolChange::Drain(true)]);
-    harness.claim(claim("a", "p", ""));
-    harness.claim(claim("gone", "p", ""));
+    harness.claim(claim_request("a", "p", ""));
+    harness.claim(claim_request("gone", "p", ""));
     harness.release("gone");
-    let mut leased = claim("leased", "p", "");
+    let mut leased = claim_request("leased", "p", "");
     leased.lifecycle.ttl_seconds = Some(600);
     harness.claim(leased);
     harness
@@ -36,7 +36,7 @@ fn restore_options(random: u64) -> RestoreOptions {
     }
 }
 
-fn restore_from_backup(mut harness: Harness, random: u64) -> Harness {
+fn restore_from_backup(mut harness: StateHarness, random: u64) -> StateHarness {
     harness.state.restore(restore_options(random));
     harness.state.verify().unwrap();
     harness.ok(Command::Form { cluster_id: 2 });
@@ -46,7 +46,7 @@ fn restore_from_backup(mut harness: Harness, random: u64) -> Harness {
 fn recovery_claim_spec(text: &str, pool: &str, cidr: &str) -> ClaimSpec {
     ClaimSpec {
         recovery: true,
-        ..claim(text, pool, cidr)
+        ..claim_request(text, pool, cidr)
     }
 }
 
@@ -59,7 +59,7 @@ fn node_block_claim_spec(host: &str, text: &str, cidr: &str) -> ClaimSpec {
             blocks_max: 2,
             keep_empty_seconds: 1,
         })),
-        ..claim(text, "net", cidr)
+        ..claim_request(text, "net", cidr)
     }
 }
 
@@ -70,42 +70,42 @@ fn pool_open_command(pool: &str) -> Command {
     }
 }
 
-fn is_closed(harness: &Harness, pool: &str) -> bool {
+fn is_pool_closed(harness: &StateHarness, pool: &str) -> bool {
     harness.pool_view(pool).closed_since_ms.is_some()
 }
 
 #[test]
 fn closed_pool_rejects_claims_retries_and_renewals() {
     let mut harness = populated_harness();
-    harness.pool(child("sub", "p", "28"));
+    harness.create_pool(child_pool_spec("sub", "p", "28"));
     let mut harness = restore_from_backup(harness, 1);
-    let mut reservation = claim("r", "p", "10.0.0.9/32");
+    let mut reservation = claim_request("r", "p", "10.0.0.9/32");
     reservation.reservation = true;
     let refused: [TestCommand; 10] = [
-        claim("new", "p", "").into(),
-        claim("exact", "p", "10.0.0.9/32").into(),
+        claim_request("new", "p", "").into(),
+        claim_request("exact", "p", "10.0.0.9/32").into(),
         reservation.into(),
-        claim("gone", "p", "").into(),
-        claim("a", "p", "").into(),
-        renew("leased", None, None, None).into(),
-        confirm("a", None, None).into(),
-        claim_edit("a", vec![ClaimChange::TtlSeconds(Some(5))]).into(),
-        child("sub", "p", "28").into(),
-        child("other", "p", "28").into(),
+        claim_request("gone", "p", "").into(),
+        claim_request("a", "p", "").into(),
+        renew_command("leased", None, None, None).into(),
+        confirm_command("a", None, None).into(),
+        claim_edit_command("a", vec![ClaimChange::TtlSeconds(Some(5))]).into(),
+        child_pool_spec("sub", "p", "28").into(),
+        child_pool_spec("other", "p", "28").into(),
     ];
     for given in refused {
         harness.assert_rejected(given, "pool_closed");
     }
     harness.release("a");
     harness.edit_pool("p", vec![PoolChange::Priority(3)]);
-    assert!(is_closed(&harness, "p"));
+    assert!(is_pool_closed(&harness, "p"));
     harness.edit_pool("p", vec![PoolChange::Drain(false)]);
     assert_eq!(harness.claim_block("gone", "p", ""), "10.0.0.1/32");
-    assert!(is_closed(&harness, "sub"));
+    assert!(is_pool_closed(&harness, "sub"));
 }
 
 #[test]
-fn nothing_expires_in_a_closed_pool_and_a_lease_starts_again_when_it_opens() {
+fn closed_pool_suspends_expiry_and_reopening_restarts_leases() {
     let mut harness = restore_from_backup(populated_harness(), 1);
     for _ in 0..3 {
         harness.advance_time(HOUR_MS);
@@ -143,7 +143,7 @@ fn recovery_claim_displaces_backup_claim_but_not_recovered_claim() {
 }
 
 #[test]
-fn a_recovery_claim_replaces_the_owner_and_the_block_of_its_name() {
+fn recovery_claim_overwrites_owner_and_block_of_same_named_claim() {
     let mut harness = restore_from_backup(populated_harness(), 1);
     let before = harness.claim_view("a").generation;
     let owned = harness.claim(ClaimSpec {
@@ -156,7 +156,7 @@ fn a_recovery_claim_replaces_the_owner_and_the_block_of_its_name() {
     // A draining pool accepts recovery claims, and still drains once it is open.
     harness.claim(recovery_claim_spec("late", "q", "10.0.1.5/32"));
     harness.ok(pool_open_command("q"));
-    harness.assert_rejected(claim("new", "q", ""), "pool_draining");
+    harness.assert_rejected(claim_request("new", "q", ""), "pool_draining");
 }
 
 #[test]
@@ -179,9 +179,9 @@ fn a_recovery_claim_replaces_nothing_in_an_open_pool() {
 }
 
 #[test]
-fn hosts_recover_blocks_that_changed_hands() {
-    let mut harness = Harness::newest();
-    harness.pool(root("net", "10.0.0.0/24"));
+fn hosts_recover_node_blocks_reassigned_after_the_backup() {
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(root_pool_spec("net", "10.0.0.0/24"));
     for (host, pod) in [("x", "x0"), ("y", "y0"), ("idle", "i0")] {
         harness.claim(node_block_claim_spec(host, pod, ""));
     }
@@ -200,7 +200,7 @@ fn hosts_recover_blocks_that_changed_hands() {
     harness.claim(node_block_claim_spec("x", "x1", "10.0.0.33/32"));
     // Host y's block went to host z after the backup.
     harness.claim(node_block_claim_spec("z", "z0", "10.0.0.9/32"));
-    harness.assert_rejected(release("y0", None), "claim_not_found");
+    harness.assert_rejected(release_request("y0", None), "claim_not_found");
     harness.assert_rejected(
         node_block_claim_spec("y", "y1", "10.0.0.10/32"),
         "address_taken",
@@ -212,7 +212,7 @@ fn hosts_recover_blocks_that_changed_hands() {
 
     harness.ok(pool_open_command("net"));
     let next = harness.claim(node_block_claim_spec("z", "z1", "")).block;
-    assert_eq!(next, block("10.0.0.8/32"));
+    assert_eq!(next, parse_cidr("10.0.0.8/32"));
     // A host that was away takes what is still free.
     harness.claim(node_block_claim_spec("late", "l0", "10.0.0.129/32"));
     harness.claim(node_block_claim_spec("late", "l1", ""));
@@ -222,26 +222,29 @@ fn hosts_recover_blocks_that_changed_hands() {
 fn pools_that_the_backup_lacks_start_closed_until_the_recovery_ends() {
     let of_plugin = |text, cidr| PoolSpec {
         labels: labels(&[("cni.network", "podnet")]),
-        ..root(text, cidr)
+        ..root_pool_spec(text, cidr)
     };
     let mut harness = restore_from_backup(populated_harness(), 1);
-    harness.ok(Command::PoolRecover(Box::new(child(
+    harness.ok(Command::PoolRecover(Box::new(child_pool_spec(
         "sub",
         "p",
         "10.0.0.0/28",
     ))));
-    harness.assert_rejected(release("a", None), "claim_not_found");
-    harness.ok(Command::PoolRecover(Box::new(root("lost", "10.3.0.0/24"))));
+    harness.assert_rejected(release_request("a", None), "claim_not_found");
+    harness.ok(Command::PoolRecover(Box::new(root_pool_spec(
+        "lost",
+        "10.3.0.0/24",
+    ))));
     harness.ok(pool_open_command("p"));
     harness.ok(pool_open_command("q"));
-    harness.pool(of_plugin("first-use", "10.1.0.0/24"));
-    harness.pool(root("new", "10.2.0.0/24"));
-    let closed = ["sub", "lost", "first-use", "new"].map(|pool| is_closed(&harness, pool));
+    harness.create_pool(of_plugin("first-use", "10.1.0.0/24"));
+    harness.create_pool(root_pool_spec("new", "10.2.0.0/24"));
+    let closed = ["sub", "lost", "first-use", "new"].map(|pool| is_pool_closed(&harness, pool));
     assert_eq!(closed, [true, true, true, false]);
     assert_eq!(harness.state.recovery().closed_pools, 3);
 
     harness.ok(Command::RecoveryEnd);
-    harness.pool(of_plugin("later", "10.4.0.0/24"));
+    harness.create_pool(of_plugin("later", "10.4.0.0/24"));
     for pool in ["sub", "lost", "first-use", "later"] {
         harness.claim_block(pool, pool, "");
     }
@@ -254,10 +257,14 @@ fn two_restores_of_one_backup_share_no_generation_or_revision() {
         [1 << 40, 1 << 45].map(|random| restore_from_backup(populated_harness(), random));
     let [first, second] = [&mut one, &mut two].map(|harness| {
         harness.ok(pool_open_command("p"));
-        harness.claim(claim("b", "p", ""))
+        harness.claim(claim_request("b", "p", ""))
     });
-    two.assert_rejected(release("b", Some(first.generation)), "generation_stale");
-    let reach = |harness: &Harness, revision| harness.state.events_reach(EventId::end_of(revision));
+    two.assert_rejected(
+        release_request("b", Some(first.generation)),
+        "generation_stale",
+    );
+    let reach =
+        |harness: &StateHarness, revision| harness.state.events_reach(EventId::end_of(revision));
     let oldest = two.state.restores()[0].revision;
     for lost in [backup + 1, first.revision] {
         assert_eq!(reach(&two, lost), Err(Compacted { oldest }));
@@ -269,7 +276,7 @@ fn two_restores_of_one_backup_share_no_generation_or_revision() {
 }
 
 #[test]
-fn counters_stay_below_two_to_the_53_and_history_finds_allocations_across_restores() {
+fn repeated_restores_keep_counters_json_safe_and_history_searchable() {
     let mut harness = populated_harness();
     let mut generations = vec![harness.claim_view("a").generation];
     for round in 0..60 {
@@ -314,7 +321,7 @@ fn recovery_report_applies_to_one_restore_only() {
 }
 
 #[test]
-fn conflicts_are_reported_and_withdrawn_without_a_restore() {
+fn host_can_report_and_clear_conflicts_without_a_restore() {
     let report = |count| {
         Command::RecoveryReport(Box::new(RecoveryReport {
             tenant: name(TENANT),
@@ -334,9 +341,11 @@ fn conflicts_are_reported_and_withdrawn_without_a_restore() {
 #[test]
 fn recovered_pool_of_cni_network_starts_closed_without_a_restore() {
     let mut harness = populated_harness();
-    harness.ok(Command::PoolRecover(root("plain", "10.1.0.0/24").into()));
-    assert!(!is_closed(&harness, "plain"));
-    let mut pods = root("net", "10.2.0.0/24");
+    harness.ok(Command::PoolRecover(
+        root_pool_spec("plain", "10.1.0.0/24").into(),
+    ));
+    assert!(!is_pool_closed(&harness, "plain"));
+    let mut pods = root_pool_spec("net", "10.2.0.0/24");
     pods.labels.insert("cni.network".into(), "podnet".into());
     harness.ok(Command::PoolRecover(pods.into()));
 
@@ -389,11 +398,11 @@ fn a_recovery_claim_brings_back_a_lease_that_was_extended_after_the_backup() {
         harness.ok(Command::ClockAdvance { ms: HOUR_MS });
         harness.ok(Command::Expire { holds_max: 100 });
     }
-    harness.assert_rejected(claim("other", "p", "10.0.0.2/32"), "address_taken");
+    harness.assert_rejected(claim_request("other", "p", "10.0.0.2/32"), "address_taken");
 }
 
 #[test]
-fn history_names_no_unconfirmed_holder_for_the_time_in_which_a_pool_was_closed() {
+fn past_lookup_fails_for_unconfirmed_holder_while_pool_was_closed() {
     let mut harness = populated_harness();
     let wall_ms = harness.state.clock().wall_ms();
     harness.state.restore(RestoreOptions {
@@ -401,17 +410,17 @@ fn history_names_no_unconfirmed_holder_for_the_time_in_which_a_pool_was_closed()
         ..restore_options(1)
     });
     harness.ok(Command::Form { cluster_id: 2 });
-    let holder = |harness: &Harness, cidr: &str, ms: u64| {
+    let holder = |harness: &StateHarness, cidr: &str, ms: u64| {
         let (tenant, space) = (name(TENANT), name("default"));
         let past = harness.state.lookup_at(
             &tenant,
             &space,
-            block(cidr),
+            parse_cidr(cidr),
             allocator::history::Moment::Time(ms),
         );
         past.ok().map(|past| past.lookup.allocation.is_some())
     };
-    let later = |harness: &mut Harness| {
+    let later = |harness: &mut StateHarness| {
         harness.ok(Command::ClockAdvance { ms: 1 });
         harness.state.clock().wall_ms()
     };

@@ -4,8 +4,8 @@
 use crate::prelude::*;
 
 /// The reason of the operation that is at fault.
-fn batch_rejection_reason(harness: &mut Harness, operations: Vec<Operation>) -> String {
-    match harness.refused(batch(true, operations)) {
+fn batch_rejection_reason(harness: &mut StateHarness, operations: Vec<Operation>) -> String {
+    match harness.expect_rejection(batch_command(true, operations)) {
         Rejection::BatchRefused {
             failed_index,
             reasons,
@@ -15,53 +15,62 @@ fn batch_rejection_reason(harness: &mut Harness, operations: Vec<Operation>) -> 
 }
 
 /// A pool of four addresses, of which one is held.
-fn with_four_address_pool(mut harness: Harness) -> Harness {
-    harness.pool(root("p", "10.0.0.0/30"));
-    harness.claim(claim("there", "p", "10.0.0.0/32"));
+fn with_four_address_pool(mut harness: StateHarness) -> StateHarness {
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
+    harness.claim(claim_request("there", "p", "10.0.0.0/32"));
     harness
 }
 
 #[test]
 fn batch_rejection_does_not_mention_rolled_back_allocations() {
-    let mut harness = with_four_address_pool(Harness::newest());
+    let mut harness = with_four_address_pool(StateHarness::at_newest_version());
     let table: Vec<(Vec<Operation>, &str)> = vec![
         (
             vec![
-                create_claim("a", "p", "10.0.0.1/32"),
-                create_claim("b", "p", "10.0.0.1/32"),
+                claim_operation("a", "p", "10.0.0.1/32"),
+                claim_operation("b", "p", "10.0.0.1/32"),
             ],
             "not_together block 10.0.0.1/32 10.0.0.1/32 a",
         ),
         (
             vec![
-                create_claim("a", "p", "10.0.0.1/32"),
-                create_claim("b", "p", "10.0.0.0/32"),
+                claim_operation("a", "p", "10.0.0.1/32"),
+                claim_operation("b", "p", "10.0.0.0/32"),
             ],
             "address_taken 10.0.0.0/32 10.0.0.0/32",
         ),
         (
             vec![
-                create_claim("a", "p", "10.0.0.1/32"),
-                create_claim("a", "p", "10.0.0.2/32"),
+                claim_operation("a", "p", "10.0.0.1/32"),
+                claim_operation("a", "p", "10.0.0.2/32"),
             ],
             "not_together claim a cidr",
         ),
         (
-            vec![release_claim("there", None), release_claim("there", None)],
+            vec![
+                release_operation("there", None),
+                release_operation("there", None),
+            ],
             "not_together release there",
         ),
         (
-            vec![create_claim("a", "p", ""), release_claim("a", Some(77))],
+            vec![
+                claim_operation("a", "p", ""),
+                release_operation("a", Some(77)),
+            ],
             "generation_stale 77 None",
         ),
         (
             ["a", "b", "c", "d"]
-                .map(|text| create_claim(text, "p", ""))
+                .map(|text| claim_operation(text, "p", ""))
                 .into(),
             "not_together room 32 4 3 Some(31)",
         ),
         (
-            vec![create_claim("a", "p", ""), create_claim("b", "p", "30")],
+            vec![
+                claim_operation("a", "p", ""),
+                claim_operation("b", "p", "30"),
+            ],
             "not_together room 30 2 3 Some(31)",
         ),
     ];
@@ -69,10 +78,10 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
         assert_eq!(batch_rejection_reason(&mut harness, operations), expected);
     }
     // The same operations outside a batch.
-    let mut first = with_four_address_pool(Harness::new());
+    let mut first = with_four_address_pool(StateHarness::new());
     let twice = vec![
-        create_claim("a", "p", "10.0.0.1/32"),
-        create_claim("b", "p", "10.0.0.1/32"),
+        claim_operation("a", "p", "10.0.0.1/32"),
+        claim_operation("b", "p", "10.0.0.1/32"),
     ];
     assert_eq!(
         batch_rejection_reason(&mut first, twice),
@@ -83,20 +92,20 @@ fn batch_rejection_does_not_mention_rolled_back_allocations() {
 
 #[test]
 fn batch_rejection_shows_grace_block_as_before_the_batch() {
-    let mut harness = Harness::newest();
-    harness.pool(with_lifecycle(
-        root("p", "10.0.0.0/30"),
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(with_lifecycle(
+        root_pool_spec("p", "10.0.0.0/30"),
         grace_lifecycle(300),
     ));
-    harness.claim(claim("there", "p", "10.0.0.0/32"));
+    harness.claim(claim_request("there", "p", "10.0.0.0/32"));
     let operations = vec![
-        release_claim("there", None),
-        create_claim("b", "p", "10.0.0.0/32"),
+        release_operation("there", None),
+        claim_operation("b", "p", "10.0.0.0/32"),
     ];
-    match harness.refused(batch(true, operations)) {
+    match harness.expect_rejection(batch_command(true, operations)) {
         Rejection::BatchRefused { reasons, .. } => match &reasons[1] {
             Rejection::AddressTaken { held, .. } => {
-                assert_eq!(held.cidr, block("10.0.0.0/32"));
+                assert_eq!(held.cidr, parse_cidr("10.0.0.0/32"));
                 assert_eq!(held.released_at_ms, None, "nobody has released it");
             }
             other => panic!("{other:?}"),
@@ -107,19 +116,19 @@ fn batch_rejection_shows_grace_block_as_before_the_batch() {
 
 #[test]
 fn quota_rejection_counts_whole_batch_plus_current_usage() {
-    let mut harness = Harness::newest();
+    let mut harness = StateHarness::at_newest_version();
     harness.ok(TenantSpec {
         quota: Quota {
             claims: Some(2),
             ..Quota::default()
         },
-        ..tenant("small")
+        ..tenant_spec("small")
     });
-    let mut pool = root("p", "10.0.0.0/24");
+    let mut pool = root_pool_spec("p", "10.0.0.0/24");
     pool.tenant = name("small");
-    harness.pool(pool);
+    harness.create_pool(pool);
     let claims = ["a", "b", "c"].map(|text| {
-        let mut spec = claim(text, "p", "");
+        let mut spec = claim_request(text, "p", "");
         spec.tenant = name("small");
         Operation::CreateClaim(Box::new(spec))
     });
@@ -128,7 +137,7 @@ fn quota_rejection_counts_whole_batch_plus_current_usage() {
         atomic: true,
         operations: claims.into(),
     };
-    match harness.refused(command) {
+    match harness.expect_rejection(command) {
         Rejection::BatchRefused { reasons, .. } => {
             assert_eq!(format_rejection(&reasons[2]), "quota claims 2 0 3");
         }

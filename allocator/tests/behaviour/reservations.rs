@@ -4,34 +4,34 @@
 use crate::prelude::*;
 
 /// A /24 from which claims get /28s, with a grace and a longest lease.
-fn harness() -> Harness {
-    let mut harness = Harness::new();
+fn reservation_pool_harness() -> StateHarness {
+    let mut harness = StateHarness::new();
     let lifecycle = PoolLifecycle {
         grace_seconds: Some(60),
         max_ttl_seconds: Some(600),
         ..PoolLifecycle::default()
     };
-    let spec = with_prefix_lengths(root("p", "10.0.0.0/24"), Some(28), Some(28), None);
-    harness.pool(with_lifecycle(spec, lifecycle));
+    let spec = with_prefix_lengths(root_pool_spec("p", "10.0.0.0/24"), Some(28), Some(28), None);
+    harness.create_pool(with_lifecycle(spec, lifecycle));
     harness
 }
 
-fn reservation(text: &str, wanted: &str) -> ClaimSpec {
-    let mut spec = claim(text, "p", wanted);
+fn reservation_claim_spec(text: &str, wanted: &str) -> ClaimSpec {
+    let mut spec = claim_request(text, "p", wanted);
     spec.reservation = true;
     spec
 }
 
 #[test]
 fn reservation_ignores_pools_prefix_length_limits() {
-    let mut harness = harness();
+    let mut harness = reservation_pool_harness();
     for (text, wanted, expected) in [
         ("gateway", "10.0.0.1/32", "10.0.0.1/32"),
         ("half", "10.0.0.128/25", "10.0.0.128/25"),
         ("next", "30", "10.0.0.4/30"),
     ] {
-        let view = harness.claim(reservation(text, wanted));
-        assert_eq!(view.block, block(expected));
+        let view = harness.claim(reservation_claim_spec(text, wanted));
+        assert_eq!(view.block, parse_cidr(expected));
         assert_eq!(view.expires_at_ms, None, "the longest lease is for claims");
     }
     let view = harness.pool_view("p");
@@ -56,8 +56,8 @@ fn reservation_ignores_pools_prefix_length_limits() {
 
 #[test]
 fn released_reservation_has_no_grace_period() {
-    let mut harness = harness();
-    harness.claim(reservation("r", "10.0.0.0/28"));
+    let mut harness = reservation_pool_harness();
+    harness.claim(reservation_claim_spec("r", "10.0.0.0/28"));
     assert_eq!(harness.claim_block("c", "p", "28"), "10.0.0.16/28");
     harness.release("r");
     let view = harness.pool_view("p");
@@ -70,38 +70,38 @@ fn released_reservation_has_no_grace_period() {
 
 #[test]
 fn invalid_reservation_names_its_field() {
-    let mut harness = harness();
-    let mut kept = reservation("r", "28");
+    let mut harness = reservation_pool_harness();
+    let mut kept = reservation_claim_spec("r", "28");
     kept.lifecycle.grace_seconds = Some(0);
-    let mut retained = reservation("r", "28");
+    let mut retained = reservation_claim_spec("r", "28");
     retained.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     for (spec, field) in [(kept, "graceSeconds"), (retained, "reclaimPolicy")] {
         assert!(matches!(
-            harness.refused(spec),
+            harness.expect_rejection(spec),
             Rejection::InvalidField(fields) if fields[0].field == field
         ));
     }
     assert!(matches!(
-        harness.refused(reservation("r", "23")),
+        harness.expect_rejection(reservation_claim_spec("r", "23")),
         Rejection::PrefixLengthOutOfBounds {
             min: 24,
             max: 32,
             ..
         }
     ));
-    harness.claim(reservation("r", "24"));
+    harness.claim(reservation_claim_spec("r", "24"));
     // A repeat is one of the same purpose.
-    harness.assert_treated_as_retry(reservation("r", "24"));
+    harness.assert_treated_as_retry(reservation_claim_spec("r", "24"));
     assert!(matches!(
-        harness.refused(claim("r", "p", "24")),
+        harness.expect_rejection(claim_request("r", "p", "24")),
         Rejection::ClaimMismatch { field, .. } if field == "purpose"
     ));
 }
 
 #[test]
 fn a_reservation_may_have_a_lease_and_ends_with_it() {
-    let mut harness = harness();
-    let mut spec = reservation("window", "10.0.0.0/28");
+    let mut harness = reservation_pool_harness();
+    let mut spec = reservation_claim_spec("window", "10.0.0.0/28");
     spec.lifecycle.ttl_seconds = Some(10);
     harness.claim(spec);
     harness.advance_time(10_000);
@@ -111,9 +111,9 @@ fn a_reservation_may_have_a_lease_and_ends_with_it() {
 
 #[test]
 fn draining_pool_accepts_reservations_that_then_block_deletion() {
-    let mut harness = harness();
+    let mut harness = reservation_pool_harness();
     harness.edit_pool("p", vec![PoolChange::Drain(true)]);
-    harness.claim(reservation("r", "32"));
+    harness.claim(reservation_claim_spec("r", "32"));
     // The pool's own reservations change around it.
     harness.edit_pool(
         "p",
@@ -121,17 +121,20 @@ fn draining_pool_accepts_reservations_that_then_block_deletion() {
     );
     assert_eq!(harness.pool_view("p").out_of_policy, 0);
     assert!(matches!(
-        harness.refused(pool_delete("p")),
+        harness.expect_rejection(pool_delete_command("p")),
         Rejection::PoolInUse { claims: 1, holders, .. } if holders.len() == 1
     ));
     harness.release("r");
     assert_eq!(harness.pool_view("p").capacity.reserved.as_u128(), Some(4));
-    harness.ok(pool_delete("p"));
+    harness.ok(pool_delete_command("p"));
 }
 
 #[test]
 fn renewal_does_not_apply_pools_max_ttl_to_reservation() {
-    let mut harness = harness();
-    harness.claim(reservation("r", "28"));
-    harness.assert_rejected(renew("r", None, None, None), "invalid_field ttlSeconds");
+    let mut harness = reservation_pool_harness();
+    harness.claim(reservation_claim_spec("r", "28"));
+    harness.assert_rejected(
+        renew_command("r", None, None, None),
+        "invalid_field ttlSeconds",
+    );
 }

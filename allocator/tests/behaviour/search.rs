@@ -6,21 +6,21 @@ use crate::prelude::*;
 
 #[test]
 fn search_visits_each_object_once_at_any_step_size() {
-    let mut harness = Harness::new();
-    harness.ok(tenant("other"));
-    let mut pool = root("mail-net", "10.0.0.0/24");
+    let mut harness = StateHarness::new();
+    harness.ok(tenant_spec("other"));
+    let mut pool = root_pool_spec("mail-net", "10.0.0.0/24");
     pool.description = "Mail".into();
-    harness.pool(pool);
+    harness.create_pool(pool);
     for number in 0..40 {
         harness.claim(ClaimSpec {
             labels: labels(&[("app", if number % 4 == 0 { "mail" } else { "web" })]),
-            ..claim(&format!("c{number}"), "mail-net", "")
+            ..claim_request(&format!("c{number}"), "mail-net", "")
         });
     }
     harness.release("c0");
-    let mut foreign = root("mail", "10.0.0.0/24");
+    let mut foreign = root_pool_spec("mail", "10.0.0.0/24");
     foreign.tenant = name("other");
-    harness.pool(foreign);
+    harness.create_pool(foreign);
     let is_mail = |seen: &Seen<'_>| seen.any_text(&mut |text| text.to_lowercase().contains("mail"));
     let search = |own: Option<&str>, step: u32| {
         let own = own.map(name);
@@ -56,10 +56,10 @@ fn search_visits_each_object_once_at_any_step_size() {
 
 #[test]
 fn search_skips_slot_reused_by_another_tenant() {
-    let mut harness = Harness::new();
-    harness.ok(tenant("other"));
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.claim(claim("mine", "p", ""));
+    let mut harness = StateHarness::new();
+    harness.ok(tenant_spec("other"));
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.claim(claim_request("mine", "p", ""));
     let searched = harness.state.searched(Some(&name(TENANT))).unwrap();
     let mut cursors = Vec::new();
     searched.look(SearchCursor::default(), 1_000, &mut |at, seen| {
@@ -69,7 +69,7 @@ fn search_skips_slot_reused_by_another_tenant() {
     });
     assert_eq!(cursors.len(), 1);
     let (own, other) = (name(TENANT), name("other"));
-    let is_found = |harness: &Harness, tenant| {
+    let is_found = |harness: &StateHarness, tenant| {
         harness
             .state
             .found(Some(tenant), cursors[0], |_| true)

@@ -4,7 +4,7 @@
 use crate::prelude::*;
 
 /// `key=value`, `key=a|b`, `key!=a|b`, `key` and `!key`, divided by commas.
-fn selector(text: &str) -> PoolSelector {
+fn parse_pool_selector(text: &str) -> PoolSelector {
     let values = |text: &str| text.split('|').map(Box::from).collect();
     let requirement = |text: &str| {
         if let Some((key, list)) = text.split_once("!=") {
@@ -31,15 +31,15 @@ fn selector(text: &str) -> PoolSelector {
 }
 
 fn selector_claim_spec(text: &str, selector: PoolSelector) -> ClaimSpec {
-    let mut spec = claim(text, "unused", "32");
+    let mut spec = claim_request(text, "unused", "32");
     spec.from = ClaimFrom::Selector(Box::new(selector));
     spec
 }
 
 /// The pool and block that a claim by a selector got, or the code-like word of its refusal.
-fn try_claim_by_selector(harness: &mut Harness, text: &str, wanted: &str) -> String {
+fn try_claim_by_selector(harness: &mut StateHarness, text: &str, wanted: &str) -> String {
     match harness
-        .apply_and_verify(selector_claim_spec(text, selector(wanted)))
+        .apply_and_verify(selector_claim_spec(text, parse_pool_selector(wanted)))
         .result
     {
         Ok(Outcome::ClaimCreated(view)) => format!("{} {}", view.pool, view.block),
@@ -50,16 +50,16 @@ fn try_claim_by_selector(harness: &mut Harness, text: &str, wanted: &str) -> Str
 }
 
 /// Name, number, priority, labels.
-type PoolRow<'a> = (&'a str, u8, u16, &'a [(&'a str, &'a str)]);
+type LabeledPoolFixture<'a> = (&'a str, u8, u16, &'a [(&'a str, &'a str)]);
 
 /// Pools of two addresses each.
-fn harness(pools: &[PoolRow<'_>]) -> Harness {
-    let mut harness = Harness::new();
+fn labeled_pools_harness(pools: &[LabeledPoolFixture<'_>]) -> StateHarness {
+    let mut harness = StateHarness::new();
     for (text, number, priority, pairs) in pools {
-        let mut spec = root(text, &format!("10.0.{number}.0/31"));
+        let mut spec = root_pool_spec(text, &format!("10.0.{number}.0/31"));
         spec.priority = *priority;
         spec.labels = labels(pairs);
-        harness.pool(spec);
+        harness.create_pool(spec);
     }
     harness
 }
@@ -80,7 +80,7 @@ fn a_selector_finds_pools_by_their_labels() {
         "environment=consumer,!environment" => "none",
     ];
     for (wanted, expected) in table {
-        let mut harness = harness(&[
+        let mut harness = labeled_pools_harness(&[
             ("selector-pool-consumer-b", 2, 100, consumer),
             ("consumer-a", 1, 100, &[("environment", "consumer")]),
             ("producer", 3, 100, &[("environment", "producer")]),
@@ -95,7 +95,7 @@ fn a_selector_finds_pools_by_their_labels() {
 #[test]
 fn selector_tries_pools_by_priority_and_name_and_skips_full_ones() {
     let zone: &[(&str, &str)] = &[("zone", "a")];
-    let mut harness = harness(&[
+    let mut harness = labeled_pools_harness(&[
         ("z-first", 1, 0, zone),
         ("b", 2, 100, zone),
         ("a", 3, 100, zone),
@@ -129,22 +129,22 @@ fn selector_tries_pools_by_priority_and_name_and_skips_full_ones() {
 #[test]
 fn selector_skips_pools_that_reject_for_other_reasons() {
     let zone: &[(&str, &str)] = &[("zone", "a")];
-    let mut harness = harness(&[
+    let mut harness = labeled_pools_harness(&[
         ("draining", 1, 0, zone),
         ("wide", 2, 1, zone),
         ("v6", 3, 2, zone),
     ]);
     harness.edit_pool("draining", vec![PoolChange::Drain(true)]);
     harness.edit_pool("wide", vec![PoolChange::MaxPrefixLength(Some(31))]);
-    let mut six = root("six", "2001:db8::/126");
+    let mut six = root_pool_spec("six", "2001:db8::/126");
     six.labels = labels(zone);
     six.priority = 3;
-    harness.pool(six);
+    harness.create_pool(six);
     assert_eq!(
         try_claim_by_selector(&mut harness, "c", "zone=a"),
         "v6 10.0.3.0/32"
     );
-    let mut of_six = selector("zone=a");
+    let mut of_six = parse_pool_selector("zone=a");
     of_six.family = Some(Family::IPv6);
     let mut spec = selector_claim_spec("d", of_six.clone());
     spec.prefix_length = Some(128);
@@ -157,56 +157,59 @@ fn selector_skips_pools_that_reject_for_other_reasons() {
 #[test]
 fn selector_prefers_pool_with_holders_grace_block() {
     let zone: &[(&str, &str)] = &[("zone", "a")];
-    let mut harness = harness(&[("first", 1, 0, zone)]);
-    let mut second = with_lifecycle(root("second", "10.0.9.0/31"), grace_lifecycle(60));
+    let mut harness = labeled_pools_harness(&[("first", 1, 0, zone)]);
+    let mut second = with_lifecycle(root_pool_spec("second", "10.0.9.0/31"), grace_lifecycle(60));
     second.labels = labels(zone);
-    harness.pool(second);
-    let mut spec = claim("c", "second", "32");
+    harness.create_pool(second);
+    let mut spec = claim_request("c", "second", "32");
     spec.owner = Some(owner("node-1"));
     harness.claim(spec.clone());
     harness.release("c");
-    spec.from = ClaimFrom::Selector(Box::new(selector("zone=a")));
+    spec.from = ClaimFrom::Selector(Box::new(parse_pool_selector("zone=a")));
     let back = harness.claim(spec);
     assert_eq!((back.pool, back.returned), (name("second"), true));
 }
 
 #[test]
 fn retry_must_have_same_selector() {
-    let mut harness = harness(&[("p", 1, 100, &[("zone", "a")])]);
-    let first = harness.claim(selector_claim_spec("c", selector("zone=a")));
+    let mut harness = labeled_pools_harness(&[("p", 1, 100, &[("zone", "a")])]);
+    let first = harness.claim(selector_claim_spec("c", parse_pool_selector("zone=a")));
     // Its pool no longer matches: the claim is the same.
     let relabel = LabelsChange {
         clear: true,
         entries: Vec::new(),
     };
     harness.edit_pool("p", vec![PoolChange::Labels(relabel)]);
-    match harness.ok(selector_claim_spec("c", selector("zone=a"))) {
+    match harness.ok(selector_claim_spec("c", parse_pool_selector("zone=a"))) {
         Outcome::ClaimRepeated(view) => {
             assert_eq!((view.generation, view.spec), (first.generation, first.spec));
         }
         other => panic!("{other:?}"),
     }
     for (other, expected) in [
-        (selector_claim_spec("c", selector("zone=b")), "poolSelector"),
-        (claim("c", "p", "32"), "pool"),
+        (
+            selector_claim_spec("c", parse_pool_selector("zone=b")),
+            "poolSelector",
+        ),
+        (claim_request("c", "p", "32"), "pool"),
     ] {
-        match harness.refused(other) {
+        match harness.expect_rejection(other) {
             Rejection::ClaimMismatch { field, .. } => assert_eq!(field, expected),
             other => panic!("{other:?}"),
         }
     }
-    let mut named = claim("d", "p", "32");
+    let mut named = claim_request("d", "p", "32");
     harness.claim(named.clone());
-    named.from = ClaimFrom::Selector(Box::new(selector("")));
+    named.from = ClaimFrom::Selector(Box::new(parse_pool_selector("")));
     assert!(matches!(
-        harness.refused(named),
+        harness.expect_rejection(named),
         Rejection::ClaimMismatch { field, .. } if field == "pool"
     ));
 }
 
 #[test]
 fn edited_labels_and_priorities_apply_to_later_claims() {
-    let mut harness = harness(&[("a", 1, 100, &[("zone", "a")]), ("b", 2, 100, &[])]);
+    let mut harness = labeled_pools_harness(&[("a", 1, 100, &[("zone", "a")]), ("b", 2, 100, &[])]);
     let set = |value: &str| vec![PoolChange::Labels(labels_change(&[("zone", Some(value))]))];
     harness.edit_pool("b", set("a"));
     harness.edit_pool("b", vec![PoolChange::Priority(1)]);
@@ -220,20 +223,20 @@ fn edited_labels_and_priorities_apply_to_later_claims() {
         "a 10.0.1.0/32"
     );
     harness.release("d");
-    harness.ok(pool_delete("a"));
+    harness.ok(pool_delete_command("a"));
     assert_eq!(try_claim_by_selector(&mut harness, "e", "zone=a"), "none");
 }
 
 #[test]
 fn selector_matches_other_tenants_pools_only_if_shared() {
-    let mut harness = harness(&[
+    let mut harness = labeled_pools_harness(&[
         ("private", 1, 0, &[("zone", "a")]),
         ("shared", 2, 100, &[("zone", "a")]),
     ]);
-    harness.ok(Command::TenantCreate(Box::new(tenant("b"))));
+    harness.ok(Command::TenantCreate(Box::new(tenant_spec("b"))));
     harness.edit_pool("shared", vec![PoolChange::SharedWith(Sharing::Everyone)]);
     let of_b = |text: &str, of: Option<&str>| {
-        let mut wanted = selector("zone=a");
+        let mut wanted = parse_pool_selector("zone=a");
         wanted.tenant = of.map(name);
         let mut spec = selector_claim_spec(text, wanted);
         spec.tenant = name("b");
@@ -247,25 +250,25 @@ fn selector_matches_other_tenants_pools_only_if_shared() {
 
 #[test]
 fn selector_claim_reports_exceeded_quota() {
-    let mut harness = Harness::new();
-    let mut spec = tenant("b");
+    let mut harness = StateHarness::new();
+    let mut spec = tenant_spec("b");
     spec.quota = Quota {
         claims: Some(0),
         ..Quota::default()
     };
     harness.ok(Command::TenantCreate(Box::new(spec)));
-    let mut pool = root("p", "10.0.0.0/31");
+    let mut pool = root_pool_spec("p", "10.0.0.0/31");
     pool.tenant = name("b");
-    harness.pool(pool);
-    let mut spec = selector_claim_spec("c", selector(""));
+    harness.create_pool(pool);
+    let mut spec = selector_claim_spec("c", parse_pool_selector(""));
     spec.tenant = name("b");
     harness.assert_rejected(spec, "quota");
 }
 
 #[test]
 fn claim_by_pool_name_ignores_labels() {
-    let mut harness = harness(&[("p", 1, 100, &[])]);
-    let mut spec = claim("c", "p", "32");
+    let mut harness = labeled_pools_harness(&[("p", 1, 100, &[])]);
+    let mut spec = claim_request("c", "p", "32");
     spec.from = from_pool("p");
     assert_eq!(harness.claim(spec).pool, name("p"));
 }
@@ -273,11 +276,11 @@ fn claim_by_pool_name_ignores_labels() {
 #[test]
 fn selector_sweeps_expired_blocks_pool_by_pool_if_all_are_full() {
     let zone: &[(&str, &str)] = &[("zone", "a")];
-    let mut harness = harness(&[("first", 1, 0, zone)]);
+    let mut harness = labeled_pools_harness(&[("first", 1, 0, zone)]);
     for (text, cidr) in [("second", "10.0.8.0/31"), ("third", "10.0.9.0/31")] {
-        let mut pool = with_lifecycle(root(text, cidr), grace_lifecycle(60));
+        let mut pool = with_lifecycle(root_pool_spec(text, cidr), grace_lifecycle(60));
         pool.labels = labels(zone);
-        harness.pool(pool);
+        harness.create_pool(pool);
     }
     for number in 0..6 {
         try_claim_by_selector(&mut harness, &format!("c{number}"), "zone=a");
@@ -292,7 +295,7 @@ fn selector_sweeps_expired_blocks_pool_by_pool_if_all_are_full() {
         "full first"
     );
     harness.advance_time(1_000);
-    let mut wide = selector_claim_spec("wide", selector("zone=a"));
+    let mut wide = selector_claim_spec("wide", parse_pool_selector("zone=a"));
     wide.prefix_length = Some(31);
     assert_eq!(harness.claim(wide.clone()).pool, name("third"));
     // Blocks that the claim did not need stay in their grace period.
@@ -310,8 +313,8 @@ fn selector_sweeps_expired_blocks_pool_by_pool_if_all_are_full() {
 
 #[test]
 fn selector_tries_next_pool_if_one_would_exceed_quota() {
-    let mut harness = Harness::new();
-    let mut spec = tenant("b");
+    let mut harness = StateHarness::new();
+    let mut spec = tenant_spec("b");
     spec.quota = Quota {
         ipv4_addresses: Some(100),
         ..Quota::default()
@@ -321,12 +324,12 @@ fn selector_tries_next_pool_if_one_would_exceed_quota() {
         ("wide", "10.0.0.0/16", 24, 1),
         ("narrow", "10.1.0.0/16", 28, 2),
     ] {
-        let mut pool = with_prefix_lengths(root(text, cidr), None, None, Some(length));
+        let mut pool = with_prefix_lengths(root_pool_spec(text, cidr), None, None, Some(length));
         (pool.tenant, pool.priority) = (name("b"), priority);
-        harness.pool(pool);
+        harness.create_pool(pool);
     }
     let of_b = |text: &str| {
-        let mut spec = selector_claim_spec(text, selector(""));
+        let mut spec = selector_claim_spec(text, parse_pool_selector(""));
         (spec.tenant, spec.prefix_length) = (name("b"), None);
         spec
     };
@@ -334,7 +337,7 @@ fn selector_tries_next_pool_if_one_would_exceed_quota() {
         assert_eq!(harness.claim(of_b(text)).pool, name("narrow"));
     }
     // If no pool fits, the rejection names the quota that the first would have exceeded.
-    match harness.refused(of_b("7")) {
+    match harness.expect_rejection(of_b("7")) {
         Rejection::QuotaExceeded { asked, used, .. } => assert_eq!((asked, used), (256, 96)),
         other => panic!("{other:?}"),
     }
@@ -342,26 +345,26 @@ fn selector_tries_next_pool_if_one_would_exceed_quota() {
 
 #[test]
 fn full_pool_is_swept_even_if_another_would_exceed_quota() {
-    let mut harness = Harness::new();
-    let mut spec = tenant("b");
+    let mut harness = StateHarness::new();
+    let mut spec = tenant_spec("b");
     spec.quota = Quota {
         ipv4_addresses: Some(100),
         ..Quota::default()
     };
     harness.ok(Command::TenantCreate(Box::new(spec)));
-    let full = with_lifecycle(root("full", "10.0.0.0/32"), grace_lifecycle(60));
-    let wide = with_prefix_lengths(root("wide", "10.1.0.0/16"), None, None, Some(24));
+    let full = with_lifecycle(root_pool_spec("full", "10.0.0.0/32"), grace_lifecycle(60));
+    let wide = with_prefix_lengths(root_pool_spec("wide", "10.1.0.0/16"), None, None, Some(24));
     for mut pool in [full, wide] {
         pool.tenant = name("b");
-        harness.pool(pool);
+        harness.create_pool(pool);
     }
     let of_b = |text: &str| {
-        let mut spec = selector_claim_spec(text, selector(""));
+        let mut spec = selector_claim_spec(text, parse_pool_selector(""));
         (spec.tenant, spec.prefix_length) = (name("b"), None);
         spec
     };
     harness.claim(of_b("first"));
-    let mut release = crate::prelude::release("first", None);
+    let mut release = crate::prelude::release_request("first", None);
     release.tenant = name("b");
     harness.ok(Command::ClaimRelease(release));
     harness.assert_rejected(of_b("early"), "pool_exhausted");

@@ -15,7 +15,7 @@ fn set_event_limit_command(to: u64) -> Command {
 
 #[test]
 fn settings_are_edited_within_their_bounds_and_reset() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     assert_eq!(harness.state.settings(), Settings::default());
     let all = SettingsEdit {
         events_max_age_seconds: SettingChange::To(60),
@@ -44,7 +44,8 @@ fn settings_are_edited_within_their_bounds_and_reset() {
         events_max_count: SettingChange::To(100_000_001),
         events_max_bytes: SettingChange::To((1 << 20) - 1),
     };
-    let Rejection::InvalidField(fields) = harness.refused(settings_edit_command(wrong)) else {
+    let Rejection::InvalidField(fields) = harness.expect_rejection(settings_edit_command(wrong))
+    else {
         panic!("the fields are named")
     };
     let fields: Vec<String> = fields.into_iter().map(|field| field.field).collect();
@@ -63,22 +64,22 @@ fn settings_are_edited_within_their_bounds_and_reset() {
 
 #[test]
 fn history_beyond_retention_is_reported_as_compacted() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
     harness.ok(set_event_limit_command(1_000));
     let held = harness.claim_block("held", "p", "10.0.0.200/32");
     let (given, given_ms) = (harness.state.revision(), harness.state.clock().wall_ms());
-    let both = || vec![create_claim("c", "p", ""), release_claim("c", None)];
+    let both = || vec![claim_operation("c", "p", ""), release_operation("c", None)];
     let mut last = 0;
     for _ in 0..6 {
         let many: Vec<_> = (0..125).flat_map(|_| both()).collect();
-        harness.ok(batch(false, many));
+        harness.ok(batch_command(false, many));
         last = harness.state.revision();
     }
     let state = &harness.state;
     let ask = |moment| {
         let (tenant, space) = (name(TENANT), name("default"));
-        state.lookup_at(&tenant, &space, block(&held), moment)
+        state.lookup_at(&tenant, &space, parse_cidr(&held), moment)
     };
     let watched = state.watch(EventId::end_of(given), &EventFilter::default(), 10);
     let oldest = watched.unwrap_err().oldest;

@@ -14,14 +14,14 @@ fn sharing_with_tenants(tenants: &[&str]) -> Sharing {
 }
 
 /// Tenants `t` (the harness has it), `b` and `c`; pool `p` of `t`, shared with `b`.
-fn harness(cidr: &str) -> Harness {
-    let mut harness = Harness::new();
+fn shared_pool_harness(cidr: &str) -> StateHarness {
+    let mut harness = StateHarness::new();
     for text in ["b", "c"] {
-        harness.ok(Command::TenantCreate(Box::new(tenant(text))));
+        harness.ok(Command::TenantCreate(Box::new(tenant_spec(text))));
     }
-    let mut spec = with_prefix_lengths(root("p", cidr), None, None, Some(32));
+    let mut spec = with_prefix_lengths(root_pool_spec("p", cidr), None, None, Some(32));
     spec.shared_with = sharing_with_tenants(&["b"]);
-    harness.pool(spec);
+    harness.create_pool(spec);
     harness
 }
 
@@ -36,13 +36,13 @@ fn shared_pool_claim_spec(holder: &str, text: &str) -> ClaimSpec {
     ClaimSpec::new(name(holder), name(text), shared_pool_ref())
 }
 
-fn claim_from_shared_pool(harness: &mut Harness, holder: &str, text: &str) -> ClaimView {
+fn claim_from_shared_pool(harness: &mut StateHarness, holder: &str, text: &str) -> ClaimView {
     harness.claim(shared_pool_claim_spec(holder, text))
 }
 
 /// Tenant `b` releases a claim.
-fn release_shared_claim(harness: &mut Harness, text: &str) {
-    let mut release = release(text, None);
+fn release_shared_claim(harness: &mut StateHarness, text: &str) {
+    let mut release = release_request(text, None);
     release.tenant = name("b");
     assert!(matches!(harness.ok(release), Outcome::ClaimReleased(_)));
 }
@@ -60,11 +60,11 @@ fn shared_pool_child_spec(holder: &str, text: &str, length: u8) -> PoolSpec {
 
 #[test]
 fn shared_pool_is_usable_by_listed_tenants_and_hidden_from_others() {
-    let mut harness = harness("10.0.0.0/28");
+    let mut harness = shared_pool_harness("10.0.0.0/28");
     let view = claim_from_shared_pool(&mut harness, "b", "one");
     assert_eq!(
         (view.block, &view.pool_tenant, &view.spec.tenant),
-        (block("10.0.0.0/32"), &name(TENANT), &name("b"))
+        (parse_cidr("10.0.0.0/32"), &name(TENANT), &name("b"))
     );
     for hidden in [
         shared_pool_claim_spec("c", "one"),
@@ -85,8 +85,8 @@ fn shared_pool_is_usable_by_listed_tenants_and_hidden_from_others() {
 }
 
 #[test]
-fn unshared_tenant_keeps_its_allocations() {
-    let mut harness = harness("10.0.0.0/28");
+fn tenant_keeps_its_allocations_after_pool_sharing_is_revoked() {
+    let mut harness = shared_pool_harness("10.0.0.0/28");
     claim_from_shared_pool(&mut harness, "b", "one");
     harness.edit_pool("p", vec![PoolChange::SharedWith(Sharing::Private)]);
     harness.assert_rejected(shared_pool_claim_spec("b", "two"), "pool_not_found");
@@ -97,11 +97,11 @@ fn unshared_tenant_keeps_its_allocations() {
 
 #[test]
 fn same_claim_name_in_two_tenants_is_two_claims() {
-    let mut harness = Harness::new();
-    harness.ok(Command::TenantCreate(Box::new(tenant("b"))));
-    let mut spec = with_lifecycle(root("p", "10.0.0.0/30"), grace_lifecycle(60));
+    let mut harness = StateHarness::new();
+    harness.ok(Command::TenantCreate(Box::new(tenant_spec("b"))));
+    let mut spec = with_lifecycle(root_pool_spec("p", "10.0.0.0/30"), grace_lifecycle(60));
     spec.shared_with = Sharing::Everyone;
-    harness.pool(spec);
+    harness.create_pool(spec);
     let own = harness.claim_block("same", "p", "32");
     let foreign = claim_from_shared_pool(&mut harness, "b", "same")
         .block
@@ -121,17 +121,17 @@ fn same_claim_name_in_two_tenants_is_two_claims() {
 
 #[test]
 fn shared_pool_allocation_counts_against_holders_quota() {
-    let mut harness = Harness::new();
-    let mut spec = tenant("b");
+    let mut harness = StateHarness::new();
+    let mut spec = tenant_spec("b");
     spec.quota = Quota {
         claims: Some(1),
         pools: Some(1),
         ..Quota::default()
     };
     harness.ok(Command::TenantCreate(Box::new(spec)));
-    let mut pool = root("p", "10.0.0.0/24");
+    let mut pool = root_pool_spec("p", "10.0.0.0/24");
     pool.shared_with = Sharing::Everyone;
-    harness.pool(pool);
+    harness.create_pool(pool);
     claim_from_shared_pool(&mut harness, "b", "one");
     harness.assert_rejected(shared_pool_claim_spec("b", "two"), "quota");
     harness.ok(Command::PoolCreate(Box::new(shared_pool_child_spec(
@@ -147,7 +147,7 @@ fn shared_pool_allocation_counts_against_holders_quota() {
 
 #[test]
 fn both_tenants_see_allocation_in_shared_pool() {
-    let mut harness = harness("10.0.0.0/24");
+    let mut harness = shared_pool_harness("10.0.0.0/24");
     harness.claim_block("mine", "p", "32");
     claim_from_shared_pool(&mut harness, "b", "one");
     harness.ok(Command::PoolCreate(Box::new(shared_pool_child_spec(
@@ -169,7 +169,7 @@ fn both_tenants_see_allocation_in_shared_pool() {
     let found = |holder: &str, cidr: &str| {
         let view = harness
             .state
-            .lookup(&name(holder), &space, block(cidr))
+            .lookup(&name(holder), &space, parse_cidr(cidr))
             .unwrap();
         let pools: Vec<String> = view
             .pools
@@ -198,7 +198,7 @@ fn both_tenants_see_allocation_in_shared_pool() {
         assert_eq!(found(holder, cidr), expected, "{cidr} for {holder}");
     }
     let listed = |holder: &str, limit: usize| {
-        let all = harness.allocations_by(limit, holder, &AllocationFilter::default());
+        let all = harness.allocations_paged(limit, holder, &AllocationFilter::default());
         let all = all.iter().map(|item| (item.cidr.to_string(), item.purpose));
         all.collect::<Vec<_>>()
     };
@@ -227,11 +227,11 @@ fn both_tenants_see_allocation_in_shared_pool() {
 
 #[test]
 fn pool_with_another_tenants_allocation_cannot_be_deleted() {
-    let mut harness = harness("10.0.0.0/28");
+    let mut harness = shared_pool_harness("10.0.0.0/28");
     claim_from_shared_pool(&mut harness, "b", "one");
-    let delete = pool_delete("p");
+    let delete = pool_delete_command("p");
     assert!(matches!(
-        harness.refused(delete.clone()),
+        harness.expect_rejection(delete.clone()),
         Rejection::PoolInUse { claims: 1, .. }
     ));
     release_shared_claim(&mut harness, "one");
@@ -240,10 +240,10 @@ fn pool_with_another_tenants_allocation_cannot_be_deleted() {
 
 #[test]
 fn rolled_back_batch_leaves_nothing_in_shared_pool() {
-    let mut harness = harness("10.0.0.0/31");
+    let mut harness = shared_pool_harness("10.0.0.0/31");
     let operations = ["one", "two", "three"]
         .map(|text| Operation::CreateClaim(Box::new(shared_pool_claim_spec("b", text))));
-    harness.refused(Command::Batch {
+    harness.expect_rejection(Command::Batch {
         tenant: name("b"),
         atomic: true,
         operations: operations.to_vec(),
@@ -254,7 +254,7 @@ fn rolled_back_batch_leaves_nothing_in_shared_pool() {
 
 #[test]
 fn filters_do_not_match_another_tenants_owners_or_labels() {
-    let mut harness = harness("10.0.0.0/28");
+    let mut harness = shared_pool_harness("10.0.0.0/28");
     let mut spec = shared_pool_claim_spec("b", "one");
     spec.owner = Some(owner("node-1/eth0"));
     spec.labels = labels(&[("app", "web")]);
@@ -280,7 +280,7 @@ fn filters_do_not_match_another_tenants_owners_or_labels() {
 
 #[test]
 fn shared_pool_history_shows_names_only_to_the_holder() {
-    let mut harness = harness("10.0.0.0/28");
+    let mut harness = shared_pool_harness("10.0.0.0/28");
     let given = claim_from_shared_pool(&mut harness, "b", "one").revision;
     claim_from_shared_pool(&mut harness, "b", "two");
     release_shared_claim(&mut harness, "one");
@@ -289,7 +289,7 @@ fn shared_pool_history_shows_names_only_to_the_holder() {
         let moment = Moment::Revision(revision);
         let past = harness
             .state
-            .lookup_at(&name(tenant), &space, block("10.0.0.0/32"), moment)
+            .lookup_at(&name(tenant), &space, parse_cidr("10.0.0.0/32"), moment)
             .unwrap();
         past.lookup.claim.map(|claim| claim.spec.name)
     };
@@ -321,7 +321,7 @@ fn shared_pool_history_shows_names_only_to_the_holder() {
 
 #[test]
 fn guest_tenant_cannot_reserve_in_shared_pool() {
-    let mut harness = harness("10.0.0.0/24");
+    let mut harness = shared_pool_harness("10.0.0.0/24");
     let mut spec = shared_pool_claim_spec("b", "all");
     spec.reservation = true;
     spec.prefix_length = Some(24);
@@ -333,10 +333,10 @@ fn guest_tenant_cannot_reserve_in_shared_pool() {
 
 #[test]
 fn own_root_pool_does_not_hide_allocations_in_shared_pools() {
-    let mut harness = harness("10.0.0.0/24");
-    let mut own = root("wide", "10.0.0.0/8");
+    let mut harness = shared_pool_harness("10.0.0.0/24");
+    let mut own = root_pool_spec("wide", "10.0.0.0/8");
     own.tenant = name("b");
-    harness.pool(own);
+    harness.create_pool(own);
     harness.ok(Command::PoolCreate(Box::new(shared_pool_child_spec(
         "b", "kid", 28,
     ))));
@@ -373,15 +373,15 @@ fn own_root_pool_does_not_hide_allocations_in_shared_pools() {
 
 #[test]
 fn pool_tree_stops_at_another_tenants_pool() {
-    let mut harness = harness("10.0.0.0/24");
-    harness.pool(child("own", "p", "26"));
-    harness.pool(child("inner", "own", "27"));
+    let mut harness = shared_pool_harness("10.0.0.0/24");
+    harness.create_pool(child_pool_spec("own", "p", "26"));
+    harness.create_pool(child_pool_spec("inner", "own", "27"));
     harness.ok(Command::PoolCreate(Box::new(shared_pool_child_spec(
         "b", "kid", 28,
     ))));
-    let mut grandchild = child("grandchild", "kid", "29");
+    let mut grandchild = child_pool_spec("grandchild", "kid", "29");
     grandchild.tenant = name("b");
-    harness.pool(grandchild);
+    harness.create_pool(grandchild);
     let lines = |top: &TreeNode| {
         let mut open = vec![top];
         let mut lines = Vec::new();
@@ -399,11 +399,11 @@ fn pool_tree_stops_at_another_tenants_pool() {
 
 #[test]
 fn lookup_around_allocation_in_shared_pool_reports_partly_held() {
-    let mut harness = harness("10.0.0.0/24");
+    let mut harness = shared_pool_harness("10.0.0.0/24");
     let before = harness.state.revision();
     claim_from_shared_pool(&mut harness, "b", "c");
     let held = harness.state.revision();
-    let query = block("10.0.0.0/16");
+    let query = parse_cidr("10.0.0.0/16");
     let space = name("default");
     let lookup = harness.state.lookup(&name("b"), &space, query).unwrap();
     assert!(lookup.held_in_part && lookup.pools.is_empty());

@@ -7,7 +7,7 @@ fn with_strategy(strategy: Strategy, spec: PoolSpec) -> PoolSpec {
 }
 
 #[test]
-fn each_strategy_chooses_its_own_block() {
+fn each_allocation_strategy_chooses_the_expected_block() {
     use Strategy::{BestFit, FirstFit, LeastUtilized, NextFit};
     // CIDRs of the pool, blocks held, length asked for, strategy, block expected ("" where none is free).
     let table = rows![
@@ -42,18 +42,18 @@ fn each_strategy_chooses_its_own_block() {
         "10.0.0.0/30", "10.0.0.0/30", 32, NextFit => "",
     ];
     for (cidrs, held, length, strategy, expected) in table {
-        let mut harness = Harness::new();
-        harness.pool(with_strategy(strategy, root("p", cidrs)));
+        let mut harness = StateHarness::new();
+        harness.create_pool(with_strategy(strategy, root_pool_spec("p", cidrs)));
         for (position, held) in held.split_whitespace().enumerate() {
             harness.claim_block(&format!("held-{position}"), "p", held);
         }
-        let asked = claim("asked", "p", &length.to_string());
+        let asked = claim_request("asked", "p", &length.to_string());
         let answer = harness.apply_and_verify(asked).result;
         let found = answer.as_ref().ok().map(|outcome| match outcome {
             Outcome::ClaimCreated(view) => view.block,
             other => panic!("{other:?}"),
         });
-        let expected = (!expected.is_empty()).then(|| block(expected));
+        let expected = (!expected.is_empty()).then(|| parse_cidr(expected));
         assert_eq!(
             found, expected,
             "{cidrs} with {held}: {strategy:?} {answer:?}"
@@ -82,11 +82,11 @@ fn next_fit_wraps_around_like_host_local() {
         "10.0.0.0/30 10.0.1.0/30", "10.0.0.2 10.0.1.2", "" => "",
     ];
     for (cidrs, taken, last, expected) in table {
-        let mut harness = Harness::new();
+        let mut harness = StateHarness::new();
         let reserved_blocks: Vec<String> = cidrs
             .split_whitespace()
             .flat_map(|cidr| {
-                let cidr = block(cidr);
+                let cidr = parse_cidr(cidr);
                 let broadcast = (cidr.length() < 32 && cidr.family().bits() == 32)
                     .then(|| cidr.last().to_string());
                 [Some(cidr.first().to_string()), broadcast]
@@ -97,8 +97,11 @@ fn next_fit_wraps_around_like_host_local() {
             .iter()
             .map(|run| (run.as_str(), ""))
             .collect();
-        let spec = gateway(exclude(root("p", cidrs), &runs), Gateway::First);
-        harness.pool(with_strategy(Strategy::NextFit, spec));
+        let spec = with_gateway(
+            with_exclusions(root_pool_spec("p", cidrs), &runs),
+            Gateway::First,
+        );
+        harness.create_pool(with_strategy(Strategy::NextFit, spec));
         // Handing out until `last`, and giving all of that back.
         let mut given = 0;
         while !last.is_empty() {
@@ -114,10 +117,12 @@ fn next_fit_wraps_around_like_host_local() {
             harness.claim_block(
                 &format!("taken-{position}"),
                 "p",
-                &block(&format!("{taken}/32")).to_string(),
+                &parse_cidr(&format!("{taken}/32")).to_string(),
             );
         }
-        let answer = harness.apply_and_verify(claim("asked", "p", "")).result;
+        let answer = harness
+            .apply_and_verify(claim_request("asked", "p", ""))
+            .result;
         let found = answer.as_ref().ok().map(|outcome| match outcome {
             Outcome::ClaimCreated(view) => view.block.first().to_string(),
             other => panic!("{other:?}"),
@@ -132,10 +137,13 @@ fn next_fit_wraps_around_like_host_local() {
 
 #[test]
 fn next_fit_reuses_freed_address_last() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let runs = [("10.0.0.0", ""), ("10.0.0.7", "")];
-    let spec = gateway(exclude(root("p", "10.0.0.0/29"), &runs), Gateway::First);
-    harness.pool(with_strategy(Strategy::NextFit, spec));
+    let spec = with_gateway(
+        with_exclusions(root_pool_spec("p", "10.0.0.0/29"), &runs),
+        Gateway::First,
+    );
+    harness.create_pool(with_strategy(Strategy::NextFit, spec));
     assert_eq!(harness.claim_block("a", "p", ""), "10.0.0.2/32");
     harness.release("a");
     // Not the one that was just freed.
@@ -147,7 +155,7 @@ fn next_fit_reuses_freed_address_last() {
         rest,
         ["10.0.0.4/32", "10.0.0.5/32", "10.0.0.6/32", "10.0.0.2/32"]
     );
-    harness.refused(claim("more", "p", ""));
+    harness.expect_rejection(claim_request("more", "p", ""));
     // A refusal, a repeat and an exact block leave the cursor where it is.
     harness.release("c0");
     harness.claim_block("exact", "p", "10.0.0.4/32");
@@ -158,10 +166,10 @@ fn next_fit_reuses_freed_address_last() {
 
 #[test]
 fn next_fit_continues_after_any_block_and_wraps_around() {
-    let mut harness = Harness::new();
-    harness.pool(with_strategy(
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_strategy(
         Strategy::NextFit,
-        with_prefix_lengths(root("p", "::/0"), None, None, Some(128)),
+        with_prefix_lengths(root_pool_spec("p", "::/0"), None, None, Some(128)),
     ));
     assert_eq!(harness.claim_block("a", "p", "1"), "::/1");
     assert_eq!(harness.claim_block("b", "p", "2"), "8000::/2");
@@ -171,8 +179,11 @@ fn next_fit_continues_after_any_block_and_wraps_around() {
     // After the last address it wraps around.
     assert_eq!(harness.claim_block("e", "p", "128"), "::/128");
     assert_eq!(harness.claim_block("f", "p", "3"), "2000::/3");
-    let mut children = Harness::new();
-    children.pool(with_strategy(Strategy::NextFit, root("p", "10.0.0.0/24")));
-    children.pool(child("k", "p", "28"));
+    let mut children = StateHarness::new();
+    children.create_pool(with_strategy(
+        Strategy::NextFit,
+        root_pool_spec("p", "10.0.0.0/24"),
+    ));
+    children.create_pool(child_pool_spec("k", "p", "28"));
     assert_eq!(children.claim_block("a", "p", "32"), "10.0.0.16/32");
 }

@@ -29,17 +29,17 @@ fn lowest_free_block_is_allocated() {
         "0.0.0.0/0", "0.0.0.0/1 128.0.0.0/2 192.0.0.0/3 224.0.0.0/4", 32 => "240.0.0.0/32",
     ];
     for (cidrs, held, length, expected) in table {
-        let mut harness = Harness::new();
-        harness.pool(root("p", cidrs));
+        let mut harness = StateHarness::new();
+        harness.create_pool(root_pool_spec("p", cidrs));
         for (position, held) in held.split_whitespace().enumerate() {
             assert_eq!(
                 harness.claim_block(&format!("held-{position}"), "p", held),
                 held
             );
         }
-        let asked = claim("asked", "p", &length.to_string());
+        let asked = claim_request("asked", "p", &length.to_string());
         if expected.is_empty() {
-            let refused = harness.refused(asked);
+            let refused = harness.expect_rejection(asked);
             assert!(
                 matches!(refused, Rejection::PoolExhausted { prefix_length, .. } if prefix_length == length),
                 "{refused:?}"
@@ -47,7 +47,7 @@ fn lowest_free_block_is_allocated() {
         } else {
             assert_eq!(
                 harness.claim(asked).block,
-                block(expected),
+                parse_cidr(expected),
                 "{cidrs} with {held}"
             );
         }
@@ -56,11 +56,11 @@ fn lowest_free_block_is_allocated() {
 
 #[test]
 fn single_free_block_among_two_thousand_is_found() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/16"));
-    let spec = |number: usize| create_claim(&format!("c{number}"), "p", "28");
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
+    let spec = |number: usize| claim_operation(&format!("c{number}"), "p", "28");
     for thousand in 0..2 {
-        harness.ok(batch(
+        harness.ok(batch_command(
             true,
             (thousand * 1_000..(thousand + 1) * 1_000)
                 .map(spec)
@@ -83,17 +83,17 @@ fn overlap_is_detected_by_address_within_one_family() {
         "2001:db8::/32", "2001:db8::/48", "2001:db8:0:8000::/49" => false,
     ];
     for (cidr, held, asked, both) in table {
-        let mut harness = Harness::new();
-        harness.pool(root("p", cidr));
+        let mut harness = StateHarness::new();
+        harness.create_pool(root_pool_spec("p", cidr));
         harness.claim_block("held", "p", held);
         if both {
             assert_eq!(harness.claim_block("asked", "p", asked), asked);
         } else {
-            let refused = harness.refused(claim("asked", "p", asked));
+            let refused = harness.expect_rejection(claim_request("asked", "p", asked));
             let Rejection::AddressTaken { cidr, held: there } = refused else {
                 panic!("{refused:?}")
             };
-            assert_eq!((cidr, there.cidr), (block(asked), block(held)));
+            assert_eq!((cidr, there.cidr), (parse_cidr(asked), parse_cidr(held)));
             assert_eq!(there.claim, Some((name(TENANT), name("held"))));
         }
     }
@@ -126,10 +126,10 @@ fn capacity_figures_are_exact() {
         largest,
     ) in table
     {
-        let mut harness = Harness::new();
+        let mut harness = StateHarness::new();
         let cidrs = cidrs.replace("2001:db8::/20", "2001::/20");
-        harness.pool(with_prefix_lengths(
-            root("p", &cidrs),
+        harness.create_pool(with_prefix_lengths(
+            root_pool_spec("p", &cidrs),
             None,
             None,
             Some(default),
@@ -157,10 +157,10 @@ fn capacity_figures_are_exact() {
 }
 
 #[test]
-fn two_cidrs_give_sixteen_blocks_and_then_none() {
-    let mut harness = Harness::new();
-    harness.pool(with_prefix_lengths(
-        root("p", "10.0.0.0/24 10.0.1.0/24"),
+fn pool_with_two_cidrs_is_exhausted_after_all_blocks_are_claimed() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_prefix_lengths(
+        root_pool_spec("p", "10.0.0.0/24 10.0.1.0/24"),
         None,
         None,
         Some(27),
@@ -172,7 +172,7 @@ fn two_cidrs_give_sixteen_blocks_and_then_none() {
         );
         harness.claim_block(&format!("c{number}"), "p", "");
     }
-    let refused = harness.refused(claim("c16", "p", ""));
+    let refused = harness.expect_rejection(claim_request("c16", "p", ""));
     let Rejection::PoolExhausted {
         free,
         largest_free_prefix_length,
@@ -190,21 +190,21 @@ fn two_cidrs_give_sixteen_blocks_and_then_none() {
 }
 
 #[test]
-fn a_pool_of_single_addresses_gives_all_of_them() {
+fn single_address_pool_allocates_every_address() {
     for (cidr, count) in [
         ("10.50.1.0/29", 8),
         ("192.168.0.0/31", 2),
         ("10.0.0.9/32", 1),
         ("2001:db8::/126", 4),
     ] {
-        let mut harness = Harness::new();
-        harness.pool(root("p", cidr));
+        let mut harness = StateHarness::new();
+        harness.create_pool(root_pool_spec("p", cidr));
         let mut taken: Vec<String> = (0..count)
             .map(|number| harness.claim_block(&format!("c{number}"), "p", ""))
             .collect();
         assert!(
             matches!(
-                harness.refused(claim("more", "p", "")),
+                harness.expect_rejection(claim_request("more", "p", "")),
                 Rejection::PoolExhausted { .. }
             ),
             "{cidr}"
@@ -241,13 +241,13 @@ fn excluded_addresses_are_reserved_and_never_allocated() {
             => "10.0.0.10/32",
     ];
     for (cidr, (min, max, default), rule, runs, reservations, next) in table {
-        let mut harness = Harness::new();
-        let mut spec = exclude(
-            with_prefix_lengths(root("p", cidr), min, max, default),
+        let mut harness = StateHarness::new();
+        let mut spec = with_exclusions(
+            with_prefix_lengths(root_pool_spec("p", cidr), min, max, default),
             runs,
         );
         spec.gateway = rule;
-        let view = harness.pool(spec);
+        let view = harness.create_pool(spec);
         assert_eq!(harness.reserved_blocks(), reservations, "{cidr}");
         assert_eq!(view.utilization_e4, 0, "reservations are no use");
         assert_eq!(harness.claim_block("next", "p", ""), next, "{cidr}");
@@ -256,45 +256,45 @@ fn excluded_addresses_are_reserved_and_never_allocated() {
 
 #[test]
 fn exclusion_may_span_two_cidrs() {
-    let mut harness = Harness::new();
-    harness.pool(exclude(
-        root("p", "10.0.0.0/24 10.0.1.0/24"),
+    let mut harness = StateHarness::new();
+    harness.create_pool(with_exclusions(
+        root_pool_spec("p", "10.0.0.0/24 10.0.1.0/24"),
         &[("10.0.0.254-10.0.1.1", "seam")],
     ));
     assert_eq!(harness.pool_view("p").capacity.reserved, Count::new(4));
     assert_eq!(harness.claim_block("c", "p", "10.0.1.2/32"), "10.0.1.2/32");
-    let outside = exclude(
-        root("q", "10.1.0.0/24 10.1.2.0/24"),
+    let outside = with_exclusions(
+        root_pool_spec("q", "10.1.0.0/24 10.1.2.0/24"),
         &[("10.1.0.254-10.1.2.1", "gap")],
     );
     assert!(
-        matches!(harness.refused(outside), Rejection::InvalidField(problems) if problems[0].field == "exclude[0]")
+        matches!(harness.expect_rejection(outside), Rejection::InvalidField(problems) if problems[0].field == "exclude[0]")
     );
 }
 
 #[test]
 fn child_pools_and_claims_share_parents_free_space() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.204.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.204.0.0/24"));
     assert_eq!(
-        harness.pool(child("kid", "p", "28")).cidrs[0].cidr,
-        block("10.204.0.0/28")
+        harness.create_pool(child_pool_spec("kid", "p", "28")).cidrs[0].cidr,
+        parse_cidr("10.204.0.0/28")
     );
     assert_eq!(harness.claim_block("c", "p", "32"), "10.204.0.16/32");
 
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.204.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.204.0.0/24"));
     assert_eq!(harness.claim_block("c", "p", "32"), "10.204.0.0/32");
     assert_eq!(
-        harness.pool(child("kid", "p", "28")).cidrs[0].cidr,
-        block("10.204.0.16/28")
+        harness.create_pool(child_pool_spec("kid", "p", "28")).cidrs[0].cidr,
+        parse_cidr("10.204.0.16/28")
     );
 }
 
 #[test]
 fn release_frees_exactly_the_claimed_block() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.128.0.0/20"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.128.0.0/20"));
     let before = harness.pool_view("p").capacity;
     assert_eq!(harness.claim_block("one", "p", "24"), "10.128.0.0/24");
     assert_eq!(harness.claim_block("two", "p", "24"), "10.128.1.0/24");

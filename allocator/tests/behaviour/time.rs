@@ -6,7 +6,7 @@ use proptest::strategy::Strategy;
 use crate::prelude::*;
 
 /// Ten years.
-const YEARS_MS: i64 = 10 * 365 * 86_400_000;
+const TEN_YEARS_MS: i64 = 10 * 365 * 86_400_000;
 
 /// What happens to the cluster between two entries.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ fn arbitrary_clock_steps() -> impl Strategy<Value = Vec<ClockStep>> {
         6 => (0_u64..4_000).prop_map(|ms| ClockStep::Wait { ms }),
         2 => (1_u64..4, 0_u64..9_000).prop_map(|(node, ms)| ClockStep::Elect { node, ms }),
         2 => Just(ClockStep::AppendDelayed),
-        2 => (-YEARS_MS..YEARS_MS).prop_map(|by_ms| ClockStep::ShiftWallClock { by_ms }),
+        2 => (-TEN_YEARS_MS..TEN_YEARS_MS).prop_map(|by_ms| ClockStep::ShiftWallClock { by_ms }),
         1 => Just(ClockStep::Restart),
     ];
     prop::collection::vec(one, 1..60)
@@ -110,7 +110,7 @@ impl SimulatedClusterClock {
 }
 
 fn leased_claim_spec() -> ClaimSpec {
-    let mut spec = claim("leased", "p", "");
+    let mut spec = claim_request("leased", "p", "");
     spec.lifecycle.ttl_seconds = Some(30);
     spec
 }
@@ -122,8 +122,8 @@ proptest! {
     fn leases_and_grace_periods_never_end_early(steps in arbitrary_clock_steps(), begun in 0_usize..20) {
         let mut cluster = SimulatedClusterClock::new();
         let setup = vec![
-            Command::TenantCreate(Box::new(tenant(TENANT))),
-            Command::PoolCreate(Box::new(with_lifecycle(root("p", "10.0.0.0/24"), grace_lifecycle(20)))),
+            Command::TenantCreate(Box::new(tenant_spec(TENANT))),
+            Command::PoolCreate(Box::new(with_lifecycle(root_pool_spec("p", "10.0.0.0/24"), grace_lifecycle(20)))),
         ];
         cluster.append(cluster.stamp(), setup);
         let (mut leased_at, mut released_at) = (None, None);
@@ -132,8 +132,8 @@ proptest! {
                 // One block on a lease of 30 s, and one whose grace of 20 s begins now.
                 let commands = vec![
                     Command::ClaimCreate(Box::new(leased_claim_spec())),
-                    Command::ClaimCreate(Box::new(claim("kept", "p", ""))),
-                    Command::ClaimRelease(release("kept", None)),
+                    Command::ClaimCreate(Box::new(claim_request("kept", "p", ""))),
+                    Command::ClaimRelease(release_request("kept", None)),
                 ];
                 cluster.append(cluster.stamp(), commands);
                 (leased_at, released_at) = (Some(cluster.real_ms), Some(cluster.real_ms));
@@ -159,15 +159,17 @@ proptest! {
 fn only_time_measured_within_one_term_advances_expiry() {
     let mut cluster = SimulatedClusterClock::new();
     let setup = vec![
-        Command::TenantCreate(Box::new(tenant(TENANT))),
-        Command::PoolCreate(Box::new(root("p", "10.0.0.0/24"))),
+        Command::TenantCreate(Box::new(tenant_spec(TENANT))),
+        Command::PoolCreate(Box::new(root_pool_spec("p", "10.0.0.0/24"))),
         Command::ClaimCreate(Box::new(leased_claim_spec())),
     ];
     cluster.append(cluster.stamp(), setup);
     let held = |cluster: &SimulatedClusterClock| {
         cluster.state.claim(&name(TENANT), &name("leased")).is_ok()
     };
-    cluster.step(&ClockStep::ShiftWallClock { by_ms: YEARS_MS });
+    cluster.step(&ClockStep::ShiftWallClock {
+        by_ms: TEN_YEARS_MS,
+    });
     cluster.step(&ClockStep::Wait { ms: 29_000 });
     // Stamped at 29 s in term 1, appended in term 2, and again: no time.
     cluster.step(&ClockStep::Elect {
@@ -178,7 +180,7 @@ fn only_time_measured_within_one_term_advances_expiry() {
         cluster.step(&ClockStep::AppendDelayed);
     }
     cluster.step(&ClockStep::ShiftWallClock {
-        by_ms: -2 * YEARS_MS,
+        by_ms: -2 * TEN_YEARS_MS,
     });
     cluster.step(&ClockStep::Wait { ms: 1_000 });
     // Stamps are whole milliseconds: it may have been given at the end of one, so its last one has to pass, too.
@@ -193,8 +195,8 @@ fn timer_due_at_time_zero_fires() {
     let mut spec = leased_claim_spec();
     spec.lifecycle.ttl_seconds = Some(1);
     let setup = vec![
-        Command::TenantCreate(Box::new(tenant(TENANT))),
-        Command::PoolCreate(Box::new(root("p", "10.0.0.0/24"))),
+        Command::TenantCreate(Box::new(tenant_spec(TENANT))),
+        Command::PoolCreate(Box::new(root_pool_spec("p", "10.0.0.0/24"))),
         Command::ClaimCreate(Box::new(spec)),
     ];
     cluster.append(cluster.stamp(), setup);

@@ -35,8 +35,8 @@ impl SkewedClockCluster {
         for version in 2..=version {
             cluster.ok(Command::ActivateVersion { version });
         }
-        cluster.ok(tenant(TENANT));
-        cluster.ok(root("p", "10.0.0.0/32"));
+        cluster.ok(tenant_spec(TENANT));
+        cluster.ok(root_pool_spec("p", "10.0.0.0/32"));
         cluster.reassign_address();
         cluster
     }
@@ -74,10 +74,10 @@ impl SkewedClockCluster {
     fn reassign_address(&mut self) {
         self.advance_time(10_000);
         if let Some((last, _)) = self.holders.last().cloned() {
-            self.ok(release(&last, None));
+            self.ok(release_request(&last, None));
         }
         let next = format!("c{}", self.holders.len());
-        self.ok(claim(&next, "p", "32"));
+        self.ok(claim_request(&next, "p", "32"));
         self.holders.push((next, self.true_ms));
     }
 
@@ -97,7 +97,7 @@ impl SkewedClockCluster {
             let at = Moment::Time(*since_ms);
             let past = self
                 .state
-                .lookup_at(&tenant, &space, block("10.0.0.0/32"), at);
+                .lookup_at(&tenant, &space, parse_cidr("10.0.0.0/32"), at);
             let claim = past.unwrap().lookup.claim.unwrap();
             assert_eq!(
                 (claim.spec.name.as_str(), claim.allocated_at_ms),
@@ -175,7 +175,7 @@ fn ambiguous_clock_error_is_corrected_only_by_operator_command() {
 }
 
 #[test]
-fn a_small_step_back_is_slewed_and_events_stay_apart() {
+fn small_backward_clock_step_is_slewed_and_timestamps_stay_distinct() {
     let mut cluster = SkewedClockCluster::new(4);
     cluster.error_ms = -30_000;
     let before = cluster.state.clock().wall_ms();
@@ -208,8 +208,8 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
     };
     let mut cluster = SkewedClockCluster::new(4);
     cluster.ok(token(1, Some(TODAY_MS + DAY_MS)));
-    cluster.ok(root("q", "10.1.0.0/24"));
-    let mut leased = claim("leased", "q", "32");
+    cluster.ok(root_pool_spec("q", "10.1.0.0/24"));
+    let mut leased = claim_request("leased", "q", "32");
     leased.lifecycle.ttl_seconds = Some(3_600);
     cluster.ok(leased);
     let expires_at_ms = cluster.true_ms + 3_600_000;
@@ -227,7 +227,7 @@ fn a_wrong_date_ends_no_lease_and_purges_no_token() {
 }
 
 #[test]
-fn history_reach_shows_compaction_by_size_before_max_age() {
+fn history_reach_reports_shortfall_when_event_limit_cuts_retention() {
     let mut cluster = SkewedClockCluster::new(4);
     assert_eq!(cluster.state.history_reach().since_ms, TODAY_MS);
     let limit = |count| {

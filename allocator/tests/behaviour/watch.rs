@@ -32,18 +32,18 @@ const START_EVENT_ID: EventId = EventId {
 };
 
 /// Three commands: one event, three of one revision, two of one revision.
-fn commands_for_round(number: u64) -> [Command; 3] {
+fn claim_release_cycle_commands(number: u64) -> [Command; 3] {
     let (one, two) = (format!("a{number}"), format!("b{number}"));
     let pair = vec![
-        create_claim(&two, "p", ""),
-        release_claim(&one, None),
-        create_claim(&one, "p", ""),
+        claim_operation(&two, "p", ""),
+        release_operation(&one, None),
+        claim_operation(&one, "p", ""),
     ];
-    let both = vec![release_claim(&one, None), release_claim(&two, None)];
+    let both = vec![release_operation(&one, None), release_operation(&two, None)];
     [
-        TestCommand::from(claim(&one, "p", "")).0,
-        batch(true, pair),
-        batch(true, both),
+        TestCommand::from(claim_request(&one, "p", "")).0,
+        batch_command(true, pair),
+        batch_command(true, both),
     ]
 }
 
@@ -61,11 +61,14 @@ fn watch_resumes_at_any_of_10_000_revisions_on_any_node() {
         let answers = state.apply(at, &log_entry(index, vec![command]));
         assert!(answers[0].result.is_ok(), "{answers:?}");
     };
-    apply(&mut state, TestCommand::from(tenant(TENANT)).0);
-    apply(&mut state, TestCommand::from(root("p", "10.0.0.0/24")).0);
+    apply(&mut state, TestCommand::from(tenant_spec(TENANT)).0);
+    apply(
+        &mut state,
+        TestCommand::from(root_pool_spec("p", "10.0.0.0/24")).0,
+    );
     let (mut live, mut seen) = (Vec::new(), START_EVENT_ID);
     for number in 0..3_333 {
-        for command in commands_for_round(number) {
+        for command in claim_release_cycle_commands(number) {
             apply(&mut state, command);
             // A follower of the stream gets each revision complete and immediately.
             let page = state.watch(seen, &match_all_filter(), 100).unwrap();
@@ -114,10 +117,10 @@ fn watch_resumes_at_any_of_10_000_revisions_on_any_node() {
 fn watch_page_scans_bounded_number_of_events() {
     let mut state = State::new();
     let mut commands = vec![
-        TestCommand::from(tenant(TENANT)).0,
-        TestCommand::from(root("p", "10.0.0.0/24")).0,
+        TestCommand::from(tenant_spec(TENANT)).0,
+        TestCommand::from(root_pool_spec("p", "10.0.0.0/24")).0,
     ];
-    commands.extend((0..1_500).flat_map(commands_for_round));
+    commands.extend((0..1_500).flat_map(claim_release_cycle_commands));
     let at = Position {
         term: 1,
         node: 1,
@@ -135,15 +138,15 @@ fn watch_page_scans_bounded_number_of_events() {
 }
 
 /// Two tenants with a pool `p` each, and claims with owners and labels that produce every lifecycle event.
-fn with_all_events() -> Harness {
-    let mut harness = Harness::new();
-    let mut pool = with_lifecycle(root("p", "10.0.0.0/30"), grace_lifecycle(60));
+fn harness_with_all_event_kinds() -> StateHarness {
+    let mut harness = StateHarness::new();
+    let mut pool = with_lifecycle(root_pool_spec("p", "10.0.0.0/30"), grace_lifecycle(60));
     pool.labels = labels(&[("tier", "db")]);
-    harness.pool(pool.clone());
-    harness.ok(tenant("other"));
+    harness.create_pool(pool.clone());
+    harness.ok(tenant_spec("other"));
     pool.tenant = name("other");
-    harness.pool(pool);
-    let mut theirs = claim("theirs", "p", "");
+    harness.create_pool(pool);
+    let mut theirs = claim_request("theirs", "p", "");
     theirs.tenant = name("other");
     harness.claim(theirs);
     harness.claim(ClaimSpec {
@@ -153,28 +156,28 @@ fn with_all_events() -> Harness {
             ttl_seconds: Some(100),
             ..ClaimLifecycle::default()
         },
-        ..claim("web", "p", "")
+        ..claim_request("web", "p", "")
     });
-    harness.claim(claim("plain", "p", ""));
-    harness.ok(confirm("plain", None, None));
-    harness.ok(renew("web", Some("node-1"), None, None));
+    harness.claim(claim_request("plain", "p", ""));
+    harness.ok(confirm_command("plain", None, None));
+    harness.ok(renew_command("web", Some("node-1"), None, None));
     harness.advance_time(95_000);
     harness.expire();
     harness.advance_time(10_000);
     harness.expire();
-    harness.ok(release("plain", None));
-    harness.claim(claim("plain", "p", ""));
+    harness.ok(release_request("plain", None));
+    harness.claim(claim_request("plain", "p", ""));
     harness.advance_time(60_000);
     harness.expire();
     harness.edit_pool("p", vec![PoolChange::Description("edited".into())]);
-    harness.ok(release("plain", None));
+    harness.ok(release_request("plain", None));
     harness.advance_time(60_000);
     harness.expire();
-    harness.ok(pool_delete("p"));
+    harness.ok(pool_delete_command("p"));
     harness
 }
 
-fn kinds(events: &[WatchedEvent]) -> Vec<EventKind> {
+fn event_kinds(events: &[WatchedEvent]) -> Vec<EventKind> {
     events.iter().map(|event| event.kind).collect()
 }
 
@@ -184,7 +187,7 @@ fn watch_filter_delivers_only_matching_events() {
         Allocated, Confirmed, Expired, Expiring, PoolChanged, PoolCreated, PoolDeleted, Reclaimed,
         Released, Renewed, Returned, TenantCreated,
     };
-    let harness = with_all_events();
+    let harness = harness_with_all_event_kinds();
     let selector = |requirement| LabelSelector {
         requirements: vec![requirement],
     };
@@ -216,7 +219,7 @@ fn watch_filter_delivers_only_matching_events() {
     for (what, filter, expected) in table {
         for limit in [1, 100] {
             assert_eq!(
-                kinds(&read_all_events(
+                event_kinds(&read_all_events(
                     &harness.state,
                     START_EVENT_ID,
                     &filter,
@@ -231,7 +234,7 @@ fn watch_filter_delivers_only_matching_events() {
 
 #[test]
 fn event_shows_allocation_as_of_that_event() {
-    let harness = with_all_events();
+    let harness = harness_with_all_event_kinds();
     let filter = EventFilter {
         tenant: Some(name(TENANT)),
         kind: Some(WatchedKind::Claim),
@@ -294,10 +297,10 @@ fn event_shows_allocation_as_of_that_event() {
 
 #[test]
 fn event_of_deleted_pool_does_not_show_recreated_pool() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/30"));
-    harness.ok(pool_delete("p"));
-    harness.pool(root("p", "10.9.0.0/30"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
+    harness.ok(pool_delete_command("p"));
+    harness.create_pool(root_pool_spec("p", "10.9.0.0/30"));
     let delivered = read_all_events(&harness.state, EventId::end_of(1), &match_all_filter(), 100);
     let objects: Vec<Option<String>> = delivered
         .iter()
@@ -310,12 +313,12 @@ fn event_of_deleted_pool_does_not_show_recreated_pool() {
 }
 
 #[test]
-fn pool_and_claim_names_are_not_known_as_tenants() {
-    let mut harness = Harness::new();
-    harness.pool(root("secret-vpc", "10.0.0.0/30"));
+fn tenant_is_known_ignores_pool_claim_and_actor_names() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("secret-vpc", "10.0.0.0/30"));
     harness.claim_block("c", "secret-vpc", "");
     harness.release("c");
-    harness.ok(Command::TenantCreate(Box::new(tenant("left"))));
+    harness.ok(Command::TenantCreate(Box::new(tenant_spec("left"))));
     let gone = name("left");
     harness.ok(Command::TenantDelete {
         tenant: gone.clone(),
@@ -335,14 +338,14 @@ fn pool_and_claim_names_are_not_known_as_tenants() {
 }
 
 #[test]
-fn pool_recreated_at_same_timestamp_is_distinguished() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/30"));
+fn watch_distinguishes_pool_recreated_at_same_timestamp() {
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/30"));
     let made = harness.state.revision();
     harness.apply_in_one_entry(vec![
-        pool_edit("p", vec![PoolChange::Drain(true)]),
-        pool_delete("p"),
-        TestCommand::from(root("p", "10.9.0.0/30")).0,
+        pool_edit_command("p", vec![PoolChange::Drain(true)]),
+        pool_delete_command("p"),
+        TestCommand::from(root_pool_spec("p", "10.9.0.0/30")).0,
     ]);
     let delivered = read_all_events(
         &harness.state,

@@ -15,21 +15,23 @@ use serde::de::Deserialize;
 
 use crate::problem::Problem;
 use crate::validation::BatchOperationPath;
-pub(crate) use tree::Tree;
+pub(crate) use tree::JsonTree;
 
 /// Reads the body of a request.
 pub(crate) fn decode_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Problem> {
-    deserialize_tree(parse(body)?)
+    deserialize_tree(parse_tree(body)?)
 }
 
 /// Reads a document that was parsed.
-pub(crate) fn deserialize_tree<'a, T: Deserialize<'a>>(document: Tree<'a>) -> Result<T, Problem> {
+pub(crate) fn deserialize_tree<'a, T: Deserialize<'a>>(
+    document: JsonTree<'a>,
+) -> Result<T, Problem> {
     T::deserialize(document).map_err(|field_error| Problem::invalid_fields(&[field_error.into()]))
 }
 
 /// Reads the part of a document at `path`.
 pub(crate) fn deserialize_subtree<'a, T: Deserialize<'a>>(
-    part: Tree<'a>,
+    part: JsonTree<'a>,
     prefix: BatchOperationPath,
 ) -> Result<T, Problem> {
     T::deserialize(part)
@@ -37,7 +39,7 @@ pub(crate) fn deserialize_subtree<'a, T: Deserialize<'a>>(
 }
 
 /// The bytes of a body as a tree.
-pub(crate) fn parse(body: &[u8]) -> Result<Tree<'_>, Problem> {
+pub(crate) fn parse_tree(body: &[u8]) -> Result<JsonTree<'_>, Problem> {
     // RFC 8259 §8.1: a parser may ignore a byte order mark.
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     let text = match std::str::from_utf8(body) {

@@ -1,4 +1,4 @@
-//! A serde deserializer for a parsed JSON [`Tree`]. Its errors carry the field's path, the problem and the allowed values.
+//! A serde deserializer for a parsed JSON [`JsonTree`]. Its errors carry the field's path, the problem and the allowed values.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,7 +11,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 use serde_json::Number;
 
-use super::tree::Tree;
+use super::tree::JsonTree;
 use crate::parse::quote_truncated;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;
 use crate::validation::BatchOperationPath;
@@ -156,7 +156,7 @@ fn describe_unexpected(unexpected: &Unexpected<'_>) -> String {
     }
 }
 
-impl Tree<'_> {
+impl JsonTree<'_> {
     /// Removes the fields that are `null`, which many clients send for absent values. Unknown and duplicate fields stay, so that
     /// they are rejected.
     fn without_nulls(self, fields: &[&str]) -> Self {
@@ -186,7 +186,7 @@ macro_rules! whole_numbers {
     ($($method:ident $visit:ident $type:ty, $max:expr;)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
             let value = match &self {
-                Tree::Number(number) => as_whole_number(number).and_then(|value| <$type>::try_from(value).ok()),
+                JsonTree::Number(number) => as_whole_number(number).and_then(|value| <$type>::try_from(value).ok()),
                 _ => None,
             };
             match value {
@@ -206,7 +206,7 @@ fn as_whole_number(number: &Number) -> Option<u64> {
     })
 }
 
-impl<'de> Deserializer<'de> for Tree<'de> {
+impl<'de> Deserializer<'de> for JsonTree<'de> {
     type Error = FieldError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
@@ -328,7 +328,7 @@ fn visit_text<'de, V: Visitor<'de>>(
 }
 
 struct JsonArrayAccess<'de> {
-    items: std::vec::IntoIter<Tree<'de>>,
+    items: std::vec::IntoIter<JsonTree<'de>>,
     index: usize,
 }
 
@@ -351,9 +351,9 @@ impl<'de> de::SeqAccess<'de> for JsonArrayAccess<'de> {
 }
 
 struct JsonObjectAccess<'de> {
-    pairs: std::vec::IntoIter<(Cow<'de, str>, Tree<'de>)>,
+    pairs: std::vec::IntoIter<(Cow<'de, str>, JsonTree<'de>)>,
     /// The next value, with its key for error paths.
-    value: Option<(Cow<'de, str>, Tree<'de>)>,
+    value: Option<(Cow<'de, str>, JsonTree<'de>)>,
 }
 
 impl<'de> de::MapAccess<'de> for JsonObjectAccess<'de> {

@@ -11,7 +11,7 @@ use super::kind::{
 use super::metadata::{self, KubeMetadataFields};
 use crate::fields::Reservations;
 
-const ROLES_SHAPE: FieldShape = FieldShape::List(&FieldShape::Text);
+const SCOPE_ROLES_SHAPE: FieldShape = FieldShape::List(&FieldShape::Text);
 
 /// The kind.
 pub static KIND: Kind = Kind {
@@ -35,12 +35,12 @@ pub static KIND: Kind = Kind {
         ),
         SchemaField(
             "poolPer",
-            ROLES_SHAPE,
+            SCOPE_ROLES_SHAPE,
             "Roles of a scope. The class has one pool for each combination of their values, carved on first use. Immutable.",
         ),
         SchemaField(
             "uniqueWithin",
-            ROLES_SHAPE,
+            SCOPE_ROLES_SHAPE,
             "Roles that a claim must state. Each must be in poolPer of this class or a class above it. Immutable.",
         ),
         SchemaField(
@@ -127,7 +127,7 @@ pub static KIND: Kind = Kind {
         ),
         SchemaField(
             "requiredScopeRoles",
-            ROLES_SHAPE,
+            SCOPE_ROLES_SHAPE,
             "The roles that a claim for a block must state.",
         ),
         CONDITIONS_FIELD,

@@ -13,7 +13,7 @@ use super::patch::merge;
 use super::status::{Status, Subject};
 
 /// Maximum depth of a tracked field.
-const DEPTH_MAX: usize = 6;
+const FIELD_DEPTH_MAX: usize = 6;
 const OWNER_REFERENCES_KEY: &str = "ownerReferences";
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -188,7 +188,7 @@ fn collect_leaf_paths(
         }
         path.push(part.clone());
         if part.starts_with("k:")
-            || path.len() == DEPTH_MAX
+            || path.len() == FIELD_DEPTH_MAX
             || below.as_object().is_none_or(serde_json::Map::is_empty)
         {
             found.insert(path.clone());

@@ -17,7 +17,7 @@ use crate::selector;
 /// Maximum requirements of a field selector.
 const FIELD_REQUIREMENTS_MAX: usize = 16;
 /// Maximum length of a field manager's name, as in Kubernetes.
-const MANAGER_BYTES_MAX: usize = 128;
+const FIELD_MANAGER_BYTES_MAX: usize = 128;
 
 /// The query parameters of a request.
 #[derive(Debug, Default)]
@@ -129,7 +129,7 @@ impl Query {
     /// The parameter `fieldManager`.
     pub fn manager(&self) -> Result<Option<&str>, Status> {
         match self.text("fieldManager") {
-            Some(name) if name.len() > MANAGER_BYTES_MAX => Err(invalid_parameter_status(
+            Some(name) if name.len() > FIELD_MANAGER_BYTES_MAX => Err(invalid_parameter_status(
                 "fieldManager",
                 name,
                 "at most 128 bytes",

@@ -5,9 +5,9 @@ use serde_json::{Map, Value};
 use super::status::Status;
 
 /// Bounds on a JSON patch, which could otherwise double or deepen its document with each operation.
-const OPERATIONS_MAX: usize = 100;
+const PATCH_OPERATIONS_MAX: usize = 100;
 const POINTER_DEPTH_MAX: usize = 6;
-const COPY_BYTES_MAX: usize = 16 << 10;
+const PATCH_COPY_BYTES_MAX: usize = 16 << 10;
 
 /// Applies a merge patch.
 pub fn merge(target: &mut Value, patch: &Value) {
@@ -52,9 +52,12 @@ fn has_strategic_merge_directive(patch: &Value) -> bool {
 /// # Errors
 /// 400 if it is not a list of operations, 422 if one of them fails.
 pub fn json(target: &mut Value, patch: &Value) -> Result<(), Status> {
-    let Some(operations) = patch.as_array().filter(|list| list.len() <= OPERATIONS_MAX) else {
+    let Some(operations) = patch
+        .as_array()
+        .filter(|list| list.len() <= PATCH_OPERATIONS_MAX)
+    else {
         return Err(Status::bad_request(format!(
-            "a JSON patch must be an array of at most {OPERATIONS_MAX} operations"
+            "a JSON patch must be an array of at most {PATCH_OPERATIONS_MAX} operations"
         )));
     };
     for (index, operation) in operations.iter().enumerate() {
@@ -98,7 +101,7 @@ fn apply_patch_operation(target: &mut Value, operation: &Value) -> Result<(), &'
                 .pointer(pointer("from")?)
                 .ok_or(MISSING_FIELD_MESSAGE)?
                 .clone();
-            if copied.to_string().len() > COPY_BYTES_MAX {
+            if copied.to_string().len() > PATCH_COPY_BYTES_MAX {
                 return Err("it copies more than 16 KiB");
             }
             add_at_pointer(target, path, copied)

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::kind::{FieldShape, Kind, SchemaField};
 use super::status::Status;
-use crate::json::{self, Tree};
+use crate::json::{self, JsonTree};
 use crate::parse::quote_truncated;
 
 /// Maximum number of problems of one sort that are reported.
@@ -97,22 +97,22 @@ pub(super) struct SchemaErrors {
 /// # Errors
 /// 400 if it is not JSON, or has a key twice.
 pub fn decode(body: &[u8]) -> Result<Value, Status> {
-    tree_to_json_value(json::parse(body)?)
+    tree_to_json_value(json::parse_tree(body)?)
 }
 
-fn tree_to_json_value(tree: Tree<'_>) -> Result<Value, Status> {
+fn tree_to_json_value(tree: JsonTree<'_>) -> Result<Value, Status> {
     Ok(match tree {
-        Tree::Null => Value::Null,
-        Tree::Bool(flag) => flag.into(),
-        Tree::Number(number) => number.into(),
-        Tree::Text(text) => text.into_owned().into(),
-        Tree::List(items) => Value::Array(
+        JsonTree::Null => Value::Null,
+        JsonTree::Bool(flag) => flag.into(),
+        JsonTree::Number(number) => number.into(),
+        JsonTree::Text(text) => text.into_owned().into(),
+        JsonTree::List(items) => Value::Array(
             items
                 .into_iter()
                 .map(tree_to_json_value)
                 .collect::<Result<_, _>>()?,
         ),
-        Tree::Object(pairs) => {
+        JsonTree::Object(pairs) => {
             let mut fields = Map::new();
             for (key, value) in pairs {
                 if fields.contains_key(&*key) {

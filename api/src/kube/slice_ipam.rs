@@ -13,7 +13,7 @@ use super::metadata::{self, KubeMetadataFields, format_kube_timestamp};
 /// Maximum number of subnets in an object, which is `KubeSlice`'s limit of clusters.
 pub const SUBNETS_MAX: usize = 4_096;
 /// The prefix of the namespace of a project.
-const PROJECT_PREFIX: &str = "kubeslice-";
+const KUBESLICE_NAMESPACE_PREFIX: &str = "kubeslice-";
 
 /// The kind.
 pub static KIND: Kind = Kind {
@@ -79,8 +79,10 @@ pub static KIND: Kind = Kind {
 pub fn namespace(tenant: &Name) -> String {
     let tenant = tenant.as_str();
     format!(
-        "{PROJECT_PREFIX}{}",
-        tenant.strip_prefix(PROJECT_PREFIX).unwrap_or(tenant)
+        "{KUBESLICE_NAMESPACE_PREFIX}{}",
+        tenant
+            .strip_prefix(KUBESLICE_NAMESPACE_PREFIX)
+            .unwrap_or(tenant)
     )
 }
 

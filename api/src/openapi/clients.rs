@@ -41,8 +41,8 @@ pub(super) fn adapt_schemas_for_generators(schemas: &mut BTreeMap<String, Value>
             adapt_patch_schema(schema);
         }
         remove_unknown_string_formats(schema);
-        adapt_numbers(schema);
-        adapt_enums(name, schema);
+        set_integer_bounds(schema);
+        add_enum_varnames(name, schema);
         // Only a resource's `status` object is read-only; that of a condition or problem is an ordinary field.
         let is_object = schema.pointer("/properties/name").is_some();
         let status = schema.pointer_mut("/properties/status");
@@ -149,7 +149,7 @@ fn remove_unknown_string_formats(value: &mut Value) {
     }
 }
 
-fn adapt_numbers(value: &mut Value) {
+fn set_integer_bounds(value: &mut Value) {
     match value {
         Value::Object(members) => {
             let is_long = members
@@ -163,25 +163,27 @@ fn adapt_numbers(value: &mut Value) {
                 {
                     member["maximum"] = PREFIX_LENGTH_MAX.into();
                 }
-                if needs_32_bits(name) && member["format"] == "int32" && member["maximum"].is_null()
+                if needs_full_u32_range(name)
+                    && member["format"] == "int32"
+                    && member["maximum"].is_null()
                 {
                     member["format"] = "int64".into();
                     member["maximum"] = u32::MAX.into();
                 }
-                adapt_numbers(member);
+                set_integer_bounds(member);
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(adapt_numbers),
+        Value::Array(items) => items.iter_mut().for_each(set_integer_bounds),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
 /// Whether a field needs all 32 bits: durations and Linux route attributes do.
-fn needs_32_bits(field: &str) -> bool {
+fn needs_full_u32_range(field: &str) -> bool {
     field.ends_with("Seconds") || matches!(field, "table" | "priority")
 }
 
-fn adapt_enums(name: &str, schema: &mut Value) {
+fn add_enum_varnames(name: &str, schema: &mut Value) {
     let Some(words) = schema.get("enum").and_then(Value::as_array) else {
         return;
     };

@@ -22,7 +22,7 @@ use self::status::{CLOSED_CONDITION, PoolStatus, ResolvedCidr, gateway_text};
 use crate::fields::{
     Alias, Exclusion, Labels, PoolCidr, PoolRef, Reservations, format_shared_with,
 };
-use crate::network_config::{self, Dns, Route, routes_of};
+use crate::network_config::{self, Dns, Route, routes_for_response};
 use crate::parse;
 use crate::patch::PatchKeys;
 use crate::resource::resource;
@@ -463,7 +463,7 @@ impl From<&PoolView> for Pool {
                 }
                 _ => spec.gateway.map(gateway_text),
             },
-            routes: routes_of(&spec.network_config),
+            routes: routes_for_response(&spec.network_config),
             dns: spec.network_config.dns.as_deref().map(Dns::from),
             mtu: spec.network_config.mtu,
             parameters: spec.network_config.parameters.as_deref().map(Labels::from),

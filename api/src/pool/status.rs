@@ -10,7 +10,7 @@ use utoipa::openapi::schema::Object;
 
 use crate::condition::Condition;
 use crate::fields::{Alias, Labels, PoolRef};
-use crate::network_config::{Dns, Route, routes_of};
+use crate::network_config::{Dns, Route, routes_for_response};
 use crate::parse;
 use crate::scalar::{Cidr, Decimal, Ratio, Time};
 
@@ -218,7 +218,7 @@ impl From<&PoolView> for PoolStatus {
             min_prefix_length: view.min_prefix_length,
             max_prefix_length: view.max_prefix_length,
             default_prefix_length: view.default_prefix_length,
-            routes: routes_of(&view.network_config),
+            routes: routes_for_response(&view.network_config),
             dns: view.network_config.dns.as_deref().map(Dns::from),
             mtu: view.network_config.mtu,
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
@@ -238,7 +238,7 @@ impl From<&PoolView> for PoolStatus {
             content_revision: view.content_revision,
             created_at: Time(view.created_at_ms),
             updated_at: Time(view.updated_at_ms),
-            conditions: conditions(view),
+            conditions: pool_conditions(view),
         }
     }
 }
@@ -251,7 +251,7 @@ fn phase_schema() -> Object {
 /// The condition of a pool that is closed after a restore.
 pub(super) const CLOSED_CONDITION: &str = "Closed";
 
-fn conditions(view: &PoolView) -> Vec<Condition> {
+fn pool_conditions(view: &PoolView) -> Vec<Condition> {
     let blocks: Vec<String> = view.cidrs.iter().map(|one| one.cidr.to_string()).collect();
     let message = match &view.spec.source {
         PoolSource::Root { .. } => blocks.join(", "),

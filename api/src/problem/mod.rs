@@ -25,7 +25,7 @@ pub use code::{CATALOGUE, Code, CodeEntry};
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
 /// Maximum number of pools named in a `detail`.
-const POOLS_NAMED_MAX: usize = 8;
+const POOLS_IN_DETAIL_MAX: usize = 8;
 
 /// The caller, which determines how much of other tenants' objects is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -339,11 +339,11 @@ impl Problem {
             let names: Vec<&str> = pools.iter().map(|(_, pool)| pool.as_str()).collect();
             let shown = names
                 .iter()
-                .take(POOLS_NAMED_MAX)
+                .take(POOLS_IN_DETAIL_MAX)
                 .copied()
                 .collect::<Vec<_>>()
                 .join(", ");
-            let more = match names.len().saturating_sub(POOLS_NAMED_MAX) {
+            let more = match names.len().saturating_sub(POOLS_IN_DETAIL_MAX) {
                 0 => String::new(),
                 more => format!(" and {more} more"),
             };

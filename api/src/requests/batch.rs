@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::claim::{ClaimCreate, generated_name};
-use crate::json::{self, Tree};
+use crate::json::{self, JsonTree};
 use crate::parse;
 use crate::problem::Problem;
 use crate::validation::{BatchOperationPath, Checked, RequestValidator};
@@ -79,15 +79,15 @@ struct RawBatchRequest<'a> {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct UnclassifiedOperation<'a> {
     #[serde(borrow)]
-    create_claim: Option<Tree<'a>>,
+    create_claim: Option<JsonTree<'a>>,
     #[serde(borrow)]
-    release_claim: Option<Tree<'a>>,
+    release_claim: Option<JsonTree<'a>>,
 }
 
 /// An operation whose kind is known and whose body is not yet parsed.
 enum RawOperation<'a> {
-    CreateClaim(Tree<'a>),
-    ReleaseClaim(Tree<'a>),
+    CreateClaim(JsonTree<'a>),
+    ReleaseClaim(JsonTree<'a>),
 }
 
 impl Batch {

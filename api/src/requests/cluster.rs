@@ -9,7 +9,7 @@ use crate::problem::Problem;
 use crate::validation::RequestValidator;
 
 /// Longest address or URL of a member, in bytes.
-const ADDRESS_BYTES_MAX: usize = 512;
+const MEMBER_ADDRESS_BYTES_MAX: usize = 512;
 
 /// A node to add to the cluster, as a learner.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -50,7 +50,7 @@ impl MemberAdd {
 }
 
 fn is_host_and_port(text: &str) -> bool {
-    text.len() <= ADDRESS_BYTES_MAX
+    text.len() <= MEMBER_ADDRESS_BYTES_MAX
         && text.rsplit_once(':').is_some_and(|(host, port)| {
             let host_fits = !host.is_empty()
                 && host
@@ -64,7 +64,7 @@ fn is_http_url(text: &str) -> bool {
     let rest = text
         .strip_prefix("http://")
         .or_else(|| text.strip_prefix("https://"));
-    text.len() <= ADDRESS_BYTES_MAX
+    text.len() <= MEMBER_ADDRESS_BYTES_MAX
         && rest.is_some_and(|rest| {
             let host = rest.strip_suffix('/').unwrap_or(rest);
             !host.is_empty()

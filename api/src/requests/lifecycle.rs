@@ -12,7 +12,7 @@ use crate::problem::Problem;
 use crate::validation::RequestValidator;
 
 /// Maximum step of the replicated clock in one request: a hundred years.
-const ADVANCE_MS_MAX: u64 = 100 * 365 * 86_400_000;
+const CLOCK_ADVANCE_MS_MAX: u64 = 100 * 365 * 86_400_000;
 
 /// A confirmation that the holder uses its block.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -126,7 +126,7 @@ impl ClockAdvance {
     pub fn parse(body: &[u8]) -> Result<Command, Problem> {
         let document: Self = json::decode_body(body)?;
         let mut check = RequestValidator::default();
-        let ms = check.validate_range("ms", Some(document.ms), 1..=ADVANCE_MS_MAX);
+        let ms = check.validate_range("ms", Some(document.ms), 1..=CLOCK_ADVANCE_MS_MAX);
         check.finish(ms)?;
         Ok(Command::ClockAdvance { ms: document.ms })
     }

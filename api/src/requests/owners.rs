@@ -13,7 +13,7 @@ use crate::problem::Problem;
 use crate::validation::{Checked, RequestValidator, validate_each};
 
 /// Maximum pools that a release names.
-const POOLS_MAX: usize = 64;
+const POOLS_PER_RELEASE_MAX: usize = 64;
 
 /// A request to release an owner's blocks (`owner` or `ownerPrefix`, with `asOfRevision`), or a list of allocations (`holdings`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -80,7 +80,7 @@ impl OwnerRelease {
                 let prefix = check.parse_field("ownerPrefix", prefix, parse::owner);
                 self.parse_owner_target(check, prefix.map(OwnerMatch::Prefix))
             }
-            (None, None, Some(holdings)) => self.parse_listed_target(check, holdings),
+            (None, None, Some(holdings)) => self.parse_holdings_list(check, holdings),
             (None, None, None) => {
                 check.reject_field("owner", "is missing", EXPECTED_ONE_RELEASE_TARGET)
             }
@@ -113,7 +113,7 @@ impl OwnerRelease {
         let limit = check.validate_range("limit", self.limit, 1..=RELEASE_BLOCKS_MAX);
         let pools = match &self.pools {
             None => Ok(Vec::new()),
-            Some(pools) if (1..=POOLS_MAX).contains(&pools.len()) => {
+            Some(pools) if (1..=POOLS_PER_RELEASE_MAX).contains(&pools.len()) => {
                 validate_each(pools, |index, pool| {
                     check.parse_pool_ref(&format!("pools[{index}]"), pool)
                 })
@@ -121,7 +121,7 @@ impl OwnerRelease {
             Some(pools) => check.reject_field(
                 "pools",
                 format_args!("has {} entries", pools.len()),
-                format_args!("1 to {POOLS_MAX}, or absent"),
+                format_args!("1 to {POOLS_PER_RELEASE_MAX}, or absent"),
             ),
         };
         Ok(OwnerHoldings::Owned(OwnedBefore {
@@ -132,7 +132,7 @@ impl OwnerRelease {
         }))
     }
 
-    fn parse_listed_target(
+    fn parse_holdings_list(
         &self,
         check: &mut RequestValidator,
         holdings: &[HoldingRef],

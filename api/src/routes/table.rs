@@ -48,7 +48,7 @@ macro_rules! operations {
         $($status:literal $answer:tt $doc:literal)*
         $(fails $($code:ident)+)?;
     )*})*) => {
-        const TABLE: &[Operation] = &[$($(Operation {
+        const OPERATION_TABLE: &[Operation] = &[$($(Operation {
             id: stringify!($id),
             method: Method::$method,
             path: $path,
@@ -72,7 +72,7 @@ const fn first_type_name(names: &'static [&'static str]) -> Option<&'static str>
 
 /// Every operation, in the order of the docs.
 pub fn operations() -> impl Iterator<Item = &'static Operation> {
-    TABLE.iter()
+    OPERATION_TABLE.iter()
 }
 
 operations! {

@@ -56,7 +56,7 @@ pub(crate) fn non_empty_string(text: &str) -> Option<String> {
 }
 
 /// The actor of a change, if one is known.
-pub(crate) fn actor(asker: Option<&Asker>) -> Option<String> {
+pub(crate) fn actor_name(asker: Option<&Asker>) -> Option<String> {
     asker.and_then(|asker| non_empty_string(&asker.actor))
 }
 

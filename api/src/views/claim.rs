@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 
 use super::Condition;
 use crate::fields::{ClaimPurpose, ClaimTarget, Labels, NodeBlock, PoolRef};
-use crate::network_config::{Dns, Route, routes_of};
+use crate::network_config::{Dns, Route, routes_for_response};
 use crate::pool_selector::PoolSelector;
 use crate::resource::resource;
 use crate::scalar::{Cidr, ScalarText, Time};
@@ -245,7 +245,7 @@ impl From<&ClaimView> for ClaimStatus {
             address,
             subnet: Cidr(view.subnet),
             gateway: view.gateway,
-            routes: routes_of(&view.network_config),
+            routes: routes_for_response(&view.network_config),
             dns: view.network_config.dns.as_deref().map(Dns::from),
             mtu: view.network_config.mtu,
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
@@ -261,12 +261,12 @@ impl From<&ClaimView> for ClaimStatus {
             released_at: view.released_at_ms.map(Time),
             reclaim_at: view.reclaim_at_ms.map(Time),
             revision: view.revision,
-            conditions: conditions(view, message),
+            conditions: claim_conditions(view, message),
         }
     }
 }
 
-fn conditions(view: &ClaimView, message: String) -> Vec<Condition> {
+fn claim_conditions(view: &ClaimView, message: String) -> Vec<Condition> {
     let allocated = match view.released_at_ms {
         None => Condition::new_true(
             "Allocated",

@@ -7,7 +7,7 @@ use allocator::view::{Phase, Purpose};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::change::{actor, non_empty_string};
+use super::change::{actor_name, non_empty_string};
 use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
 use crate::scalar::{Cidr, Time};
@@ -163,10 +163,12 @@ impl Holding {
             phase: view.phase,
             from: Time(view.from_ms),
             from_revision: view.from_revision,
-            from_by: actor(view.from_by.as_ref()).filter(|_| seen),
+            from_by: actor_name(view.from_by.as_ref()).filter(|_| seen),
             to: end.map(|end| Time(end.at_ms)),
             to_revision: end.map(|end| end.revision),
-            to_by: end.and_then(|end| actor(end.by.as_ref())).filter(|_| seen),
+            to_by: end
+                .and_then(|end| actor_name(end.by.as_ref()))
+                .filter(|_| seen),
             reason: end.and_then(|end| match (end.freed, end.reason) {
                 (Some(FreedBy::Reclaim), _) => Some(HoldingReason::Reclaimed),
                 (Some(FreedBy::Return), _) => Some(HoldingReason::Returned),

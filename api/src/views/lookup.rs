@@ -5,7 +5,7 @@ use allocator::view::{self, LookupView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::change::actor;
+use super::change::actor_name;
 use super::{Allocation, Capacity, Claim};
 use crate::fields::{Labels, PoolRef};
 use crate::problem::Viewer;
@@ -74,7 +74,7 @@ impl Lookup {
                 .as_deref()
                 .filter(|claim| viewer.sees(&claim.spec.tenant))
                 .map(Claim::from),
-            by: actor(view.by.as_ref()).filter(|_| {
+            by: actor_name(view.by.as_ref()).filter(|_| {
                 let held = view.allocation.as_ref();
                 held.is_some_and(|held| viewer.sees(held.holder_tenant().unwrap_or(&held.tenant)))
             }),

@@ -5,7 +5,7 @@ use allocator::view::{self, TenantView};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::diff::{FieldType, MergeStrategy};
+use crate::diff::{MergeStrategy, PatchableField};
 use crate::fields::Labels;
 use crate::resource::resource;
 use crate::scalar::{Time, clamp_to_json_safe_integer};
@@ -66,8 +66,8 @@ quotas! {
     Quota;
 }
 
-impl FieldType for QuotaRequest {
-    const MERGE: MergeStrategy = MergeStrategy::Struct;
+impl PatchableField for QuotaRequest {
+    const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Struct;
 }
 
 /// The status of a tenant.

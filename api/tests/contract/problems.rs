@@ -12,23 +12,23 @@ use api::problem::{Problem, Viewer};
 use expect_test::expect;
 use serde_json::json;
 
-fn name(text: &str) -> Name {
+fn parse_name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-fn block(text: &str) -> Prefix {
+fn parse_prefix(text: &str) -> Prefix {
     text.parse().unwrap()
 }
 
 fn allocation_held_by(tenant: &str, claim: &str) -> AllocationView {
     AllocationView {
         reserved_as: None,
-        cidr: block("10.0.0.0/24"),
-        space: name("default"),
-        tenant: name("acme"),
-        pool: name("p"),
+        cidr: parse_prefix("10.0.0.0/24"),
+        space: parse_name("default"),
+        tenant: parse_name("acme"),
+        pool: parse_name("p"),
         purpose: Purpose::Claim,
-        claim: Some((name(tenant), name(claim))),
+        claim: Some((parse_name(tenant), parse_name(claim))),
         child: None,
         reason: None,
         owner: Some(Owner::new("node-7/eth0").unwrap()),
@@ -47,19 +47,19 @@ fn ended_claim_view() -> ClaimView {
         spec: ClaimSpec {
             prefix_length: Some(32),
             ..ClaimSpec::new(
-                name("acme"),
-                name("c"),
+                parse_name("acme"),
+                parse_name("c"),
                 PoolRef {
                     tenant: None,
-                    name: name("p"),
+                    name: parse_name("p"),
                 },
             )
         },
-        pool_tenant: name("acme"),
-        pool: name("p"),
+        pool_tenant: parse_name("acme"),
+        pool: parse_name("p"),
         phase: Phase::Released,
-        block: block("10.0.0.7/32"),
-        subnet: block("10.0.0.0/24"),
+        block: parse_prefix("10.0.0.7/32"),
+        subnet: parse_prefix("10.0.0.0/24"),
         gateway: None,
         network_config: allocator::network_config::NetworkConfig::default(),
         generation: 17,
@@ -80,7 +80,7 @@ fn ended_claim_view() -> ClaimView {
 }
 
 /// One of each, in the order of the enum.
-fn rejections() -> Vec<Rejection> {
+fn sample_rejections() -> Vec<Rejection> {
     vec![
         Rejection::VersionRefused {
             active: 1,
@@ -93,34 +93,34 @@ fn rejections() -> Vec<Rejection> {
             allowed: "blocks that do not overlap".to_owned(),
         }]),
         Rejection::TenantNotFound {
-            tenant: name("acme"),
+            tenant: parse_name("acme"),
         },
         Rejection::PoolNotFound {
-            tenant: name("acme"),
-            pool: name("p"),
+            tenant: parse_name("acme"),
+            pool: parse_name("p"),
         },
         Rejection::ClaimNotFound {
-            tenant: name("acme"),
-            claim: name("c"),
+            tenant: parse_name("acme"),
+            claim: parse_name("c"),
             ended: None,
         },
         Rejection::ClaimNotFound {
-            tenant: name("acme"),
-            claim: name("c"),
+            tenant: parse_name("acme"),
+            claim: parse_name("c"),
             ended: Some(Box::new(ended_claim_view())),
         },
         Rejection::AllocationNotFound {
-            tenant: name("acme"),
-            space: name("default"),
-            cidr: block("10.0.0.0/24"),
+            tenant: parse_name("acme"),
+            space: parse_name("default"),
+            cidr: parse_prefix("10.0.0.0/24"),
         },
         Rejection::AlreadyExists {
             kind: ObjectKind::Pool,
-            name: name("p"),
+            name: parse_name("p"),
             field: "cidrs".to_owned(),
         },
         Rejection::ClaimMismatch {
-            claim: name("c"),
+            claim: parse_name("c"),
             field: "prefixLength".to_owned(),
         },
         Rejection::GenerationStale {
@@ -135,7 +135,9 @@ fn rejections() -> Vec<Rejection> {
             given: 3,
             current: None,
         },
-        Rejection::NotTheHolder { claim: name("c") },
+        Rejection::NotTheHolder {
+            claim: parse_name("c"),
+        },
         Rejection::NotReleased {
             held: Box::new(allocation_held_by("acme", "c")),
         },
@@ -166,27 +168,27 @@ fn rejections() -> Vec<Rejection> {
         Rejection::GatewayNotInSubnet {
             field: "gateway".to_owned(),
             gateway: "10.1.0.1".parse().unwrap(),
-            subnet: block("10.0.0.0/24"),
+            subnet: parse_prefix("10.0.0.0/24"),
         },
         Rejection::NotPrivate {
             field: "cidrs[0]".to_owned(),
-            cidr: block("8.0.0.0/8"),
+            cidr: parse_prefix("8.0.0.0/8"),
         },
         Rejection::PoolDraining {
-            tenant: name("acme"),
-            pool: name("p"),
+            tenant: parse_name("acme"),
+            pool: parse_name("p"),
         },
         Rejection::CidrOverlap {
-            cidr: block("10.0.0.0/16"),
-            other: block("10.0.0.0/8"),
-            pool: name("q"),
+            cidr: parse_prefix("10.0.0.0/16"),
+            other: parse_prefix("10.0.0.0/8"),
+            pool: parse_name("q"),
         },
         Rejection::AddressTaken {
-            cidr: block("10.0.0.0/24"),
+            cidr: parse_prefix("10.0.0.0/24"),
             held: Box::new(allocation_held_by("acme", "c")),
         },
         Rejection::AddressTaken {
-            cidr: block("10.0.0.0/23"),
+            cidr: parse_prefix("10.0.0.0/23"),
             held: Box::new(allocation_held_by("umbrella", "secret")),
         },
         Rejection::QuotaExceeded {
@@ -196,28 +198,28 @@ fn rejections() -> Vec<Rejection> {
             asked: 4,
         },
         Rejection::PoolInUse {
-            pool: name("p"),
+            pool: parse_name("p"),
             claims: 2,
             children: 1,
             holders: vec![allocation_held_by("acme", "c")],
         },
         Rejection::CidrInUse {
-            pool: name("p"),
-            cidr: block("10.0.0.0/24"),
+            pool: parse_name("p"),
+            cidr: parse_prefix("10.0.0.0/24"),
             holders: vec![allocation_held_by("acme", "c")],
         },
         Rejection::TenantInUse {
-            tenant: name("acme"),
+            tenant: parse_name("acme"),
             pools: 1,
             claims: 2,
         },
         Rejection::NoPoolMatches {
-            tenant: name("acme"),
+            tenant: parse_name("acme"),
         },
         Rejection::PoolExhausted {
             skipped: Vec::new(),
-            tenant: name("acme"),
-            pool: name("p"),
+            tenant: parse_name("acme"),
+            pool: parse_name("p"),
             prefix_length: 24,
             free: Count::new(12),
             largest_free_prefix_length: Some(29),
@@ -225,8 +227,8 @@ fn rejections() -> Vec<Rejection> {
         },
         Rejection::PoolExhausted {
             skipped: Vec::new(),
-            tenant: name("acme"),
-            pool: name("p"),
+            tenant: parse_name("acme"),
+            pool: parse_name("p"),
             prefix_length: 32,
             free: Count::ZERO,
             largest_free_prefix_length: None,
@@ -247,7 +249,7 @@ fn rejections() -> Vec<Rejection> {
             reasons: vec![
                 Rejection::NotApplied,
                 Rejection::TenantNotFound {
-                    tenant: name("acme"),
+                    tenant: parse_name("acme"),
                 },
             ],
         },
@@ -258,8 +260,8 @@ fn rejections() -> Vec<Rejection> {
 #[test]
 fn every_rejection_maps_to_its_status_code_detail_and_fields() {
     let mut table = String::new();
-    for rejection in rejections() {
-        let problem = Problem::from_rejection(&rejection, 42, Viewer::Tenant(&name("acme")));
+    for rejection in sample_rejections() {
+        let problem = Problem::from_rejection(&rejection, 42, Viewer::Tenant(&parse_name("acme")));
         assert_eq!(problem.revision, Some(42));
         assert!(
             problem
@@ -396,7 +398,7 @@ fn every_rejection_maps_to_its_status_code_detail_and_fields() {
 
 #[test]
 fn problem_round_trips_through_json() {
-    for rejection in rejections() {
+    for rejection in sample_rejections() {
         let problem = Problem::from_rejection(&rejection, 42, Viewer::Admin);
         let text = serde_json::to_string(&problem).unwrap();
         assert_eq!(serde_json::from_str::<Problem>(&text).unwrap(), problem);
@@ -407,8 +409,8 @@ fn problem_round_trips_through_json() {
 fn full_pool_returns_507_with_its_usage() {
     let rejection = Rejection::PoolExhausted {
         skipped: Vec::new(),
-        tenant: name("acme"),
-        pool: name("p"),
+        tenant: parse_name("acme"),
+        pool: parse_name("p"),
         prefix_length: 30,
         free: Count::new(2),
         within: false,
@@ -437,12 +439,12 @@ fn full_pool_returns_507_with_its_usage() {
 #[test]
 fn holder_in_another_tenant_is_never_named() {
     let rejection = Rejection::AddressTaken {
-        cidr: block("10.0.0.0/24"),
+        cidr: parse_prefix("10.0.0.0/24"),
         held: Box::new(allocation_held_by("umbrella", "secret")),
     };
     let seen =
         |viewer| serde_json::to_string(&Problem::from_rejection(&rejection, 1, viewer)).unwrap();
-    let (acme, umbrella) = (name("acme"), name("umbrella"));
+    let (acme, umbrella) = (parse_name("acme"), parse_name("umbrella"));
     let outside = seen(Viewer::Tenant(&acme));
     assert!(
         outside.contains("umbrella") && !outside.contains("secret") && !outside.contains("node-7"),

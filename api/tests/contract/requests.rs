@@ -8,7 +8,7 @@ use api::problem::Problem;
 use api::requests::{Batch, ClaimCreate, MemberAdd, Naming, PoolCreate, TenantCreate};
 use expect_test::{Expect, expect};
 
-fn acme() -> Name {
+fn acme_tenant() -> Name {
     Name::new("acme").unwrap()
 }
 
@@ -103,7 +103,7 @@ fn tenant_requests_are_validated() {
 #[test]
 fn root_pool_requests_are_validated() {
     check_parse_table(
-        |body| PoolCreate::parse(body, &acme()),
+        |body| PoolCreate::parse(body, &acme_tenant()),
         &expect![[r#"
             {"name":"p","cidrs":["10.0.0.0/16"]}
                 PoolCreate(PoolSpec { tenant: "acme", name: "p", source: Root { space: Some("default"), cidrs: [PoolCidr { cidr: 10.0.0.0/16, subnet: None, gateway: None }] }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None, all_addresses: false, exported: [] })
@@ -177,7 +177,7 @@ fn root_pool_requests_are_validated() {
 #[test]
 fn child_pool_requests_are_validated() {
     check_parse_table(
-        |body| PoolCreate::parse(body, &acme()),
+        |body| PoolCreate::parse(body, &acme_tenant()),
         &expect![[r#"
             {"name":"c","parent":"p","prefixLength":24}
                 PoolCreate(PoolSpec { tenant: "acme", name: "c", source: Child { parent: PoolRef { tenant: None, name: "p" }, block: Length(24) }, family: None, owner: None, min_prefix_length: None, max_prefix_length: None, default_prefix_length: None, strategy: FirstFit, usable_only: false, private_only: false, drain: false, shared_with: Private, priority: 100, exclude: [], subnet: None, gateway: None, network_config: NetworkConfig { routes: None, dns: None, mtu: None, parameters: None }, lifecycle: PoolLifecycle { grace_seconds: None, reclaim_policy: None, max_grace_seconds: None, allow_retain: None, max_ttl_seconds: None }, labels: {}, annotations: {}, description: "", keep_empty_seconds: None, sparse: false, child_cidrs: [], aliases: [], classes: [], scope: {}, carved_for: None, reservations: None, max_retention_seconds: None, all_addresses: false, exported: [] })
@@ -217,7 +217,7 @@ fn child_pool_requests_are_validated() {
 fn parse_claim_request(body: &[u8]) -> Result<Command, Problem> {
     ClaimCreate::parse(
         body,
-        &acme(),
+        &acme_tenant(),
         Naming {
             idempotency_key: None,
             random: &|| 7,
@@ -340,7 +340,7 @@ fn overlong_fields_are_rejected_and_truncated_in_the_error() {
 fn claim_name_comes_from_its_field_its_idempotency_key_or_the_server() {
     let name_of = |body: &str, key: Option<&[u8]>| match ClaimCreate::parse(
         body.as_bytes(),
-        &acme(),
+        &acme_tenant(),
         Naming {
             idempotency_key: key,
             random: &|| 7,
@@ -370,7 +370,7 @@ fn claim_name_comes_from_its_field_its_idempotency_key_or_the_server() {
 fn batch_requests_are_validated() {
     check_parse_table(
         |body| {
-            let read = Batch::parse(body, &acme(), 7)?;
+            let read = Batch::parse(body, &acme_tenant(), 7)?;
             read.split(9).map(|(command, _)| command)
         },
         &expect![[r#"
@@ -422,7 +422,7 @@ fn null_field_counts_as_absent() {
     let nulls = r#""space":null,"family":null,"exclude":null,"labels":null,"annotations":null,"description":null,"gateway":null,"status":null"#;
     let pool = |rest: &str| {
         let body = format!(r#"{{"name":"p","cidrs":["10.0.0.0/24"]{rest}}}"#);
-        format_parse_result(PoolCreate::parse(body.as_bytes(), &acme()))
+        format_parse_result(PoolCreate::parse(body.as_bytes(), &acme_tenant()))
     };
     assert_eq!(pool(&format!(",{nulls}")), pool(""));
     let tenant = |body: &str| format_parse_result(TenantCreate::parse(body.as_bytes()));
@@ -449,7 +449,7 @@ fn batch_has_at_most_a_thousand_operations_with_distinct_names() {
         let operations = vec![r#"{"createClaim":{"pool":"p"}}"#; count].join(",");
         Batch::parse(
             format!(r#"{{"atomic":false,"operations":[{operations}]}}"#).as_bytes(),
-            &acme(),
+            &acme_tenant(),
             u128::MAX,
         )
         .and_then(|read| read.split(9))
@@ -525,6 +525,6 @@ fn request_serialized_by_the_client_is_parsed_back() {
     };
     let text = serde_json::to_string(&pool).unwrap();
     expect![[r#"{"name":"p","cidrs":["10.0.0.0/16"],"exclude":["10.0.0.0/24"],"gateway":"first","labels":{"env":"prod"}}"#]].assert_eq(&text);
-    assert!(PoolCreate::parse(text.as_bytes(), &acme()).is_ok());
+    assert!(PoolCreate::parse(text.as_bytes(), &acme_tenant()).is_ok());
     assert_eq!(serde_json::from_str::<PoolCreate>(&text).unwrap(), pool);
 }

@@ -6,7 +6,7 @@ use api::Problem;
 use api::pool_selector::PoolSelector;
 use api::requests::{ClaimCreate, Naming, PoolCreate};
 
-fn acme() -> Name {
+fn acme_tenant() -> Name {
     Name::new("acme").unwrap()
 }
 
@@ -20,7 +20,7 @@ fn parse_claim_request(body: &str) -> Result<Command, Problem> {
         idempotency_key: None,
         random: &|| 7,
     };
-    ClaimCreate::parse(body.as_bytes(), &acme(), naming)
+    ClaimCreate::parse(body.as_bytes(), &acme_tenant(), naming)
 }
 
 /// The selector in canonical form.
@@ -113,7 +113,7 @@ fn claim_has_either_a_pool_or_a_selector() {
 fn shared_with_is_a_list_of_tenants_or_a_star() {
     let create = |shared: &str| {
         let body = format!(r#"{{"name":"p","cidrs":["10.0.0.0/8"],"sharedWith":{shared}}}"#);
-        PoolCreate::parse(body.as_bytes(), &acme())
+        PoolCreate::parse(body.as_bytes(), &acme_tenant())
     };
     let sharing = |shared: &str| match create(shared) {
         Ok(Command::PoolCreate(spec)) => spec.shared_with,
@@ -140,7 +140,7 @@ fn shared_with_is_a_list_of_tenants_or_a_star() {
 fn pool_priority_is_at_most_1000() {
     let create = |priority: u16| {
         let body = format!(r#"{{"name":"p","cidrs":["10.0.0.0/8"],"priority":{priority}}}"#);
-        PoolCreate::parse(body.as_bytes(), &acme())
+        PoolCreate::parse(body.as_bytes(), &acme_tenant())
     };
     create(1_000).unwrap();
     let problem = create(1_001).unwrap_err();

@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use super::CheckInput;
-use super::allocation::{Allocation, NEVER_US};
-use super::observations::Observation;
+use super::allocation::{NEVER_US, ObservedAllocation};
+use super::observations::ClaimObservation;
 use super::verdict::Findings;
 
-const NAME: &str = "acknowledged_stays";
+const CHECKER_NAME: &str = "acknowledged_stays";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_acknowledged_claims_persist(input: &CheckInput<'_>) -> Findings {
     let guarantee = "an acknowledged or observed claim exists until it is released or its lease may have expired";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     let none = Vec::new();
     for (name, held) in input.allocations.by_name() {
         let observed = input.observations.by_name.get(name).unwrap_or(&none);
@@ -31,7 +31,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
     let groups = input.allocations_by_overlap_group();
     notes.count_checked("lookups that showed nothing", input.observations.free.len());
     // One finding per allocation, however often it was missed.
-    let mut missed: BTreeMap<u64, &Observation> = BTreeMap::new();
+    let mut missed: BTreeMap<u64, &ClaimObservation> = BTreeMap::new();
     for (block, seen) in &input.observations.free {
         let group = groups.get(&input.overlaps.widest_block_in_group(*block));
         for allocation in group.into_iter().flatten() {
@@ -49,7 +49,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 }
 
 /// Whether the allocation was seen earlier and cannot have ended yet.
-fn is_within_known_lifetime(allocation: &Allocation<'_>, seen: &Observation) -> bool {
+fn is_within_known_lifetime(allocation: &ObservedAllocation<'_>, seen: &ClaimObservation) -> bool {
     let behind = if seen.is_linearizable && seen.invoked > allocation.first_seen_at() {
         true
     } else {
@@ -58,7 +58,11 @@ fn is_within_known_lifetime(allocation: &Allocation<'_>, seen: &Observation) -> 
     behind && seen.observed_at.at_us < allocation.may_end_us
 }
 
-fn report_lost_allocation(notes: &mut Findings, allocation: &Allocation<'_>, denial: &Observation) {
+fn report_lost_allocation(
+    notes: &mut Findings,
+    allocation: &ObservedAllocation<'_>,
+    denial: &ClaimObservation,
+) {
     let reason = if allocation.may_end_us == NEVER_US {
         "no release was requested, and it has no lease".to_owned()
     } else {
@@ -74,14 +78,17 @@ fn report_lost_allocation(notes: &mut Findings, allocation: &Allocation<'_>, den
         allocation.generation,
         denial.describe()
     );
-    let proof = allocation.proof().into_iter().chain(denial.proof());
+    let proof = allocation
+        .evidence_lines()
+        .into_iter()
+        .chain(denial.evidence_lines());
     notes.report_violation(message, proof);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn acknowledged_claim_that_disappears_early_is_detected() {
@@ -144,7 +151,12 @@ mod tests {
                 "5-6 renew a 6 ttl=9 => refused generation_stale @4",
             ),
         ] {
-            assert_detects(check, before, (bad, expected), good);
+            assert_checker_detects(
+                check_acknowledged_claims_persist,
+                before,
+                (bad, expected),
+                good,
+            );
         }
     }
 }

@@ -5,20 +5,23 @@
 //! release, or before the revision that created it. Local reads are checked too.
 
 use super::CheckInput;
-use super::allocation::Allocation;
-use super::observations::{Observation, ObservedClaimState};
+use super::allocation::ObservedAllocation;
+use super::observations::{ClaimObservation, ObservedClaimState};
 use super::verdict::Findings;
 
-const NAME: &str = "agreement";
+const CHECKER_NAME: &str = "agreement";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
-    let mut notes = Findings::new(NAME, "all observations of one revision show the same state");
+pub(super) fn check_responses_agree(input: &CheckInput<'_>) -> Findings {
+    let mut notes = Findings::new(
+        CHECKER_NAME,
+        "all observations of one revision show the same state",
+    );
     for allocation in input.allocations.iter() {
         check_sightings_between_grant_and_release(&mut notes, allocation);
     }
     let none = Vec::new();
     for (name, held) in input.allocations.by_name() {
-        let mut held: Vec<&Allocation<'_>> = held;
+        let mut held: Vec<&ObservedAllocation<'_>> = held;
         held.sort_by_key(|allocation| allocation.revisions);
         for pair in held.windows(2) {
             check_successive_allocations(&mut notes, name, pair[0], pair[1]);
@@ -50,7 +53,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 
 /// Whether the observation denies the allocation. Sightings of another allocation and acknowledged releases are checked
 /// separately.
-fn observation_contradicts(allocation: &Allocation<'_>, seen: &Observation) -> bool {
+fn observation_contradicts(allocation: &ObservedAllocation<'_>, seen: &ClaimObservation) -> bool {
     match seen.state {
         ObservedClaimState::Holds(_) => false,
         ObservedClaimState::Ended(_) if seen.id.is_some() => false,
@@ -62,15 +65,18 @@ fn observation_contradicts(allocation: &Allocation<'_>, seen: &Observation) -> b
 
 /// The allocation that was seen at or around a revision. `held` is sorted by revision.
 fn allocation_seen_around_revision<'h, 'a>(
-    held: &[&'h Allocation<'a>],
+    held: &[&'h ObservedAllocation<'a>],
     revision: u64,
-) -> Option<&'h Allocation<'a>> {
+) -> Option<&'h ObservedAllocation<'a>> {
     let behind = held.partition_point(|allocation| allocation.revisions.0 <= revision);
     let last = held.get(behind.checked_sub(1)?)?;
     (revision <= last.revisions.1).then_some(*last)
 }
 
-fn check_sightings_between_grant_and_release(notes: &mut Findings, allocation: &Allocation<'_>) {
+fn check_sightings_between_grant_and_release(
+    notes: &mut Findings,
+    allocation: &ObservedAllocation<'_>,
+) {
     let (least, most) = allocation.revisions;
     let who = format!(
         "{} {} (generation {})",
@@ -85,10 +91,13 @@ fn check_sightings_between_grant_and_release(notes: &mut Findings, allocation: &
             "{who} was given at revision {}, and was seen at revision {least}",
             given.revision
         );
-        let given = given.answered.proof_for_operation(given.id);
+        let given = given.answered.evidence_for_operation(given.id);
         notes.report_violation(
             message,
-            allocation.revision_range_proof().into_iter().chain([given]),
+            allocation
+                .revision_range_evidence()
+                .into_iter()
+                .chain([given]),
         );
     }
     if let Some((over, ending)) = allocation
@@ -98,10 +107,13 @@ fn check_sightings_between_grant_and_release(notes: &mut Findings, allocation: &
         let message = format!(
             "{who}: its release was acknowledged at revision {over}, and it was seen at revision {most}"
         );
-        let ended = ending.invoked.proof_for_operation(ending.id);
+        let ended = ending.invoked.evidence_for_operation(ending.id);
         notes.report_violation(
             message,
-            allocation.revision_range_proof().into_iter().chain([ended]),
+            allocation
+                .revision_range_evidence()
+                .into_iter()
+                .chain([ended]),
         );
     }
 }
@@ -109,8 +121,8 @@ fn check_sightings_between_grant_and_release(notes: &mut Findings, allocation: &
 fn check_successive_allocations(
     notes: &mut Findings,
     name: &str,
-    one: &Allocation<'_>,
-    next: &Allocation<'_>,
+    one: &ObservedAllocation<'_>,
+    next: &ObservedAllocation<'_>,
 ) {
     notes.count_checked("consecutive allocations", 1);
     let ((_, last), (first, _)) = (one.revisions, next.revisions);
@@ -121,14 +133,14 @@ fn check_successive_allocations(
         "{name} was seen to hold {} (generation {}) up to revision {last}, and {} (generation {}) from revision {first} on",
         one.block, one.generation, next.block, next.generation
     );
-    let proof = [one, next].map(Allocation::revision_range_proof);
+    let proof = [one, next].map(ObservedAllocation::revision_range_evidence);
     notes.report_violation(message, proof.concat());
 }
 
 fn report_contradicting_observation(
     notes: &mut Findings,
-    allocation: &Allocation<'_>,
-    seen: &Observation,
+    allocation: &ObservedAllocation<'_>,
+    seen: &ClaimObservation,
 ) {
     let (least, most) = allocation.revisions;
     let message = format!(
@@ -138,14 +150,14 @@ fn report_contradicting_observation(
         allocation.generation,
         seen.describe()
     );
-    let proof = allocation.revision_range_proof().into_iter();
-    notes.report_violation(message, proof.chain(seen.proof()));
+    let proof = allocation.revision_range_evidence().into_iter();
+    notes.report_violation(message, proof.chain(seen.evidence_lines()));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn conflicting_responses_at_one_revision_are_detected() {
@@ -200,7 +212,7 @@ mod tests {
                  7-8 get a local=0 => found 10.0.0.1/32 8 @4",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_responses_agree, held, (bad, expected), good);
         }
     }
 }

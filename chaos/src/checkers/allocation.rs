@@ -4,20 +4,20 @@
 use allocator::prefix::Prefix;
 
 use super::parsed_history::HistoryPosition;
-use super::verdict::Proof;
+use super::verdict::EvidenceLine;
 
 /// "Never", in microseconds.
 pub(super) const NEVER_US: u64 = u64::MAX;
 
 #[derive(Debug)]
-pub(super) struct Allocation<'a> {
+pub(super) struct ObservedAllocation<'a> {
     pub(super) generation: u64,
     pub(super) name: &'a str,
     pub(super) block: Prefix,
     /// The acknowledged claims that created it: one, or none if the outcome was unknown. More than one is a violation.
     pub(super) creations: Vec<AcknowledgedCreation>,
     /// In the order of the lines.
-    pub(super) sightings: Vec<Sighting>,
+    pub(super) sightings: Vec<AllocationSighting>,
     /// Attempts to end it, in the order in which they were invoked.
     pub(super) release_attempts: Vec<ReleaseAttempt>,
     /// The operations that set its lease: the claim and its renewals.
@@ -43,7 +43,7 @@ pub(super) struct AcknowledgedCreation {
 
 /// A response or event that showed the allocation.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Sighting {
+pub(super) struct AllocationSighting {
     pub(super) invoked: HistoryPosition,
     pub(super) observed_at: HistoryPosition,
     pub(super) revision: u64,
@@ -71,7 +71,7 @@ pub(super) struct LeaseTerm {
     pub(super) expires_us: u64,
 }
 
-impl<'a> Allocation<'a> {
+impl<'a> ObservedAllocation<'a> {
     pub(super) fn new(generation: u64, name: &'a str, block: Prefix) -> Self {
         Self {
             generation,
@@ -95,21 +95,24 @@ impl<'a> Allocation<'a> {
     }
 
     /// The first of the sightings at its least revision, and the first of those at its greatest.
-    pub(super) fn revision_range_proof(&self) -> Vec<Proof> {
+    pub(super) fn revision_range_evidence(&self) -> Vec<EvidenceLine> {
         let (least, most) = self.revisions;
         let at = |revision| {
             let mut seen = self.sightings.iter();
             seen.find(|sighting| sighting.revision == revision)
         };
         let ends = [at(least), at(most)].into_iter().flatten();
-        ends.map(Sighting::proof).collect()
+        ends.map(AllocationSighting::evidence_line).collect()
     }
 
     /// The lines that show its creation and its possible end.
-    pub(super) fn proof(&self) -> Vec<Proof> {
-        let first = self.sightings.first().map(Sighting::proof);
+    pub(super) fn evidence_lines(&self) -> Vec<EvidenceLine> {
+        let first = self
+            .sightings
+            .first()
+            .map(AllocationSighting::evidence_line);
         let ending = self.release_attempts.first();
-        let ending = ending.map(|ending| ending.invoked.proof_for_operation(ending.id));
+        let ending = ending.map(|ending| ending.invoked.evidence_for_operation(ending.id));
         first.into_iter().chain(ending).collect()
     }
 
@@ -201,11 +204,11 @@ impl<'a> Allocation<'a> {
     }
 }
 
-impl Sighting {
-    pub(super) fn proof(&self) -> Proof {
-        Proof {
+impl AllocationSighting {
+    pub(super) fn evidence_line(&self) -> EvidenceLine {
+        EvidenceLine {
             id: self.id,
-            ..self.observed_at.proof()
+            ..self.observed_at.evidence_line()
         }
     }
 }

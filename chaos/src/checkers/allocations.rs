@@ -1,6 +1,6 @@
 //! Collects every allocation that appears in a recorded history, indexed by generation.
 //!
-//! An allocation *certainly* exists from the first line that shows it until [`Allocation::may_end_us`]: before that time
+//! An allocation *certainly* exists from the first line that shows it until [`ObservedAllocation::may_end_us`]: before that time
 //! no release was requested and no lease can have expired. It may end later, or never.
 
 use std::collections::BTreeMap;
@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::allocation::{
-    AcknowledgedCreation, Allocation, LeaseTerm, NEVER_US, ReleaseAttempt, Sighting,
-    allocation_exists_after_event,
+    AcknowledgedCreation, AllocationSighting, LeaseTerm, NEVER_US, ObservedAllocation,
+    ReleaseAttempt, allocation_exists_after_event,
 };
 use super::parsed_history::{
-    HistoryPosition, ParsedHistory, Request, RequestOutcome, Response, WatchItem,
+    HistoryPosition, ParsedHistory, ParsedRequest, ParsedResponse, RequestOutcome, WatchItem,
 };
-use super::verdict::Proof;
+use super::verdict::EvidenceLine;
 
 #[derive(Debug, Default)]
-pub(super) struct Allocations<'a> {
-    pub(super) by_generation: BTreeMap<u64, Allocation<'a>>,
+pub(super) struct ObservedAllocations<'a> {
+    pub(super) by_generation: BTreeMap<u64, ObservedAllocation<'a>>,
     /// Generations of each name, in their order.
     names: BTreeMap<&'a str, Vec<u64>>,
     /// Sightings that give the same generation a different name or block.
@@ -31,10 +31,10 @@ pub(super) struct GenerationConflict<'a> {
     pub(super) generation: u64,
     pub(super) name: &'a str,
     pub(super) block: Prefix,
-    pub(super) proof: Proof,
+    pub(super) proof: EvidenceLine,
 }
 
-impl<'a> Allocations<'a> {
+impl<'a> ObservedAllocations<'a> {
     pub(super) fn from_history(history: &ParsedHistory<'a>) -> Self {
         let mut allocations = Self::default();
         allocations.add_sightings_from_responses(history);
@@ -43,7 +43,7 @@ impl<'a> Allocations<'a> {
         allocations.add_lookup_and_renewal_sightings(history);
         allocations.add_release_and_renewal_attempts(history);
         let pools = pool_by_claim_name(history);
-        let unknown = leases_of_unknown_claims(history);
+        let unknown = unknown_outcome_leases(history);
         for allocation in allocations.by_generation.values_mut() {
             allocation
                 .sightings
@@ -70,22 +70,22 @@ impl<'a> Allocations<'a> {
         allocations
     }
 
-    pub(super) fn get(&self, generation: u64) -> Option<&Allocation<'a>> {
+    pub(super) fn get(&self, generation: u64) -> Option<&ObservedAllocation<'a>> {
         self.by_generation.get(&generation)
     }
 
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Allocation<'a>> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &ObservedAllocation<'a>> {
         self.by_generation.values()
     }
 
     /// Each name with its allocations, by generation.
-    pub(super) fn by_name(&self) -> impl Iterator<Item = (&'a str, Vec<&Allocation<'a>>)> {
+    pub(super) fn by_name(&self) -> impl Iterator<Item = (&'a str, Vec<&ObservedAllocation<'a>>)> {
         let names = self.names.keys();
         names.map(|name| (*name, self.of_name(name).collect()))
     }
 
     /// The allocations of a name, by generation.
-    pub(super) fn of_name(&self, name: &str) -> impl Iterator<Item = &Allocation<'a>> {
+    pub(super) fn of_name(&self, name: &str) -> impl Iterator<Item = &ObservedAllocation<'a>> {
         let generations = self.names.get(name).into_iter().flatten();
         generations.filter_map(|generation| self.get(*generation))
     }
@@ -95,7 +95,7 @@ impl<'a> Allocations<'a> {
             let RequestOutcome::Answered { at, revision } = operation.completion else {
                 continue;
             };
-            let sighting = Sighting {
+            let sighting = AllocationSighting {
                 invoked: operation.invoked,
                 observed_at: at,
                 revision,
@@ -103,12 +103,15 @@ impl<'a> Allocations<'a> {
                 id: Some(operation.id),
             };
             match (part.request, part.response) {
-                (Request::Get { name, .. }, Some(Response::Found { block, generation })) => {
+                (
+                    ParsedRequest::Get { name, .. },
+                    Some(ParsedResponse::Found { block, generation }),
+                ) => {
                     self.add_sighting(generation, name, block, sighting);
                 }
                 (
-                    Request::Claim { name, ttl_us, .. },
-                    Some(Response::Holds {
+                    ParsedRequest::Claim { name, ttl_us, .. },
+                    Some(ParsedResponse::Holds {
                         block,
                         generation,
                         new,
@@ -116,7 +119,7 @@ impl<'a> Allocations<'a> {
                 ) => {
                     // A batch that also releases it saw the previous revision.
                     let is_over = operation.requests_release_of(generation);
-                    let sighting = Sighting {
+                    let sighting = AllocationSighting {
                         revision: revision.saturating_sub(u64::from(is_over)),
                         ..sighting
                     };
@@ -155,7 +158,12 @@ impl<'a> Allocations<'a> {
                 continue;
             };
             if allocation_exists_after_event(&change.kind) {
-                self.add_sighting(generation, name, block, sighting_at(reported.at, revision));
+                self.add_sighting(
+                    generation,
+                    name,
+                    block,
+                    non_linearizable_sighting(reported.at, revision),
+                );
             }
         }
     }
@@ -167,7 +175,7 @@ impl<'a> Allocations<'a> {
                     *generation,
                     name,
                     *block,
-                    sighting_at(list.at, list.revision),
+                    non_linearizable_sighting(list.at, list.revision),
                 );
             }
         }
@@ -179,7 +187,7 @@ impl<'a> Allocations<'a> {
             let RequestOutcome::Answered { at, revision } = operation.completion else {
                 continue;
             };
-            let sighting = Sighting {
+            let sighting = AllocationSighting {
                 invoked: operation.invoked,
                 observed_at: at,
                 revision,
@@ -187,13 +195,19 @@ impl<'a> Allocations<'a> {
                 id: Some(operation.id),
             };
             match (part.request, part.response) {
-                (Request::Lookup { block, .. }, Some(Response::HeldBy { name, generation })) => {
+                (
+                    ParsedRequest::Lookup { block, .. },
+                    Some(ParsedResponse::HeldBy { name, generation }),
+                ) => {
                     let known = self.by_generation.get(&generation);
                     let held = known.map(|allocation| allocation.block);
                     let held = held.filter(|held| held.contains(block)).unwrap_or(block);
                     self.add_sighting(generation, name, held, sighting);
                 }
-                (Request::Renew { name, .. }, Some(Response::Renewed { generation })) => {
+                (
+                    ParsedRequest::Renew { name, .. },
+                    Some(ParsedResponse::Renewed { generation }),
+                ) => {
                     if let Some(block) = self.by_generation.get(&generation).map(|one| one.block) {
                         self.add_sighting(generation, name, block, sighting);
                     }
@@ -207,14 +221,14 @@ impl<'a> Allocations<'a> {
         for (operation, part) in history.sub_operations() {
             let acknowledged = match (operation.completion, part.response) {
                 (RequestOutcome::Failed | RequestOutcome::BatchRefused { .. }, _)
-                | (_, Some(Response::Refused { .. })) => {
+                | (_, Some(ParsedResponse::Refused { .. })) => {
                     continue;
                 }
                 (RequestOutcome::Unknown, _) => None,
                 (RequestOutcome::Answered { at, revision }, _) => Some((at, revision)),
             };
             match part.request {
-                Request::Release { name, generation } => {
+                ParsedRequest::Release { name, generation } => {
                     let allocation = self.by_generation.get_mut(&generation);
                     if let Some(allocation) =
                         allocation.filter(|allocation| allocation.name == name)
@@ -226,7 +240,7 @@ impl<'a> Allocations<'a> {
                         });
                     }
                 }
-                Request::Renew {
+                ParsedRequest::Renew {
                     name,
                     generation,
                     ttl_us,
@@ -242,7 +256,9 @@ impl<'a> Allocations<'a> {
                         });
                     }
                 }
-                Request::Claim { .. } | Request::Get { .. } | Request::Lookup { .. } => {}
+                ParsedRequest::Claim { .. }
+                | ParsedRequest::Get { .. }
+                | ParsedRequest::Lookup { .. } => {}
             }
         }
     }
@@ -253,18 +269,18 @@ impl<'a> Allocations<'a> {
         generation: u64,
         name: &'a str,
         block: Prefix,
-        sighting: Sighting,
-    ) -> Option<&mut Allocation<'a>> {
+        sighting: AllocationSighting,
+    ) -> Option<&mut ObservedAllocation<'a>> {
         let allocation = self
             .by_generation
             .entry(generation)
-            .or_insert_with(|| Allocation::new(generation, name, block));
+            .or_insert_with(|| ObservedAllocation::new(generation, name, block));
         if (allocation.name, allocation.block) != (name, block) {
             self.conflicts.push(GenerationConflict {
                 generation,
                 name,
                 block,
-                proof: sighting.proof(),
+                proof: sighting.evidence_line(),
             });
             return None;
         }
@@ -275,8 +291,8 @@ impl<'a> Allocations<'a> {
     }
 }
 
-fn sighting_at(at: HistoryPosition, revision: u64) -> Sighting {
-    Sighting {
+fn non_linearizable_sighting(at: HistoryPosition, revision: u64) -> AllocationSighting {
+    AllocationSighting {
         invoked: at,
         observed_at: at,
         revision,
@@ -294,17 +310,17 @@ fn pool_by_claim_name<'a>(history: &ParsedHistory<'a>) -> BTreeMap<&'a str, &'a 
     let claims = history
         .sub_operations()
         .filter_map(|(_, part)| match part.request {
-            Request::Claim { name, pool, .. } => Some((name, pool)),
+            ParsedRequest::Claim { name, pool, .. } => Some((name, pool)),
             _ => None,
         });
     claims.collect()
 }
 
 /// For each name, the leases that its claims with unknown outcome may have started.
-fn leases_of_unknown_claims<'a>(history: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<LeaseTerm>> {
+fn unknown_outcome_leases<'a>(history: &ParsedHistory<'a>) -> BTreeMap<&'a str, Vec<LeaseTerm>> {
     let mut unknown: BTreeMap<&str, Vec<LeaseTerm>> = BTreeMap::new();
     for (operation, part) in history.sub_operations() {
-        if let (Request::Claim { name, ttl_us, .. }, true) =
+        if let (ParsedRequest::Claim { name, ttl_us, .. }, true) =
             (part.request, operation.has_unknown_outcome())
         {
             unknown.entry(name).or_default().push(LeaseTerm {
@@ -320,12 +336,12 @@ fn leases_of_unknown_claims<'a>(history: &ParsedHistory<'a>) -> BTreeMap<&'a str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::with_history;
+    use crate::checkers::testing::with_parsed_history;
 
     /// Earliest end in milliseconds, of generation 7.
     fn earliest_end_ms(text: &str) -> Option<u64> {
-        with_history(text, |history| {
-            let allocations = Allocations::from_history(history);
+        with_parsed_history(text, |history| {
+            let allocations = ObservedAllocations::from_history(history);
             let us = allocations
                 .get(7)
                 .expect("generation 7 was seen")
@@ -399,12 +415,12 @@ mod tests {
     }
 
     #[test]
-    fn batch_that_claims_and_releases_saw_previous_revision() {
-        with_history(
+    fn claim_released_in_same_batch_is_sighted_at_previous_revision() {
+        with_parsed_history(
             "0-1 claim a p => holds 10.0.0.1/32 7 new @3\n\
              2-3 batch claim a p ; release a 7 => holds 10.0.0.1/32 7 ; released 7 @5",
             |history| {
-                let allocations = Allocations::from_history(history);
+                let allocations = ObservedAllocations::from_history(history);
                 let allocation = allocations.get(7).expect("it was seen");
                 assert_eq!(allocation.revisions, (3, 4));
             },
@@ -413,7 +429,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_history_line_counts_as_sighting() {
-        with_history(
+        with_parsed_history(
             "0-1 claim a p => unknown\n\
              2 watching 1 0\n\
              3 watched 1 3.0 allocated a 10.0.0.1/32 7\n\
@@ -422,7 +438,7 @@ mod tests {
              8-9 release a 7 => released 7 @5\n\
              9 claims 1 @4 a=10.0.0.1/32#7",
             |history| {
-                let allocations = Allocations::from_history(history);
+                let allocations = ObservedAllocations::from_history(history);
                 let allocation = allocations.get(7).expect("it was seen");
                 assert_eq!(allocation.sightings.len(), 4);
                 assert_eq!(allocation.first_seen_at().at_us, 3_000);

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::CheckInput;
-use super::parsed_history::{ParsedHistory, Request};
+use super::parsed_history::{ParsedHistory, ParsedRequest};
 use super::verdict::Findings;
 
-const NAME: &str = "answers_fit";
+const CHECKER_NAME: &str = "answers_fit";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
-    let mut notes = Findings::new(NAME, "every allocation matches its claim");
+pub(super) fn check_blocks_fit_requests(input: &CheckInput<'_>) -> Findings {
+    let mut notes = Findings::new(CHECKER_NAME, "every allocation matches its claim");
     let mut asked: BTreeMap<&str, Vec<(&str, Option<Prefix>)>> = BTreeMap::new();
     for (_, part) in input.history.sub_operations() {
-        if let Request::Claim {
+        if let ParsedRequest::Claim {
             name, pool, cidr, ..
         } = part.request
         {
@@ -39,7 +39,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                 "{} holds {} (generation {}), which is not what it asked for",
                 allocation.name, allocation.block, allocation.generation
             );
-            notes.report_violation(message, allocation.proof());
+            notes.report_violation(message, allocation.evidence_lines());
         }
     }
     notes
@@ -59,7 +59,7 @@ fn block_fits_request(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn block_that_does_not_match_claim_is_detected() {
@@ -77,7 +77,12 @@ mod tests {
                 "1-2 claim a p cidr=10.0.0.1/32 => holds 10.0.0.1/32 7 new @3",
             ),
         ] {
-            assert_detects(check, "", (bad, "which is not what it asked for"), good);
+            assert_checker_detects(
+                check_blocks_fit_requests,
+                "",
+                (bad, "which is not what it asked for"),
+                good,
+            );
         }
     }
 }

@@ -6,10 +6,13 @@ use super::CheckInput;
 use super::parsed_history::NodeDigest;
 use super::verdict::Findings;
 
-const NAME: &str = "digests";
+const CHECKER_NAME: &str = "digests";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
-    let mut notes = Findings::new(NAME, "digests of one revision are equal on all nodes");
+pub(super) fn check_node_digests_agree(input: &CheckInput<'_>) -> Findings {
+    let mut notes = Findings::new(
+        CHECKER_NAME,
+        "digests of one revision are equal on all nodes",
+    );
     notes.count_checked("digests", input.history.digests.len());
     let mut first: BTreeMap<u64, &NodeDigest<'_>> = BTreeMap::new();
     for shown in &input.history.digests {
@@ -26,7 +29,10 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                 shown.digest,
                 shown.index
             );
-            notes.report_violation(message, [known.at.proof(), shown.at.proof()]);
+            notes.report_violation(
+                message,
+                [known.at.evidence_line(), shown.at.evidence_line()],
+            );
         }
     }
     notes
@@ -35,7 +41,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn different_digests_at_one_revision_are_detected() {
@@ -45,7 +51,12 @@ mod tests {
             ("2 digest 2 @5 index=8 ab", "2 digest 2 @6 index=10 cd"),
         ] {
             let (bad, good) = (format!("{one}{bad}"), format!("{one}{good}"));
-            assert_detects(check, "", (&bad, "node 1 has digest ab (index 9)"), &good);
+            assert_checker_detects(
+                check_node_digests_agree,
+                "",
+                (&bad, "node 1 has digest ab (index 9)"),
+                &good,
+            );
         }
     }
 }

@@ -9,11 +9,11 @@ use super::CheckInput;
 use super::parsed_history::NodeClaimList;
 use super::verdict::Findings;
 
-const NAME: &str = "final_lists";
+const CHECKER_NAME: &str = "final_lists";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_final_claim_lists(input: &CheckInput<'_>) -> Findings {
     let guarantee = "lists of one revision are equal, and have every acknowledged claim and none that was released";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     notes.count_checked("lists", input.history.lists.len());
     let mut first: BTreeMap<u64, &NodeClaimList<'_>> = BTreeMap::new();
     for list in &input.history.lists {
@@ -24,7 +24,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                 "at revision {} nodes {} and {} list different claims: {difference}",
                 list.revision, known.node, list.node
             );
-            notes.report_violation(message, [known.at.proof(), list.at.proof()]);
+            notes.report_violation(message, [known.at.evidence_line(), list.at.evidence_line()]);
         }
         check_list_complete(&mut notes, input, list);
     }
@@ -70,7 +70,10 @@ fn check_list_complete(notes: &mut Findings, input: &CheckInput<'_>, list: &Node
             );
             notes.report_violation(
                 message,
-                allocation.proof().into_iter().chain([list.at.proof()]),
+                allocation
+                    .evidence_lines()
+                    .into_iter()
+                    .chain([list.at.evidence_line()]),
             );
         }
         let over = allocation
@@ -87,8 +90,8 @@ fn check_list_complete(notes: &mut Findings, input: &CheckInput<'_>, list: &Node
                 list.node,
                 list.revision
             );
-            let ended = ending.invoked.proof_for_operation(ending.id);
-            notes.report_violation(message, [ended, list.at.proof()]);
+            let ended = ending.invoked.evidence_for_operation(ending.id);
+            notes.report_violation(message, [ended, list.at.evidence_line()]);
         }
     }
 }
@@ -96,7 +99,7 @@ fn check_list_complete(notes: &mut Findings, input: &CheckInput<'_>, list: &Node
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn final_list_with_missing_or_released_claim_is_detected() {
@@ -120,7 +123,7 @@ mod tests {
                 "3- claim b p\n4- release b 8\n9 claims 1 @4 a=10.0.0.1/32#7\n9 claims 2 @5 a=10.0.0.1/32#7 b=10.0.0.2/32#8",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_final_claim_lists, held, (bad, expected), good);
         }
     }
 }

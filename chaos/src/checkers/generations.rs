@@ -4,20 +4,23 @@
 use std::collections::BTreeMap;
 
 use super::CheckInput;
-use super::allocation::{AcknowledgedCreation, Allocation, is_allocating_event};
+use super::allocation::{AcknowledgedCreation, ObservedAllocation, is_allocating_event};
 use super::parsed_history::HistoryPosition;
-use super::verdict::{Findings, Proof};
+use super::verdict::{EvidenceLine, Findings};
 
-const NAME: &str = "generations";
+const CHECKER_NAME: &str = "generations";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_generations_increase(input: &CheckInput<'_>) -> Findings {
     let guarantee = "generations are unique, and increase with time and revision";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     notes.count_checked("generations", input.allocations.by_generation.len());
     for clash in &input.allocations.conflicts {
         let known = input.allocations.get(clash.generation);
         let (before, proof) = match known {
-            Some(one) => (format!("{} and {}", one.name, one.block), one.proof()),
+            Some(one) => (
+                format!("{} and {}", one.name, one.block),
+                one.evidence_lines(),
+            ),
             None => (String::new(), Vec::new()),
         };
         let message = format!(
@@ -32,34 +35,41 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                 "generation {} was given twice, by operations {} and {}",
                 allocation.generation, first.id, second.id
             );
-            let proof = [first, second].map(|given| given.answered.proof_for_operation(given.id));
+            let proof =
+                [first, second].map(|given| given.answered.evidence_for_operation(given.id));
             notes.report_violation(message, proof);
         }
     }
-    check_order_by_revision(&mut notes, input);
-    check_order_by_time(&mut notes, input);
+    check_generation_order_by_revision(&mut notes, input);
+    check_generation_order_by_time(&mut notes, input);
     notes
 }
 
 /// A revision at which a generation was certainly issued, and the line that proves it.
-type IssueRevisionAndProof = (u64, Proof);
+type IssueRevisionAndProof = (u64, EvidenceLine);
 
 /// Checks that a greater generation was issued at a greater revision, or in the same batch.
-fn check_order_by_revision(notes: &mut Findings, input: &CheckInput<'_>) {
+fn check_generation_order_by_revision(notes: &mut Findings, input: &CheckInput<'_>) {
     let mut issued: BTreeMap<u64, IssueRevisionAndProof> = BTreeMap::new();
     for ((revision, _), (change, at)) in &input.watch_events.changes {
         if let Some(generation) = change
             .generation
             .filter(|_| is_allocating_event(&change.kind))
         {
-            issued.entry(generation).or_insert((*revision, at.proof()));
+            issued
+                .entry(generation)
+                .or_insert((*revision, at.evidence_line()));
         }
     }
-    let mut before: Option<(&Allocation<'_>, IssueRevisionAndProof)> = None;
+    let mut before: Option<(&ObservedAllocation<'_>, IssueRevisionAndProof)> = None;
     for allocation in input.allocations.iter() {
         let acknowledged = allocation.creations.first();
-        let acknowledged = acknowledged
-            .map(|given| (given.revision, given.answered.proof_for_operation(given.id)));
+        let acknowledged = acknowledged.map(|given| {
+            (
+                given.revision,
+                given.answered.evidence_for_operation(given.id),
+            )
+        });
         let Some((revision, proof)) =
             acknowledged.or_else(|| issued.get(&allocation.generation).copied())
         else {
@@ -79,7 +89,7 @@ fn check_order_by_revision(notes: &mut Findings, input: &CheckInput<'_>) {
 }
 
 /// Checks that a later allocation has a greater generation.
-fn check_order_by_time(notes: &mut Findings, input: &CheckInput<'_>) {
+fn check_generation_order_by_time(notes: &mut Findings, input: &CheckInput<'_>) {
     let mut given: Vec<(&AcknowledgedCreation, u64)> = input
         .allocations
         .iter()
@@ -109,9 +119,9 @@ fn check_order_by_time(notes: &mut Findings, input: &CheckInput<'_>) {
                 before.id, one.id
             );
             let proof = [
-                before.answered.proof_for_operation(before.id),
-                one.invoked.proof_for_operation(one.id),
-                one.answered.proof_for_operation(one.id),
+                before.answered.evidence_for_operation(before.id),
+                one.invoked.evidence_for_operation(one.id),
+                one.answered.evidence_for_operation(one.id),
             ];
             notes.report_violation(message, proof);
         }
@@ -121,7 +131,7 @@ fn check_order_by_time(notes: &mut Findings, input: &CheckInput<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn reused_or_decreasing_generation_is_detected() {
@@ -158,7 +168,7 @@ mod tests {
                 "4-7 claim b p => holds 10.0.0.2/32 6 new @2",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_generations_increase, held, (bad, expected), good);
         }
     }
 }

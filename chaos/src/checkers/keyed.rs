@@ -4,9 +4,9 @@ use std::rc::Rc;
 
 use super::CheckInput;
 use super::orphans::EffectWindow;
-use super::parsed_history::Operation;
+use super::parsed_history::ParsedOperation;
 use super::search::{
-    SearchReport, SearchResult, SequentialModel, TimedOperation, search_linearization,
+    LinearizationReport, SearchResult, SequentialModel, TimedOperation, search_linearization,
 };
 use super::verdict::Findings;
 
@@ -27,7 +27,7 @@ impl<M: SequentialModel> KeyOperations<M> {
     pub(super) fn add_answered(
         &mut self,
         index: usize,
-        operation: &Operation<'_>,
+        operation: &ParsedOperation<'_>,
         op: impl FnOnce(u64) -> M::Op,
     ) {
         if let Some((at, _)) = operation.answer_position_and_revision() {
@@ -65,7 +65,7 @@ pub(super) fn check_key_linearizable<M: SequentialModel>(
     tasks: KeyOperations<M>,
 ) {
     let mut tasks = tasks.0;
-    let SearchReport {
+    let LinearizationReport {
         result,
         steps,
         searches,
@@ -97,7 +97,7 @@ pub(super) fn check_key_linearizable<M: SequentialModel>(
             let shown = around
                 .chain([culprit])
                 .filter_map(|index| operation(&tasks[index]));
-            notes.report_violation(message, shown.flat_map(Operation::proof));
+            notes.report_violation(message, shown.flat_map(ParsedOperation::evidence_lines));
         }
         SearchResult::Undecided { first, last } => {
             let left = last - first + 1;
@@ -108,7 +108,7 @@ pub(super) fn check_key_linearizable<M: SequentialModel>(
             let ends = [first, last]
                 .into_iter()
                 .filter_map(|index| operation(&tasks[index]));
-            notes.report_undecided(message, ends.flat_map(Operation::proof));
+            notes.report_undecided(message, ends.flat_map(ParsedOperation::evidence_lines));
         }
     }
 }

@@ -14,22 +14,24 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::CheckInput;
-use super::allocation::{Allocation, NEVER_US};
+use super::allocation::{NEVER_US, ObservedAllocation};
 use super::keyed::{KeyOperations, check_key_linearizable};
-use super::parsed_history::{Operation, RejectionImplication, Request, Response, SubOperation};
+use super::parsed_history::{
+    ParsedOperation, ParsedRequest, ParsedResponse, RejectionImplication, SubOperation,
+};
 use super::search::SequentialModel;
 use super::verdict::Findings;
 
-const NAME: &str = "linearizable_blocks";
+const CHECKER_NAME: &str = "linearizable_blocks";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_blocks_linearizable(input: &CheckInput<'_>) -> Findings {
     let guarantee = "the operations on each block are linearizable";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     let mut names = NameInterner::default();
     let mut groups: BTreeMap<Prefix, KeyOperations<BlockGroupModel>> = BTreeMap::new();
     let mut unjudged = 0;
     for (index, operation) in input.history.operations.iter().enumerate() {
-        let mut steps: BTreeMap<Prefix, Vec<BlockStep>> = BTreeMap::new();
+        let mut steps: BTreeMap<Prefix, Vec<BlockModelStep>> = BTreeMap::new();
         for part in &operation.sub_operations {
             match implied_block_step(input, &mut names, operation, part) {
                 BlockImplication::Step(block, step) => {
@@ -52,7 +54,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
     for (generation, window) in &input.orphans.windows {
         if let (Some(allocation), Some(window)) = (input.allocations.get(*generation), window) {
             let group = input.overlaps.widest_block_in_group(allocation.block);
-            let steps = vec![step_granting_allocation(&mut names, allocation)];
+            let steps = vec![allocated_block_step(&mut names, allocation)];
             let tasks = groups.entry(group).or_default();
             tasks.add_unanswered_with_window(*window, |answered_us| BlockGroupOperation {
                 steps,
@@ -72,7 +74,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 
 /// What a response implies about blocks.
 enum BlockImplication {
-    Step(Prefix, BlockStep),
+    Step(Prefix, BlockModelStep),
     /// The rejection may be due to an allocation that no client saw.
     Inconclusive,
     Nothing,
@@ -81,7 +83,7 @@ enum BlockImplication {
 fn implied_block_step<'a>(
     input: &CheckInput<'a>,
     names: &mut NameInterner<'a>,
-    operation: &Operation<'a>,
+    operation: &ParsedOperation<'a>,
     part: &SubOperation<'a>,
 ) -> BlockImplication {
     let (Some(answered), Some(shown), None) = (
@@ -93,41 +95,40 @@ fn implied_block_step<'a>(
     };
     let seen = |generation: u64| match input.allocations.get(generation) {
         Some(allocation) => {
-            BlockImplication::Step(allocation.block, BlockStep::Observed { generation })
+            BlockImplication::Step(allocation.block, BlockModelStep::Observed { generation })
         }
         None => BlockImplication::Nothing,
     };
     match (part.request, shown) {
         (
             _,
-            Response::Holds {
+            ParsedResponse::Holds {
                 generation,
                 new: true,
                 ..
             },
         ) => match input.allocations.get(generation) {
-            Some(allocation) => BlockImplication::Step(
-                allocation.block,
-                step_granting_allocation(names, allocation),
-            ),
+            Some(allocation) => {
+                BlockImplication::Step(allocation.block, allocated_block_step(names, allocation))
+            }
             None => BlockImplication::Nothing,
         },
         // A lookup of an address returns the holder of the block that contains it.
         (
             _,
-            Response::Holds { generation, .. }
-            | Response::Found { generation, .. }
-            | Response::HeldBy { generation, .. },
+            ParsedResponse::Holds { generation, .. }
+            | ParsedResponse::Found { generation, .. }
+            | ParsedResponse::HeldBy { generation, .. },
         ) => seen(generation),
-        (Request::Lookup { block, .. }, Response::Nothing) => {
-            BlockImplication::Step(block, BlockStep::ObservedFree { block })
+        (ParsedRequest::Lookup { block, .. }, ParsedResponse::Nothing) => {
+            BlockImplication::Step(block, BlockModelStep::ObservedFree { block })
         }
-        (_, Response::Released { generation }) => match input.allocations.get(generation) {
+        (_, ParsedResponse::Released { generation }) => match input.allocations.get(generation) {
             Some(allocation) => {
                 let requested_us = operation.invoked.at_us;
                 BlockImplication::Step(
                     allocation.block,
-                    BlockStep::Released {
+                    BlockModelStep::Released {
                         generation,
                         requested_us,
                     },
@@ -135,13 +136,13 @@ fn implied_block_step<'a>(
             }
             None => BlockImplication::Nothing,
         },
-        (Request::Renew { ttl_us, .. }, Response::Renewed { generation }) => {
+        (ParsedRequest::Renew { ttl_us, .. }, ParsedResponse::Renewed { generation }) => {
             match input.allocations.get(generation) {
                 Some(allocation) => {
                     let expires_us = operation.invoked.at_us.saturating_add(ttl_us);
                     BlockImplication::Step(
                         allocation.block,
-                        BlockStep::Renewed {
+                        BlockModelStep::Renewed {
                             generation,
                             expires_us,
                         },
@@ -151,34 +152,34 @@ fn implied_block_step<'a>(
             }
         }
         (
-            Request::Claim {
+            ParsedRequest::Claim {
                 name,
                 cidr: Some(block),
                 ..
             },
-            Response::Refused { .. },
+            ParsedResponse::Refused { .. },
         ) if part.rejection_implication() == Some(RejectionImplication::BlockConflict) => {
             let orphans = &input.orphans;
             if orphans.may_explain_rejection(input.history, block, name, answered) {
                 return BlockImplication::Inconclusive;
             }
             let name = names.intern(name);
-            BlockImplication::Step(block, BlockStep::Conflict { block, name })
+            BlockImplication::Step(block, BlockModelStep::Conflict { block, name })
         }
-        (Request::Lookup { block, .. }, Response::Refused { .. })
+        (ParsedRequest::Lookup { block, .. }, ParsedResponse::Refused { .. })
             if part.rejection_implication() == Some(RejectionImplication::NotHeld) =>
         {
-            BlockImplication::Step(block, BlockStep::ObservedFree { block })
+            BlockImplication::Step(block, BlockModelStep::ObservedFree { block })
         }
         _ => BlockImplication::Nothing,
     }
 }
 
-fn step_granting_allocation<'a>(
+fn allocated_block_step<'a>(
     names: &mut NameInterner<'a>,
-    allocation: &Allocation<'a>,
-) -> BlockStep {
-    BlockStep::Allocated(LiveBlock {
+    allocation: &ObservedAllocation<'a>,
+) -> BlockModelStep {
+    BlockModelStep::Allocated(LiveBlock {
         block: allocation.block,
         name: names.intern(allocation.name),
         generation: allocation.generation,
@@ -206,7 +207,7 @@ struct BlockGroupModel;
 #[derive(Debug)]
 struct BlockGroupOperation {
     /// More than one in a batch.
-    steps: Vec<BlockStep>,
+    steps: Vec<BlockModelStep>,
     /// When it was answered.
     answered_us: u64,
     /// The widest block of the group.
@@ -214,7 +215,7 @@ struct BlockGroupOperation {
 }
 
 #[derive(Debug)]
-enum BlockStep {
+enum BlockModelStep {
     Allocated(LiveBlock),
     Observed {
         generation: u64,
@@ -244,7 +245,7 @@ struct BlockGroupState {
     generation_max: u64,
     /// The allocations, which never overlap.
     live_blocks: Vec<LiveBlock>,
-    grace_blocks: Vec<GraceBlock>,
+    grace_blocks: Vec<BlockInGracePeriod>,
     /// Operations answered before this time cannot be ordered after this state.
     not_before_us: u64,
 }
@@ -262,7 +263,7 @@ struct LiveBlock {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct GraceBlock {
+struct BlockInGracePeriod {
     block: Prefix,
     name: usize,
     until_us: u64,
@@ -273,8 +274,8 @@ impl LiveBlock {
         self.expires_us.min(self.may_end_us)
     }
 
-    fn start_grace_period(&self, us: u64) -> Option<GraceBlock> {
-        (self.grace_us > 0).then(|| GraceBlock {
+    fn start_grace_period(&self, us: u64) -> Option<BlockInGracePeriod> {
+        (self.grace_us > 0).then(|| BlockInGracePeriod {
             block: self.block,
             name: self.name,
             until_us: us.saturating_add(self.grace_us),
@@ -325,9 +326,9 @@ impl BlockGroupState {
         Some(state)
     }
 
-    fn step(mut self, step: &BlockStep, us: u64) -> Option<Self> {
+    fn step(mut self, step: &BlockModelStep, us: u64) -> Option<Self> {
         match step {
-            BlockStep::Allocated(new) => {
+            BlockModelStep::Allocated(new) => {
                 if new.generation <= self.generation_max {
                     return None;
                 }
@@ -337,13 +338,13 @@ impl BlockGroupState {
                 state.live_blocks.sort_by_key(|held| held.block);
                 Some(state)
             }
-            BlockStep::Observed { generation } => {
+            BlockModelStep::Observed { generation } => {
                 self.live_block_index(*generation).is_some().then_some(self)
             }
-            BlockStep::ObservedFree { block } => {
+            BlockModelStep::ObservedFree { block } => {
                 self.end_matching_allocations(us, |held| held.contains(*block))
             }
-            BlockStep::Conflict { block, name } => {
+            BlockModelStep::Conflict { block, name } => {
                 let held = self
                     .live_blocks
                     .iter()
@@ -354,7 +355,7 @@ impl BlockGroupState {
                 });
                 (held || kept).then_some(self)
             }
-            BlockStep::Released {
+            BlockModelStep::Released {
                 generation,
                 requested_us,
             } => {
@@ -368,7 +369,7 @@ impl BlockGroupState {
                 self.grace_blocks.sort_by_key(|kept| kept.block);
                 Some(self)
             }
-            BlockStep::Renewed {
+            BlockModelStep::Renewed {
                 generation,
                 expires_us,
             } => {
@@ -402,7 +403,7 @@ impl SequentialModel for BlockGroupModel {
     fn state_after_isolated_op(op: &BlockGroupOperation, _: u64) -> Option<BlockGroupState> {
         match &op.steps[..] {
             // It fills the group, so that nothing else is in it.
-            [step @ BlockStep::Allocated(new)] if new.block == op.group => {
+            [step @ BlockModelStep::Allocated(new)] if new.block == op.group => {
                 BlockGroupState::default().step(step, NEVER_US)
             }
             _ => None,
@@ -411,7 +412,7 @@ impl SequentialModel for BlockGroupModel {
 
     fn highest_issued_generation(op: &BlockGroupOperation) -> u64 {
         let allocates = op.steps.iter().map(|step| match step {
-            BlockStep::Allocated(held) => held.generation,
+            BlockModelStep::Allocated(held) => held.generation,
             _ => 0,
         });
         allocates.max().unwrap_or(0)
@@ -421,7 +422,7 @@ impl SequentialModel for BlockGroupModel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::{assert_detects, findings_for};
+    use crate::checkers::testing::{assert_checker_detects, run_checker_on_text};
 
     #[test]
     fn block_with_two_holders_is_not_linearizable() {
@@ -452,7 +453,12 @@ mod tests {
                  5-6 get b => found 10.0.0.5/32 8 @4",
             ),
         ] {
-            assert_detects(check, held, (bad, "cannot be linearized"), good);
+            assert_checker_detects(
+                check_blocks_linearizable,
+                held,
+                (bad, "cannot be linearized"),
+                good,
+            );
         }
     }
 
@@ -479,15 +485,20 @@ mod tests {
                 "20-21 claim a kept => holds 10.1.0.1/32 8 new @5",
             ),
         ] {
-            assert_detects(check, released, (bad, "cannot be linearized"), good);
+            assert_checker_detects(
+                check_blocks_linearizable,
+                released,
+                (bad, "cannot be linearized"),
+                good,
+            );
         }
     }
 
     #[test]
     fn grace_period_starts_at_earliest_possible_end() {
         let leased = "1-2 claim a kept ttl=50 => holds 10.1.0.1/32 7 new @3\n";
-        assert_detects(
-            check,
+        assert_checker_detects(
+            check_blocks_linearizable,
             leased,
             (
                 "9-150 claim b kept => holds 10.1.0.1/32 8 new @5",
@@ -495,8 +506,8 @@ mod tests {
             ),
             "9-151 claim b kept => holds 10.1.0.1/32 8 new @5",
         );
-        assert_detects(
-            check,
+        assert_checker_detects(
+            check_blocks_linearizable,
             leased,
             (
                 "20- release a 7\n30-119 claim b kept => holds 10.1.0.1/32 8 new @5",
@@ -509,15 +520,22 @@ mod tests {
     #[test]
     fn rejection_explained_by_unobserved_claim_is_not_checked() {
         let refused = "5-6 claim b p cidr=10.0.0.4/30 => refused address_taken @3";
-        assert_eq!(findings_for(refused, check).len(), 1);
         assert_eq!(
-            findings_for(&format!("1- claim a p\n{refused}"), check).len(),
+            run_checker_on_text(refused, check_blocks_linearizable).len(),
+            1
+        );
+        assert_eq!(
+            run_checker_on_text(
+                &format!("1- claim a p\n{refused}"),
+                check_blocks_linearizable
+            )
+            .len(),
             0
         );
         let released =
             "1-2 claim a p => holds 10.0.0.5/32 7 new @2\n3-4 release a 7 => released 7 @3\n";
         assert_eq!(
-            findings_for(&format!("{released}{refused}"), check).len(),
+            run_checker_on_text(&format!("{released}{refused}"), check_blocks_linearizable).len(),
             1
         );
     }

@@ -11,18 +11,20 @@ use std::collections::BTreeMap;
 use allocator::prefix::Prefix;
 
 use super::CheckInput;
-use super::allocation::{Allocation, NEVER_US};
+use super::allocation::{NEVER_US, ObservedAllocation};
 use super::keyed::{KeyOperations, check_key_linearizable};
-use super::parsed_history::{Operation, RejectionImplication, Request, Response, SubOperation};
+use super::parsed_history::{
+    ParsedOperation, ParsedRequest, ParsedResponse, RejectionImplication, SubOperation,
+};
 use super::search::SequentialModel;
 use super::verdict::Findings;
 
-const NAME: &str = "linearizable_names";
+const CHECKER_NAME: &str = "linearizable_names";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_names_linearizable(input: &CheckInput<'_>) -> Findings {
     let guarantee =
         "claims, releases, renewals and linearizable reads of each name are linearizable";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     let mut names: BTreeMap<&str, KeyOperations<ClaimNameModel>> = BTreeMap::new();
     for (index, operation) in input.history.operations.iter().enumerate() {
         let mut steps: BTreeMap<&str, Vec<ClaimNameStep>> = BTreeMap::new();
@@ -42,7 +44,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
     for (generation, window) in &input.orphans.windows {
         let allocation = input.allocations.get(*generation);
         if let (Some(allocation), Some(window)) = (allocation, window) {
-            let steps = vec![step_granting_allocation(allocation)];
+            let steps = vec![allocated_name_step(allocation)];
             let tasks = names.entry(allocation.name).or_default();
             tasks.add_unanswered_with_window(*window, |answered_us| ClaimNameOperation {
                 steps,
@@ -61,7 +63,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 /// What a response implies about a name.
 fn implied_name_step<'a>(
     input: &CheckInput<'a>,
-    operation: &Operation<'a>,
+    operation: &ParsedOperation<'a>,
     part: &SubOperation<'a>,
 ) -> Option<(&'a str, ClaimNameStep)> {
     let (shown_at, revision) = operation.answer_position_and_revision()?;
@@ -69,27 +71,29 @@ fn implied_name_step<'a>(
         return None;
     }
     let shown = part.response?;
-    if let (Request::Lookup { .. }, Response::HeldBy { name, generation }) = (part.request, shown) {
+    if let (ParsedRequest::Lookup { .. }, ParsedResponse::HeldBy { name, generation }) =
+        (part.request, shown)
+    {
         let block = None;
         return Some((name, ClaimNameStep::Observed { generation, block }));
     }
-    let name = part.request.name()?;
+    let name = part.request.claim_name()?;
     let step = match shown {
-        Response::Holds {
+        ParsedResponse::Holds {
             generation,
             new: true,
             ..
-        } => step_granting_allocation(input.allocations.get(generation)?),
-        Response::Holds {
+        } => allocated_name_step(input.allocations.get(generation)?),
+        ParsedResponse::Holds {
             block, generation, ..
         }
-        | Response::Found { block, generation } => ClaimNameStep::Observed {
+        | ParsedResponse::Found { block, generation } => ClaimNameStep::Observed {
             generation,
             block: Some(block),
         },
-        Response::Released { generation } => ClaimNameStep::Released { generation },
-        Response::Renewed { generation } => {
-            let Request::Renew { ttl_us, .. } = part.request else {
+        ParsedResponse::Released { generation } => ClaimNameStep::Released { generation },
+        ParsedResponse::Renewed { generation } => {
+            let ParsedRequest::Renew { ttl_us, .. } = part.request else {
                 return None;
             };
             ClaimNameStep::Renewed {
@@ -97,9 +101,9 @@ fn implied_name_step<'a>(
                 expires_us: operation.invoked.at_us.saturating_add(ttl_us),
             }
         }
-        Response::Nothing => ClaimNameStep::ObservedAbsent,
-        Response::HeldBy { .. } => return None,
-        Response::Refused { .. } => {
+        ParsedResponse::Nothing => ClaimNameStep::ObservedAbsent,
+        ParsedResponse::HeldBy { .. } => return None,
+        ParsedResponse::Refused { .. } => {
             let unseen = input
                 .orphans
                 .may_have_unseen_allocation(name, shown_at, revision);
@@ -110,7 +114,8 @@ fn implied_name_step<'a>(
                 }
                 (
                     RejectionImplication::OtherGeneration,
-                    Request::Release { generation, .. } | Request::Renew { generation, .. },
+                    ParsedRequest::Release { generation, .. }
+                    | ParsedRequest::Renew { generation, .. },
                 ) if !unseen => ClaimNameStep::ObservedOtherGeneration { generation },
                 (RejectionImplication::NameInUse, _) if !unseen => {
                     ClaimNameStep::ObservedOtherGeneration { generation: 0 }
@@ -122,7 +127,7 @@ fn implied_name_step<'a>(
     Some((name, step))
 }
 
-fn step_granting_allocation(allocation: &Allocation<'_>) -> ClaimNameStep {
+fn allocated_name_step(allocation: &ObservedAllocation<'_>) -> ClaimNameStep {
     ClaimNameStep::Allocated {
         generation: allocation.generation,
         block: allocation.block,
@@ -309,7 +314,7 @@ impl SequentialModel for ClaimNameModel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::{assert_detects, findings_for};
+    use crate::checkers::testing::{assert_checker_detects, run_checker_on_text};
 
     #[test]
     fn claim_keeps_its_block_until_released() {
@@ -365,7 +370,7 @@ mod tests {
                 "3-4 release a 7 => released 7 @4\n5-6 lookup 10.0.0.1/32 local=3 => held_by a 7 @3",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_names_linearizable, held, (bad, expected), good);
         }
     }
 
@@ -393,7 +398,12 @@ mod tests {
                 "55-65 claim a p => holds 10.0.0.1/32 9 new @5\n56-60 get a => found 10.0.0.1/32 9 @5",
             ),
         ] {
-            assert_detects(check, leased, (bad, "cannot be linearized"), good);
+            assert_checker_detects(
+                check_names_linearizable,
+                leased,
+                (bad, "cannot be linearized"),
+                good,
+            );
         }
     }
 
@@ -408,7 +418,7 @@ mod tests {
             "5-6 release a 7 => released 7 @4\n7-8 get a => nothing @4",
         ] {
             assert_eq!(
-                findings_for(&format!("{unknown}{good}"), check),
+                run_checker_on_text(&format!("{unknown}{good}"), check_names_linearizable),
                 [] as [&str; 0],
                 "{good}"
             );
@@ -418,7 +428,8 @@ mod tests {
             "5-6 get a => nothing @4\n7-8 get a => found 10.0.0.1/32 9 @5\n9- claim a p",
             "7- claim a p\n8-9 get a => found 10.0.0.1/32 9 @5\n10-11 get a => nothing @5",
         ] {
-            let findings_for = findings_for(&format!("{unknown}{bad}"), check);
+            let findings_for =
+                run_checker_on_text(&format!("{unknown}{bad}"), check_names_linearizable);
             assert_eq!(findings_for.len(), 1, "{bad}: {findings_for:?}");
         }
     }
@@ -426,18 +437,21 @@ mod tests {
     #[test]
     fn unobserved_claim_explains_only_rejections_it_can_cause() {
         let stale = "9-10 renew a 3 ttl=9 => refused generation_stale @3";
-        assert_eq!(findings_for(stale, check).len(), 1);
         assert_eq!(
-            findings_for(&format!("5- claim a p\n{stale}"), check).len(),
+            run_checker_on_text(stale, check_names_linearizable).len(),
+            1
+        );
+        assert_eq!(
+            run_checker_on_text(&format!("5- claim a p\n{stale}"), check_names_linearizable).len(),
             0
         );
         assert_eq!(
-            findings_for(&format!("{stale}\n11- claim a p"), check).len(),
+            run_checker_on_text(&format!("{stale}\n11- claim a p"), check_names_linearizable).len(),
             1
         );
         let listed = format!("5- claim a p\n{stale}\n20 claims 1 @3");
         assert_eq!(
-            findings_for(&listed, check).len(),
+            run_checker_on_text(&listed, check_names_linearizable).len(),
             1,
             "the list would have shown it"
         );

@@ -3,10 +3,13 @@
 use super::CheckInput;
 use super::verdict::Findings;
 
-const NAME: &str = "local_reads";
+const CHECKER_NAME: &str = "local_reads";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
-    let mut notes = Findings::new(NAME, "a local read is not older than its minimum revision");
+pub(super) fn check_local_read_revisions(input: &CheckInput<'_>) -> Findings {
+    let mut notes = Findings::new(
+        CHECKER_NAME,
+        "a local read is not older than its minimum revision",
+    );
     for operation in &input.history.operations {
         let (Some(least), Some((_, revision))) = (
             operation.local_read_min_revision(),
@@ -24,7 +27,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                 "{} should have shown revision {least} or later",
                 operation.describe()
             );
-            notes.report_violation(message, operation.proof());
+            notes.report_violation(message, operation.evidence_lines());
         }
     }
     notes
@@ -33,7 +36,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn local_read_below_min_revision_is_detected() {
@@ -47,8 +50,8 @@ mod tests {
                 "1-2 lookup 10.0.0.1/32 => refused allocation_not_found @4",
             ),
         ] {
-            assert_detects(
-                check,
+            assert_checker_detects(
+                check_local_read_revisions,
                 "",
                 (bad, "should have shown revision 5 or later"),
                 good,

@@ -45,42 +45,42 @@ use std::collections::BTreeMap;
 
 use allocator::prefix::Prefix;
 
-pub use verdict::{Examined, Finding, Kind, Proof, Verdict};
+pub use verdict::{CheckerSummary, EvidenceLine, Finding, FindingKind, Verdict};
 
-use crate::history::Line;
-use allocation::Allocation;
-use allocations::Allocations;
-use observations::{Observations, collect_observations};
+use crate::history::HistoryLine;
+use allocation::ObservedAllocation;
+use allocations::ObservedAllocations;
+use observations::{ClaimObservations, collect_observations};
 use orphans::OrphanAllocations;
 use overlaps::OverlapGroups;
-use parsed_history::{Operation, ParsedHistory, Request, SubOperation};
+use parsed_history::{ParsedHistory, ParsedOperation, ParsedRequest, SubOperation};
 use verdict::Findings;
 use watched::MergedWatchEvents;
 
 /// Checks one guarantee.
-type Checker = fn(&CheckInput<'_>) -> Findings;
+type HistoryChecker = fn(&CheckInput<'_>) -> Findings;
 
 /// All checkers, in reporting order.
-const CHECKERS: &[Checker] = &[
-    linearizable_names::check,
-    linearizable_blocks::check,
-    no_double_hold::check,
-    acknowledged_stays::check,
-    no_early_reuse::check,
-    generations::check,
-    revisions::check,
-    agreement::check,
-    local_reads::check,
-    watches::check,
+const CHECKERS: &[HistoryChecker] = &[
+    linearizable_names::check_names_linearizable,
+    linearizable_blocks::check_blocks_linearizable,
+    no_double_hold::check_no_double_allocation,
+    acknowledged_stays::check_acknowledged_claims_persist,
+    no_early_reuse::check_no_early_reuse,
+    generations::check_generations_increase,
+    revisions::check_revision_order,
+    agreement::check_responses_agree,
+    local_reads::check_local_read_revisions,
+    watches::check_watch_streams,
     whole_batches::check_batch_atomicity,
-    nothing_unasked::check,
-    answers_fit::check,
-    digests::check,
-    final_lists::check,
+    nothing_unasked::check_allocations_were_requested,
+    answers_fit::check_blocks_fit_requests,
+    digests::check_node_digests_agree,
+    final_lists::check_final_claim_lists,
 ];
 
 /// Runs all checkers on a history.
-pub fn check(lines: &[Line]) -> Verdict {
+pub fn run_all_checkers(lines: &[HistoryLine]) -> Verdict {
     let mut verdict = Verdict::default();
     let mut notes = Findings::new("well_formed", "the history is well-formed");
     let history = ParsedHistory::read(lines, &mut notes);
@@ -96,25 +96,27 @@ pub fn check(lines: &[Line]) -> Verdict {
 #[derive(Debug)]
 struct CheckInput<'a> {
     history: &'a ParsedHistory<'a>,
-    allocations: Allocations<'a>,
+    allocations: ObservedAllocations<'a>,
     orphans: OrphanAllocations<'a>,
     watch_events: MergedWatchEvents<'a>,
     overlaps: OverlapGroups,
-    observations: Observations<'a>,
+    observations: ClaimObservations<'a>,
     /// The indexes of the operations and parts that concern each name.
     requests_by_name: BTreeMap<&'a str, Vec<(usize, usize)>>,
 }
 
 impl<'a> CheckInput<'a> {
     fn new(history: &'a ParsedHistory<'a>) -> Self {
-        let allocations = Allocations::from_history(history);
+        let allocations = ObservedAllocations::from_history(history);
         let watch_events = MergedWatchEvents::from_history(history);
         let asked = history
             .sub_operations()
             .filter_map(|(_, part)| match part.request {
-                Request::Claim { cidr, .. } => cidr,
-                Request::Lookup { block, .. } => Some(block),
-                Request::Release { .. } | Request::Renew { .. } | Request::Get { .. } => None,
+                ParsedRequest::Claim { cidr, .. } => cidr,
+                ParsedRequest::Lookup { block, .. } => Some(block),
+                ParsedRequest::Release { .. }
+                | ParsedRequest::Renew { .. }
+                | ParsedRequest::Get { .. } => None,
             });
         let held = allocations.iter().map(|allocation| allocation.block);
         Self {
@@ -132,7 +134,7 @@ impl<'a> CheckInput<'a> {
     fn requests_for_name(
         &self,
         name: &str,
-    ) -> impl Iterator<Item = (&Operation<'a>, &SubOperation<'a>)> {
+    ) -> impl Iterator<Item = (&ParsedOperation<'a>, &SubOperation<'a>)> {
         let indexes = self.requests_by_name.get(name).into_iter().flatten();
         indexes.map(|(operation, part)| {
             let operation = &self.history.operations[*operation];
@@ -141,7 +143,7 @@ impl<'a> CheckInput<'a> {
     }
 
     /// The allocations in each group of overlapping blocks, by generation.
-    fn allocations_by_overlap_group(&self) -> BTreeMap<Prefix, Vec<&Allocation<'a>>> {
+    fn allocations_by_overlap_group(&self) -> BTreeMap<Prefix, Vec<&ObservedAllocation<'a>>> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for allocation in self.allocations.iter() {
             let group = self.overlaps.widest_block_in_group(allocation.block);
@@ -159,7 +161,7 @@ fn index_requests_by_name<'a>(
         for (part, name) in one
             .sub_operations
             .iter()
-            .map(|part| part.request.name())
+            .map(|part| part.request.claim_name())
             .enumerate()
         {
             if let Some(name) = name {
@@ -192,11 +194,11 @@ mod tests {
         let good = testing::parse_history_notation(&format!(
             "{table}80-90 lookup 10.0.0.1/32 => held_by a 7 @27"
         ));
-        assert!(check(&good).is_ok());
+        assert!(run_all_checkers(&good).is_ok());
         let bad = testing::parse_history_notation(&format!(
             "{table}80-90 lookup 10.0.0.1/32 => nothing @2"
         ));
-        let verdict = check(&bad);
+        let verdict = run_all_checkers(&bad);
         assert!(!verdict.is_ok());
         let blocks = verdict
             .checkers
@@ -209,6 +211,6 @@ mod tests {
             "the renewals and what was around them"
         );
         let steps = verdict.count("linearizable_blocks", "steps");
-        assert!(steps < search::STEPS_MAX + 100, "{steps}");
+        assert!(steps < search::SEARCH_STEPS_MAX + 100, "{steps}");
     }
 }

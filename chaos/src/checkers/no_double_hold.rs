@@ -5,13 +5,13 @@
 //! it lasts from the first to the last at which it was seen.
 
 use super::CheckInput;
-use super::allocation::Allocation;
+use super::allocation::ObservedAllocation;
 use super::verdict::Findings;
 
-const NAME: &str = "no_double_hold";
+const CHECKER_NAME: &str = "no_double_hold";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
-    let mut notes = Findings::new(NAME, "no address has two holders at once");
+pub(super) fn check_no_double_allocation(input: &CheckInput<'_>) -> Findings {
+    let mut notes = Findings::new(CHECKER_NAME, "no address has two holders at once");
     for held in input.allocations_by_overlap_group().values() {
         notes.count_checked("blocks", 1);
         notes.count_checked("holdings", held.len());
@@ -28,7 +28,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                     describe_allocation(other),
                     format_interval(other.revisions),
                 );
-                let proof = [one, other].map(Allocation::revision_range_proof);
+                let proof = [one, other].map(ObservedAllocation::revision_range_evidence);
                 notes.report_violation(message, proof.concat());
             },
         );
@@ -39,7 +39,12 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
                     describe_allocation(one),
                     describe_allocation(other)
                 );
-                notes.report_violation(message, one.proof().into_iter().chain(other.proof()));
+                notes.report_violation(
+                    message,
+                    one.evidence_lines()
+                        .into_iter()
+                        .chain(other.evidence_lines()),
+                );
             }
         });
     }
@@ -49,7 +54,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 /// An inclusive interval.
 type InclusiveInterval = (u64, u64);
 
-fn held_time_interval(allocation: &Allocation<'_>) -> Option<InclusiveInterval> {
+fn held_time_interval(allocation: &ObservedAllocation<'_>) -> Option<InclusiveInterval> {
     let from = allocation.first_seen_at().at_us;
     let to = allocation.may_end_us.checked_sub(1)?;
     (from <= to).then_some((from, to))
@@ -57,16 +62,16 @@ fn held_time_interval(allocation: &Allocation<'_>) -> Option<InclusiveInterval> 
 
 /// All pairs whose spans and blocks overlap.
 fn for_each_overlapping_pair<'h, 'a>(
-    held: &[&'h Allocation<'a>],
-    span: impl Fn(&Allocation<'_>) -> Option<InclusiveInterval>,
-    mut found: impl FnMut(&'h Allocation<'a>, &'h Allocation<'a>),
+    held: &[&'h ObservedAllocation<'a>],
+    span: impl Fn(&ObservedAllocation<'_>) -> Option<InclusiveInterval>,
+    mut found: impl FnMut(&'h ObservedAllocation<'a>, &'h ObservedAllocation<'a>),
 ) {
-    let mut spans: Vec<(InclusiveInterval, &Allocation<'a>)> = held
+    let mut spans: Vec<(InclusiveInterval, &ObservedAllocation<'a>)> = held
         .iter()
         .filter_map(|allocation| Some((span(allocation)?, *allocation)))
         .collect();
     spans.sort_by_key(|(span, allocation)| (*span, allocation.generation));
-    let mut lasting: Vec<(InclusiveInterval, &Allocation<'a>)> = Vec::new();
+    let mut lasting: Vec<(InclusiveInterval, &ObservedAllocation<'a>)> = Vec::new();
     for ((from, to), allocation) in spans {
         lasting.retain(|((_, last), _)| *last >= from);
         for (_, other) in &lasting {
@@ -78,7 +83,7 @@ fn for_each_overlapping_pair<'h, 'a>(
     }
 }
 
-fn describe_allocation(allocation: &Allocation<'_>) -> String {
+fn describe_allocation(allocation: &ObservedAllocation<'_>) -> String {
     format!(
         "{} of {} (generation {})",
         allocation.block, allocation.name, allocation.generation
@@ -96,7 +101,7 @@ fn format_interval((least, most): InclusiveInterval) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn overlapping_blocks_held_at_same_time_are_detected() {
@@ -126,7 +131,7 @@ mod tests {
                 "3- release a 7\n4- claim b p\n9 claims 1 @6 b=10.0.0.5/32#8",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_no_double_allocation, held, (bad, expected), good);
         }
     }
 }

@@ -5,18 +5,18 @@
 //! can take a while.
 
 use super::CheckInput;
-use super::allocation::{Allocation, NEVER_US};
+use super::allocation::{NEVER_US, ObservedAllocation};
 use super::parsed_history::{HistoryPosition, WatchItem};
 use super::verdict::Findings;
 
-const NAME: &str = "no_early_reuse";
+const CHECKER_NAME: &str = "no_early_reuse";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_no_early_reuse(input: &CheckInput<'_>) -> Findings {
     let guarantee = "a released block goes to no other claim during its grace period";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     for held in input.allocations_by_overlap_group().into_values() {
         // The last allocation of each block. Those that overlap a later one are already checked.
-        let mut last: Vec<&Allocation<'_>> = Vec::new();
+        let mut last: Vec<&ObservedAllocation<'_>> = Vec::new();
         for allocation in held {
             last.retain(|before| {
                 if !before.block.overlaps(allocation.block) {
@@ -40,13 +40,17 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 }
 
 /// The earliest end of the grace period, if there is one and the allocation may have ended.
-fn earliest_grace_end_us(allocation: &Allocation<'_>) -> Option<u64> {
+fn earliest_grace_end_us(allocation: &ObservedAllocation<'_>) -> Option<u64> {
     let from_us = allocation.first_release_or_expiry_us();
     let is_kept = allocation.grace_us > 0 && from_us != NEVER_US;
     is_kept.then(|| from_us.saturating_add(allocation.grace_us))
 }
 
-fn check_reuse_after_grace(notes: &mut Findings, before: &Allocation<'_>, next: &Allocation<'_>) {
+fn check_reuse_after_grace(
+    notes: &mut Findings,
+    before: &ObservedAllocation<'_>,
+    next: &ObservedAllocation<'_>,
+) {
     let goes_back = before.name == next.name && before.block == next.block;
     let Some(until_us) = earliest_grace_end_us(before).filter(|_| !goes_back) else {
         return;
@@ -62,13 +66,19 @@ fn check_reuse_after_grace(notes: &mut Findings, before: &Allocation<'_>, next: 
             next.block,
             next.generation
         );
-        notes.report_violation(message, before.proof().into_iter().chain(next.proof()));
+        notes.report_violation(
+            message,
+            before
+                .evidence_lines()
+                .into_iter()
+                .chain(next.evidence_lines()),
+        );
     }
 }
 
 fn check_reclaim_after_grace(
     notes: &mut Findings,
-    allocation: &Allocation<'_>,
+    allocation: &ObservedAllocation<'_>,
     at: HistoryPosition,
 ) {
     let Some(until_us) = earliest_grace_end_us(allocation) else {
@@ -82,7 +92,13 @@ fn check_reclaim_after_grace(
             allocation.name,
             format_seconds(until_us)
         );
-        notes.report_violation(message, allocation.proof().into_iter().chain([at.proof()]));
+        notes.report_violation(
+            message,
+            allocation
+                .evidence_lines()
+                .into_iter()
+                .chain([at.evidence_line()]),
+        );
     }
 }
 
@@ -96,7 +112,7 @@ fn format_seconds(us: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn reuse_during_grace_period_is_detected() {
@@ -128,7 +144,12 @@ mod tests {
                  80-130 claim b kept => holds 10.1.0.6/32 9 new @7",
             ),
         ] {
-            assert_detects(check, released, (bad, "was kept for a until 0.1"), good);
+            assert_checker_detects(
+                check_no_early_reuse,
+                released,
+                (bad, "was kept for a until 0.1"),
+                good,
+            );
         }
     }
 }

@@ -6,12 +6,12 @@
 use super::CheckInput;
 use super::verdict::Findings;
 
-const NAME: &str = "nothing_unasked";
+const CHECKER_NAME: &str = "nothing_unasked";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_allocations_were_requested(input: &CheckInput<'_>) -> Findings {
     let guarantee =
         "every allocation comes from a claim that was acknowledged or whose outcome is unknown";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     notes.count_checked("holdings", input.allocations.by_generation.len());
     notes.count_checked("allocations of unknown claims", input.orphans.windows.len());
     for (generation, window) in &input.orphans.windows {
@@ -22,7 +22,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
             "{} was seen to hold {} (generation {generation}), which no acknowledged or unknown claim explains",
             allocation.name, allocation.block
         );
-        notes.report_violation(message, allocation.proof());
+        notes.report_violation(message, allocation.evidence_lines());
     }
     notes
 }
@@ -30,7 +30,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn allocation_without_claim_request_is_detected() {
@@ -54,7 +54,12 @@ mod tests {
                 "2- claim a p\n9 claims 1 @3 a=10.0.0.1/32#7".to_owned(),
             ),
         ] {
-            assert_detects(check, "", (&bad, "a was seen to hold 10.0.0.1/32"), &good);
+            assert_checker_detects(
+                check_allocations_were_requested,
+                "",
+                (&bad, "a was seen to hold 10.0.0.1/32"),
+                &good,
+            );
         }
     }
 }

@@ -7,23 +7,23 @@ use allocator::prefix::Prefix;
 
 use super::allocation::{allocation_exists_after_event, is_ending_event};
 use super::parsed_history::{
-    HistoryPosition, Operation, ParsedHistory, RejectionImplication, Request, RequestOutcome,
-    Response, SubOperation, WatchItem,
+    HistoryPosition, ParsedHistory, ParsedOperation, ParsedRequest, ParsedResponse,
+    RejectionImplication, RequestOutcome, SubOperation, WatchItem,
 };
-use super::verdict::Proof;
+use super::verdict::EvidenceLine;
 
 /// All observations of a history.
 #[derive(Debug, Default)]
-pub(super) struct Observations<'a> {
+pub(super) struct ClaimObservations<'a> {
     /// By name: those of operations in the order in which they were invoked, then those of watches and of lists.
-    pub(super) by_name: BTreeMap<&'a str, Vec<Observation>>,
+    pub(super) by_name: BTreeMap<&'a str, Vec<ClaimObservation>>,
     /// Lookups that found no holder.
-    pub(super) free: Vec<(Prefix, Observation)>,
+    pub(super) free: Vec<(Prefix, ClaimObservation)>,
 }
 
 /// An observation of a name at a revision.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Observation {
+pub(super) struct ClaimObservation {
     pub(super) invoked: HistoryPosition,
     pub(super) observed_at: HistoryPosition,
     pub(super) revision: u64,
@@ -44,11 +44,11 @@ pub(super) enum ObservedClaimState {
     DoesNotHold(u64),
 }
 
-impl Observation {
-    pub(super) fn proof(&self) -> Vec<Proof> {
-        let at = |at: HistoryPosition| Proof {
+impl ClaimObservation {
+    pub(super) fn evidence_lines(&self) -> Vec<EvidenceLine> {
+        let at = |at: HistoryPosition| EvidenceLine {
             id: self.id,
-            ..at.proof()
+            ..at.evidence_line()
         };
         vec![at(self.invoked), at(self.observed_at)]
     }
@@ -81,8 +81,8 @@ impl Observation {
     }
 }
 
-pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> Observations<'a> {
-    let mut all = Observations::default();
+pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> ClaimObservations<'a> {
+    let mut all = ClaimObservations::default();
     for operation in &history.operations {
         all.add_operation(operation);
     }
@@ -102,7 +102,7 @@ pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> Observati
                 continue;
             };
             let of_name = all.by_name.entry(name).or_default();
-            of_name.push(Observation {
+            of_name.push(ClaimObservation {
                 invoked: reported.at,
                 observed_at: reported.at,
                 revision,
@@ -114,7 +114,7 @@ pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> Observati
     }
     let asked = history
         .sub_operations()
-        .filter_map(|(_, part)| part.request.name());
+        .filter_map(|(_, part)| part.request.claim_name());
     let names: BTreeSet<&'a str> = asked.collect();
     for list in &history.lists {
         let listed = list.claims.keys().copied();
@@ -128,7 +128,7 @@ pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> Observati
                 ObservedClaimState::Holds(*generation)
             });
             let of_name = all.by_name.entry(name).or_default();
-            of_name.push(Observation {
+            of_name.push(ClaimObservation {
                 invoked: list.at,
                 observed_at: list.at,
                 revision: list.revision,
@@ -141,12 +141,12 @@ pub(super) fn collect_observations<'a>(history: &ParsedHistory<'a>) -> Observati
     all
 }
 
-impl<'a> Observations<'a> {
-    fn add_operation(&mut self, operation: &Operation<'a>) {
+impl<'a> ClaimObservations<'a> {
+    fn add_operation(&mut self, operation: &ParsedOperation<'a>) {
         let RequestOutcome::Answered { at, revision } = operation.completion else {
             return;
         };
-        let observation = |state| Observation {
+        let observation = |state| ClaimObservation {
             invoked: operation.invoked,
             observed_at: at,
             revision,
@@ -162,7 +162,7 @@ impl<'a> Observations<'a> {
                     last.insert(name, state);
                 }
                 Some((None, state)) => {
-                    if let Request::Lookup { block, .. } = part.request {
+                    if let ParsedRequest::Lookup { block, .. } = part.request {
                         self.free.push((block, observation(state)));
                     }
                 }
@@ -180,23 +180,23 @@ impl<'a> Observations<'a> {
 fn implied_claim_state<'a>(
     part: &SubOperation<'a>,
 ) -> Option<(Option<&'a str>, ObservedClaimState)> {
-    let name = part.request.name();
+    let name = part.request.claim_name();
     let sees = match part.response? {
-        Response::HeldBy { name, generation } => {
+        ParsedResponse::HeldBy { name, generation } => {
             return Some((Some(name), ObservedClaimState::Holds(generation)));
         }
-        Response::Holds { generation, .. }
-        | Response::Found { generation, .. }
-        | Response::Renewed { generation } => ObservedClaimState::Holds(generation),
-        Response::Released { generation } => ObservedClaimState::Ended(generation),
-        Response::Nothing => ObservedClaimState::NoAllocation,
-        Response::Refused { .. } => match (part.rejection_implication()?, part.request) {
+        ParsedResponse::Holds { generation, .. }
+        | ParsedResponse::Found { generation, .. }
+        | ParsedResponse::Renewed { generation } => ObservedClaimState::Holds(generation),
+        ParsedResponse::Released { generation } => ObservedClaimState::Ended(generation),
+        ParsedResponse::Nothing => ObservedClaimState::NoAllocation,
+        ParsedResponse::Refused { .. } => match (part.rejection_implication()?, part.request) {
             (RejectionImplication::NotHeld | RejectionImplication::BlockConflict, _) => {
                 ObservedClaimState::NoAllocation
             }
             (
                 RejectionImplication::OtherGeneration,
-                Request::Release { generation, .. } | Request::Renew { generation, .. },
+                ParsedRequest::Release { generation, .. } | ParsedRequest::Renew { generation, .. },
             ) => ObservedClaimState::DoesNotHold(generation),
             _ => return None,
         },

@@ -17,9 +17,9 @@ use std::collections::BTreeMap;
 
 use allocator::prefix::Prefix;
 
-use super::allocation::Allocation;
-use super::allocations::Allocations;
-use super::parsed_history::{HistoryPosition, ParsedHistory, Request};
+use super::allocation::ObservedAllocation;
+use super::allocations::ObservedAllocations;
+use super::parsed_history::{HistoryPosition, ParsedHistory, ParsedRequest};
 use super::watched::MergedWatchEvents;
 
 #[derive(Debug, Default)]
@@ -53,7 +53,7 @@ struct UnknownOutcomeClaim<'a> {
 impl<'a> OrphanAllocations<'a> {
     pub(super) fn find(
         history: &ParsedHistory<'a>,
-        allocations: &Allocations<'a>,
+        allocations: &ObservedAllocations<'a>,
         watched: &MergedWatchEvents<'_>,
     ) -> Self {
         let unknown = unknown_outcome_claims_by_name(history);
@@ -68,7 +68,7 @@ impl<'a> OrphanAllocations<'a> {
             ..Self::default()
         };
         for (name, held) in allocations.by_name() {
-            let uncreated: Vec<&Allocation<'_>> = held
+            let uncreated: Vec<&ObservedAllocation<'_>> = held
                 .into_iter()
                 .filter(|one| one.creations.is_empty())
                 .collect();
@@ -136,7 +136,7 @@ impl<'a> OrphanAllocations<'a> {
     /// Matches `orphans` (sorted by generation) with `claims` (sorted by invocation).
     fn match_to_claims(
         &mut self,
-        orphans: &[&Allocation<'_>],
+        orphans: &[&ObservedAllocation<'_>],
         claims: &[UnknownOutcomeClaim<'_>],
         bounds: &GenerationIssueBounds,
     ) {
@@ -164,7 +164,7 @@ struct GenerationIssueBounds {
 }
 
 impl GenerationIssueBounds {
-    fn from_allocations(allocations: &Allocations<'_>) -> Self {
+    fn from_allocations(allocations: &ObservedAllocations<'_>) -> Self {
         let given = allocations.iter().filter_map(|allocation| {
             let given = allocation.creations.first()?;
             Some((allocation.generation, (given.invoked, given.answered)))
@@ -212,7 +212,7 @@ fn unknown_outcome_claims_by_name<'a>(
     let mut unknown: BTreeMap<&str, Vec<UnknownOutcomeClaim<'a>>> = BTreeMap::new();
     for (operation, part) in history.sub_operations() {
         if let (
-            Request::Claim {
+            ParsedRequest::Claim {
                 name,
                 pool,
                 cidr,
@@ -235,12 +235,12 @@ fn unknown_outcome_claims_by_name<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::with_history;
+    use crate::checkers::testing::with_parsed_history;
 
     /// The windows in milliseconds, by generation.
     fn orphan_windows_ms(text: &str) -> Vec<(u64, Option<(u64, u64)>)> {
-        with_history(text, |history| {
-            let allocations = Allocations::from_history(history);
+        with_parsed_history(text, |history| {
+            let allocations = ObservedAllocations::from_history(history);
             let orphans = OrphanAllocations::find(
                 history,
                 &allocations,
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_claim_applies_between_request_and_first_sighting() {
+    fn unanswered_claim_takes_effect_between_request_and_first_sighting() {
         for (text, expected) in [
             (
                 "10-19 claim a p => unknown\n30-35 get a => found 10.0.0.1/32 7 @3",
@@ -292,8 +292,8 @@ mod tests {
     #[test]
     fn unobserved_claim_may_conflict_until_watch_rules_it_out() {
         let conflicts = |text: &str| {
-            with_history(text, |history| {
-                let allocations = Allocations::from_history(history);
+            with_parsed_history(text, |history| {
+                let allocations = ObservedAllocations::from_history(history);
                 let orphans = OrphanAllocations::find(
                     history,
                     &allocations,

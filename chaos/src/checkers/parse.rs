@@ -6,23 +6,26 @@ use allocator::prefix::Prefix;
 
 use super::allocation::{allocation_exists_after_event, is_ending_event};
 use super::parsed_history::{
-    HistoryPosition, NodeClaimList, NodeDigest, Operation, ParsedHistory, Pool, Request,
-    RequestOutcome, Response, SubOperation, WatchItem, WatchLine,
+    HistoryPosition, NodeClaimList, NodeDigest, ParsedHistory, ParsedOperation, ParsedPool,
+    ParsedRequest, ParsedResponse, RequestOutcome, SubOperation, WatchItem, WatchLine,
 };
 use super::verdict::Findings;
-use crate::history::{Change, ClaimedBlock, Consistency, Event, Line, Op, PoolConfig, Reply};
+use crate::history::{
+    AllocationChange, ClaimedBlock, ClientOp, Consistency, HistoryEvent, HistoryLine, PoolConfig,
+    Reply,
+};
 
 /// The version of the format that is read.
 const HISTORY_FORMAT_VERSION: u32 = 1;
 
 impl<'a> ParsedHistory<'a> {
     /// Parses a history. Invalid lines are reported and skipped.
-    pub(super) fn read(lines: &'a [Line], notes: &mut Findings) -> Self {
+    pub(super) fn read(lines: &'a [HistoryLine], notes: &mut Findings) -> Self {
         notes.count_checked("lines", lines.len());
         let first = lines.first().map(|line| &line.what);
         if !matches!(
             first,
-            Some(Event::Run {
+            Some(HistoryEvent::Run {
                 format: HISTORY_FORMAT_VERSION,
                 ..
             })
@@ -31,7 +34,7 @@ impl<'a> ParsedHistory<'a> {
                 format!("the first line is not a `run` of format {HISTORY_FORMAT_VERSION}");
             notes.report_violation(message, []);
         }
-        let mut parser = Parser {
+        let mut parser = HistoryParser {
             notes,
             history: Self::default(),
             operations_by_id: BTreeMap::new(),
@@ -43,54 +46,54 @@ impl<'a> ParsedHistory<'a> {
             };
             parser.parse_line(at, &line.what);
         }
-        let Parser { notes, history, .. } = parser;
+        let HistoryParser { notes, history, .. } = parser;
         notes.count_checked("operations", history.operations.len());
         history
     }
 }
 
-struct Parser<'n, 'a> {
+struct HistoryParser<'n, 'a> {
     notes: &'n mut Findings,
     history: ParsedHistory<'a>,
     /// Each operation's index by its id, and whether it has completed.
     operations_by_id: BTreeMap<u64, (usize, bool)>,
 }
 
-impl<'a> Parser<'_, 'a> {
-    fn parse_line(&mut self, at: HistoryPosition, what: &'a Event) {
+impl<'a> HistoryParser<'_, 'a> {
+    fn parse_line(&mut self, at: HistoryPosition, what: &'a HistoryEvent) {
         match what {
-            Event::Run { pools, .. } => {
+            HistoryEvent::Run { pools, .. } => {
                 for pool in pools {
                     self.add_pool(at, pool);
                 }
             }
-            Event::Invoke { id, op, .. } => self.add_invocation(at, *id, op),
-            Event::Ok { id, reply } => self.add_response(at, *id, reply),
-            Event::Fail { id, .. } => {
+            HistoryEvent::Invoke { id, op, .. } => self.add_invocation(at, *id, op),
+            HistoryEvent::Ok { id, reply } => self.add_response(at, *id, reply),
+            HistoryEvent::Fail { id, .. } => {
                 if let Some(index) = self.mark_request_completed(at, *id) {
                     self.history.operations[index].completion = RequestOutcome::Failed;
                 }
             }
-            Event::Unknown { id, .. } => drop(self.mark_request_completed(at, *id)),
-            Event::Fault { .. } | Event::Leader { .. } => {}
-            Event::Watching {
+            HistoryEvent::Unknown { id, .. } => drop(self.mark_request_completed(at, *id)),
+            HistoryEvent::Fault { .. } | HistoryEvent::Leader { .. } => {}
+            HistoryEvent::Watching {
                 watch,
                 from_revision,
                 ..
             } => self.add_watch_item(at, *watch, WatchItem::From(*from_revision)),
-            Event::Watched {
+            HistoryEvent::Watched {
                 watch,
                 revision,
                 change: None,
                 ..
             } => self.add_watch_item(at, *watch, WatchItem::Bookmark(*revision)),
-            Event::Watched {
+            HistoryEvent::Watched {
                 watch,
                 revision,
                 ordinal,
                 change: Some(change),
             } => self.add_watch_event(at, *watch, (*revision, *ordinal), change),
-            Event::Digest {
+            HistoryEvent::Digest {
                 node,
                 revision,
                 index,
@@ -102,7 +105,7 @@ impl<'a> Parser<'_, 'a> {
                 index: *index,
                 digest,
             }),
-            Event::Claims {
+            HistoryEvent::Claims {
                 node,
                 revision,
                 claims,
@@ -115,7 +118,7 @@ impl<'a> Parser<'_, 'a> {
         let cidrs = cidrs
             .filter_map(|cidr| self.parse_block(at, cidr))
             .collect();
-        let pool = Pool {
+        let pool = ParsedPool {
             cidrs,
             prefix_length: fact.prefix_length,
             grace_us: fact.grace_ms.saturating_mul(1_000),
@@ -123,9 +126,9 @@ impl<'a> Parser<'_, 'a> {
         self.history.pools.insert(&fact.name, pool);
     }
 
-    fn add_invocation(&mut self, at: HistoryPosition, id: u64, op: &'a Op) {
+    fn add_invocation(&mut self, at: HistoryPosition, id: u64, op: &'a ClientOp) {
         let (is_batch, requests) = match op {
-            Op::Batch { operations } => (true, self.parse_requests(at, operations)),
+            ClientOp::Batch { operations } => (true, self.parse_requests(at, operations)),
             one => (false, self.parse_requests(at, std::slice::from_ref(one))),
         };
         let Some(requests) = requests else {
@@ -139,7 +142,7 @@ impl<'a> Parser<'_, 'a> {
         if self.operations_by_id.insert(id, (index, false)).is_some() {
             self.report_malformed(at, format!("two operations have the id {id}"));
         }
-        self.history.operations.push(Operation {
+        self.history.operations.push(ParsedOperation {
             id,
             invoked: at,
             completion: RequestOutcome::Unknown,
@@ -148,7 +151,11 @@ impl<'a> Parser<'_, 'a> {
         });
     }
 
-    fn parse_requests(&mut self, at: HistoryPosition, ops: &'a [Op]) -> Option<Vec<Request<'a>>> {
+    fn parse_requests(
+        &mut self,
+        at: HistoryPosition,
+        ops: &'a [ClientOp],
+    ) -> Option<Vec<ParsedRequest<'a>>> {
         let requests = ops.iter().map(|op| self.parse_request(at, op)).collect();
         if ops.is_empty() {
             self.report_malformed(at, "a batch has no operations".to_owned());
@@ -156,9 +163,13 @@ impl<'a> Parser<'_, 'a> {
         requests
     }
 
-    fn parse_request(&mut self, at: HistoryPosition, op: &'a Op) -> Option<Request<'a>> {
+    fn parse_request(
+        &mut self,
+        at: HistoryPosition,
+        op: &'a ClientOp,
+    ) -> Option<ParsedRequest<'a>> {
         Some(match op {
-            Op::Claim {
+            ClientOp::Claim {
                 name,
                 pool,
                 cidr,
@@ -174,35 +185,35 @@ impl<'a> Parser<'_, 'a> {
                     None => None,
                     Some(cidr) => Some(self.parse_block(at, cidr)?),
                 };
-                Request::Claim {
+                ParsedRequest::Claim {
                     name,
                     pool,
                     cidr,
                     ttl_us: ttl_ms.map(|ms| ms.saturating_mul(1_000)),
                 }
             }
-            Op::Release { name, generation } => Request::Release {
+            ClientOp::Release { name, generation } => ParsedRequest::Release {
                 name,
                 generation: *generation,
             },
-            Op::Renew {
+            ClientOp::Renew {
                 name,
                 generation,
                 ttl_ms,
-            } => Request::Renew {
+            } => ParsedRequest::Renew {
                 name,
                 generation: *generation,
                 ttl_us: ttl_ms.saturating_mul(1_000),
             },
-            Op::Get { name, consistency } => Request::Get {
+            ClientOp::Get { name, consistency } => ParsedRequest::Get {
                 name,
                 local: local_read_min_revision(*consistency),
             },
-            Op::Lookup { block, consistency } => Request::Lookup {
+            ClientOp::Lookup { block, consistency } => ParsedRequest::Lookup {
                 block: self.parse_block(at, block)?,
                 local: local_read_min_revision(*consistency),
             },
-            Op::Batch { .. } => {
+            ClientOp::Batch { .. } => {
                 self.report_malformed(at, "a batch is inside a batch".to_owned());
                 return None;
             }
@@ -248,7 +259,7 @@ impl<'a> Parser<'_, 'a> {
             one if !is_batch => std::slice::from_ref(one),
             _ => &[],
         };
-        let shown: Option<Vec<Response<'a>>> = replies
+        let shown: Option<Vec<ParsedResponse<'a>>> = replies
             .iter()
             .map(|reply| self.parse_response(at, reply))
             .collect();
@@ -272,38 +283,42 @@ impl<'a> Parser<'_, 'a> {
         }
     }
 
-    fn parse_response(&mut self, at: HistoryPosition, reply: &'a Reply) -> Option<Response<'a>> {
+    fn parse_response(
+        &mut self,
+        at: HistoryPosition,
+        reply: &'a Reply,
+    ) -> Option<ParsedResponse<'a>> {
         Some(match reply {
             Reply::Holds {
                 block,
                 generation,
                 new,
                 ..
-            } => Response::Holds {
+            } => ParsedResponse::Holds {
                 block: self.parse_block(at, block)?,
                 generation: *generation,
                 new: *new,
             },
-            Reply::Released { generation, .. } => Response::Released {
+            Reply::Released { generation, .. } => ParsedResponse::Released {
                 generation: *generation,
             },
-            Reply::Renewed { generation, .. } => Response::Renewed {
+            Reply::Renewed { generation, .. } => ParsedResponse::Renewed {
                 generation: *generation,
             },
             Reply::Found {
                 block, generation, ..
-            } => Response::Found {
+            } => ParsedResponse::Found {
                 block: self.parse_block(at, block)?,
                 generation: *generation,
             },
             Reply::HeldBy {
                 name, generation, ..
-            } => Response::HeldBy {
+            } => ParsedResponse::HeldBy {
                 name,
                 generation: *generation,
             },
-            Reply::Nothing { .. } => Response::Nothing,
-            Reply::Refused { code, .. } => Response::Refused { code },
+            Reply::Nothing { .. } => ParsedResponse::Nothing,
+            Reply::Refused { code, .. } => ParsedResponse::Refused { code },
             Reply::Batch { .. } => return None,
         })
     }
@@ -313,7 +328,7 @@ impl<'a> Parser<'_, 'a> {
         at: HistoryPosition,
         watch: u64,
         (revision, ordinal): (u64, u64),
-        change: &'a Change,
+        change: &'a AllocationChange,
     ) {
         // Pool and tenant events have no block.
         let concerns_a_block = allocation_exists_after_event(&change.kind)
@@ -377,7 +392,7 @@ impl<'a> Parser<'_, 'a> {
     }
 
     fn report_malformed(&mut self, at: HistoryPosition, message: String) {
-        self.notes.report_violation(message, [at.proof()]);
+        self.notes.report_violation(message, [at.evidence_line()]);
     }
 }
 
@@ -389,21 +404,27 @@ fn local_read_min_revision(consistency: Consistency) -> Option<u64> {
 }
 
 /// Whether the response is of a kind that fits the request. Operations inside a batch are not rejected individually.
-fn response_kind_fits_request(request: Request<'_>, shown: Response<'_>, in_batch: bool) -> bool {
+fn response_kind_fits_request(
+    request: ParsedRequest<'_>,
+    shown: ParsedResponse<'_>,
+    in_batch: bool,
+) -> bool {
     match (request, shown) {
-        (_, Response::Refused { .. }) => !in_batch,
-        (Request::Claim { .. }, Response::Holds { .. })
-        | (Request::Get { .. }, Response::Found { .. } | Response::Nothing)
-        | (Request::Lookup { .. }, Response::HeldBy { .. } | Response::Nothing) => true,
+        (_, ParsedResponse::Refused { .. }) => !in_batch,
+        (ParsedRequest::Claim { .. }, ParsedResponse::Holds { .. })
+        | (ParsedRequest::Get { .. }, ParsedResponse::Found { .. } | ParsedResponse::Nothing)
+        | (ParsedRequest::Lookup { .. }, ParsedResponse::HeldBy { .. } | ParsedResponse::Nothing) => {
+            true
+        }
         (
-            Request::Release { generation, .. },
-            Response::Released {
+            ParsedRequest::Release { generation, .. },
+            ParsedResponse::Released {
                 generation: reported,
             },
         )
         | (
-            Request::Renew { generation, .. },
-            Response::Renewed {
+            ParsedRequest::Renew { generation, .. },
+            ParsedResponse::Renewed {
                 generation: reported,
             },
         ) => generation == reported,
@@ -435,7 +456,11 @@ mod tests {
         let mut notes = Findings::new("well_formed", "");
         let history = ParsedHistory::read(&lines, &mut notes);
         assert_eq!(notes.messages(), [] as [&str; 0]);
-        let describe: Vec<String> = history.operations.iter().map(Operation::describe).collect();
+        let describe: Vec<String> = history
+            .operations
+            .iter()
+            .map(ParsedOperation::describe)
+            .collect();
         assert_eq!(
             describe,
             [
@@ -489,9 +514,9 @@ mod tests {
     fn unmatched_and_duplicate_responses_are_reported() {
         let mut lines = parse_history_notation("0-1 get a => nothing @3");
         lines.extend_from_within(2..3);
-        lines.push(Line {
+        lines.push(HistoryLine {
             at_us: 9,
-            what: Event::Fail {
+            what: HistoryEvent::Fail {
                 id: 99,
                 code: String::new(),
             },

@@ -9,8 +9,8 @@ use std::fmt;
 
 use allocator::prefix::Prefix;
 
-use super::verdict::Proof;
-use crate::history::Change;
+use super::verdict::EvidenceLine;
+use crate::history::AllocationChange;
 
 /// A position in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,9 +22,9 @@ pub(super) struct HistoryPosition {
 
 #[derive(Debug, Default)]
 pub(super) struct ParsedHistory<'a> {
-    pub(super) pools: BTreeMap<&'a str, Pool>,
+    pub(super) pools: BTreeMap<&'a str, ParsedPool>,
     /// In the order in which they were invoked.
-    pub(super) operations: Vec<Operation<'a>>,
+    pub(super) operations: Vec<ParsedOperation<'a>>,
     /// By number of the watch; in the order of the lines.
     pub(super) watches: BTreeMap<u64, Vec<WatchLine<'a>>>,
     pub(super) digests: Vec<NodeDigest<'a>>,
@@ -32,7 +32,7 @@ pub(super) struct ParsedHistory<'a> {
 }
 
 #[derive(Debug)]
-pub(super) struct Pool {
+pub(super) struct ParsedPool {
     pub(super) cidrs: Vec<Prefix>,
     pub(super) prefix_length: u8,
     pub(super) grace_us: u64,
@@ -40,7 +40,7 @@ pub(super) struct Pool {
 
 /// A request and its outcome.
 #[derive(Debug)]
-pub(super) struct Operation<'a> {
+pub(super) struct ParsedOperation<'a> {
     pub(super) id: u64,
     pub(super) invoked: HistoryPosition,
     pub(super) completion: RequestOutcome,
@@ -73,14 +73,14 @@ pub(super) enum RequestOutcome {
 /// A single operation and its response.
 #[derive(Debug)]
 pub(super) struct SubOperation<'a> {
-    pub(super) request: Request<'a>,
+    pub(super) request: ParsedRequest<'a>,
     /// `None` if there was no response, or the batch was rejected.
-    pub(super) response: Option<Response<'a>>,
+    pub(super) response: Option<ParsedResponse<'a>>,
 }
 
 /// A request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Request<'a> {
+pub(super) enum ParsedRequest<'a> {
     Claim {
         name: &'a str,
         pool: &'a str,
@@ -109,7 +109,7 @@ pub(super) enum Request<'a> {
 
 /// A response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Response<'a> {
+pub(super) enum ParsedResponse<'a> {
     Holds {
         block: Prefix,
         generation: u64,
@@ -163,7 +163,7 @@ pub(super) enum WatchItem<'a> {
     Event {
         revision: u64,
         ordinal: u64,
-        change: &'a Change,
+        change: &'a AllocationChange,
         /// Its block, if that can be parsed.
         block: Option<Prefix>,
     },
@@ -195,7 +195,7 @@ impl<'a> ParsedHistory<'a> {
     /// Each single operation, with the request that it belongs to.
     pub(super) fn sub_operations(
         &self,
-    ) -> impl Iterator<Item = (&Operation<'a>, &SubOperation<'a>)> {
+    ) -> impl Iterator<Item = (&ParsedOperation<'a>, &SubOperation<'a>)> {
         self.operations.iter().flat_map(|operation| {
             operation
                 .sub_operations
@@ -210,7 +210,7 @@ impl<'a> ParsedHistory<'a> {
     }
 }
 
-impl Operation<'_> {
+impl ParsedOperation<'_> {
     /// When it was answered by the state machine, and at which revision.
     pub(super) fn answer_position_and_revision(&self) -> Option<(HistoryPosition, u64)> {
         match self.completion {
@@ -227,7 +227,7 @@ impl Operation<'_> {
     /// The minimum revision of a local read; `None` for a linearizable operation.
     pub(super) fn local_read_min_revision(&self) -> Option<u64> {
         match self.sub_operations.first().map(|part| part.request) {
-            Some(Request::Get { local, .. } | Request::Lookup { local, .. }) => local,
+            Some(ParsedRequest::Get { local, .. } | ParsedRequest::Lookup { local, .. }) => local,
             _ => None,
         }
     }
@@ -235,7 +235,7 @@ impl Operation<'_> {
     /// Whether it requests the release of this generation.
     pub(super) fn requests_release_of(&self, generation: u64) -> bool {
         self.sub_operations.iter().any(
-            |part| matches!(part.request, Request::Release { generation: one, .. } if one == generation),
+            |part| matches!(part.request, ParsedRequest::Release { generation: one, .. } if one == generation),
         )
     }
 
@@ -244,19 +244,19 @@ impl Operation<'_> {
         self.sub_operations.iter().any(|part| {
             matches!(
                 part.response,
-                Some(Response::Holds { new: true, .. } | Response::Renewed { .. })
+                Some(ParsedResponse::Holds { new: true, .. } | ParsedResponse::Renewed { .. })
             )
         })
     }
 
     /// The lines of the request and the response.
-    pub(super) fn proof(&self) -> Vec<Proof> {
+    pub(super) fn evidence_lines(&self) -> Vec<EvidenceLine> {
         let lines = [
             Some(self.invoked),
             self.answer_position_and_revision().map(|(at, _)| at),
         ];
         let lines = lines.into_iter().flatten();
-        lines.map(|at| at.proof_for_operation(self.id)).collect()
+        lines.map(|at| at.evidence_for_operation(self.id)).collect()
     }
 
     /// Describes the request and the response, for a finding.
@@ -292,22 +292,29 @@ impl SubOperation<'_> {
 
     /// What its rejection implies; `None` if it was not rejected.
     pub(super) fn rejection_implication(&self) -> Option<RejectionImplication> {
-        let Some(Response::Refused { code }) = self.response else {
+        let Some(ParsedResponse::Refused { code }) = self.response else {
             return None;
         };
         Some(match (self.request, code) {
-            (Request::Claim { cidr: Some(_), .. }, "address_taken") => {
+            (ParsedRequest::Claim { cidr: Some(_), .. }, "address_taken") => {
                 RejectionImplication::BlockConflict
             }
             // An existing allocation is returned before capacity and policy are checked.
-            (Request::Claim { .. }, "pool_exhausted" | "quota_exceeded" | "pool_draining")
+            (
+                ParsedRequest::Claim { .. },
+                "pool_exhausted" | "quota_exceeded" | "pool_draining",
+            )
             | (
-                Request::Release { .. } | Request::Renew { .. } | Request::Get { .. },
+                ParsedRequest::Release { .. }
+                | ParsedRequest::Renew { .. }
+                | ParsedRequest::Get { .. },
                 "claim_not_found",
             )
-            | (Request::Lookup { .. }, "allocation_not_found") => RejectionImplication::NotHeld,
-            (Request::Claim { .. }, "claim_mismatch") => RejectionImplication::NameInUse,
-            (Request::Release { .. } | Request::Renew { .. }, "generation_stale") => {
+            | (ParsedRequest::Lookup { .. }, "allocation_not_found") => {
+                RejectionImplication::NotHeld
+            }
+            (ParsedRequest::Claim { .. }, "claim_mismatch") => RejectionImplication::NameInUse,
+            (ParsedRequest::Release { .. } | ParsedRequest::Renew { .. }, "generation_stale") => {
                 RejectionImplication::OtherGeneration
             }
             _ => RejectionImplication::Inconclusive,
@@ -315,9 +322,9 @@ impl SubOperation<'_> {
     }
 }
 
-impl<'a> Request<'a> {
+impl<'a> ParsedRequest<'a> {
     /// The claim's name that it is about.
-    pub(super) fn name(self) -> Option<&'a str> {
+    pub(super) fn claim_name(self) -> Option<&'a str> {
         match self {
             Self::Claim { name, .. }
             | Self::Release { name, .. }
@@ -328,7 +335,7 @@ impl<'a> Request<'a> {
     }
 }
 
-impl Pool {
+impl ParsedPool {
     /// Whether a claim without a CIDR may get this block.
     pub(super) fn fits_default_claim(&self, block: Prefix) -> bool {
         block.length() == self.prefix_length && self.contains(block)
@@ -344,23 +351,23 @@ impl Pool {
 }
 
 impl HistoryPosition {
-    pub(super) fn proof(self) -> Proof {
-        Proof {
+    pub(super) fn evidence_line(self) -> EvidenceLine {
+        EvidenceLine {
             line: self.line,
             at_us: self.at_us,
             id: None,
         }
     }
 
-    pub(super) fn proof_for_operation(self, id: u64) -> Proof {
-        Proof {
+    pub(super) fn evidence_for_operation(self, id: u64) -> EvidenceLine {
+        EvidenceLine {
             id: Some(id),
-            ..self.proof()
+            ..self.evidence_line()
         }
     }
 }
 
-impl fmt::Display for Request<'_> {
+impl fmt::Display for ParsedRequest<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let read = |local: Option<u64>| match local {
             None => String::new(),
@@ -386,7 +393,7 @@ impl fmt::Display for Request<'_> {
     }
 }
 
-impl fmt::Display for Response<'_> {
+impl fmt::Display for ParsedResponse<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Holds {

@@ -6,52 +6,52 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::CheckInput;
-use super::allocation::Allocation;
-use super::parsed_history::{HistoryPosition, Operation, WatchItem};
-use super::verdict::{Findings, Proof};
+use super::allocation::ObservedAllocation;
+use super::parsed_history::{HistoryPosition, ParsedOperation, WatchItem};
+use super::verdict::{EvidenceLine, Findings};
 
-const NAME: &str = "revisions";
+const CHECKER_NAME: &str = "revisions";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_revision_order(input: &CheckInput<'_>) -> Findings {
     let guarantee = "revisions never decrease over time, and each change has its own";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     let releases: BTreeSet<u64> = input
         .allocations
         .iter()
-        .filter_map(Allocation::release_that_certainly_ended_it)
+        .filter_map(ObservedAllocation::release_that_certainly_ended_it)
         .map(|(ending, _)| ending.id)
         .collect();
-    let is_change = |operation: &Operation<'_>| {
+    let is_change = |operation: &ParsedOperation<'_>| {
         operation.certainly_changed_state() || releases.contains(&operation.id)
     };
-    check_monotonic(&mut notes, input, is_change);
+    check_revisions_monotonic(&mut notes, input, is_change);
     check_one_change_per_revision(&mut notes, input, is_change);
     notes
 }
 
-fn check_monotonic(
+fn check_revisions_monotonic(
     notes: &mut Findings,
     input: &CheckInput<'_>,
-    is_change: impl Fn(&Operation<'_>) -> bool,
+    is_change: impl Fn(&ParsedOperation<'_>) -> bool,
 ) {
-    let mut shown: Vec<(HistoryPosition, u64, Proof)> = input
+    let mut shown: Vec<(HistoryPosition, u64, EvidenceLine)> = input
         .history
         .operations
         .iter()
         .filter_map(|operation| {
             let (at, revision) = operation.answer_position_and_revision()?;
-            Some((at, revision, at.proof_for_operation(operation.id)))
+            Some((at, revision, at.evidence_for_operation(operation.id)))
         })
         .collect();
     for reported in input.history.watches.values().flatten() {
         if let WatchItem::Event { revision, .. } | WatchItem::Bookmark(revision) = reported.item {
-            shown.push((reported.at, revision, reported.at.proof()));
+            shown.push((reported.at, revision, reported.at.evidence_line()));
         }
     }
     shown.sort_by_key(|(at, ..)| *at);
     notes.count_checked("revisions shown", shown.len());
     let mut shown = shown.into_iter().peekable();
-    let mut greatest: (u64, Option<Proof>) = (0, None);
+    let mut greatest: (u64, Option<EvidenceLine>) = (0, None);
     for operation in &input.history.operations {
         while let Some((_, revision, proof)) = shown.next_if(|(at, ..)| *at < operation.invoked) {
             if revision > greatest.0 {
@@ -73,7 +73,10 @@ fn check_monotonic(
                 "{}{later} was asked when revision {most} had been shown",
                 operation.describe()
             );
-            notes.report_violation(message, operation.proof().into_iter().chain([before]));
+            notes.report_violation(
+                message,
+                operation.evidence_lines().into_iter().chain([before]),
+            );
         }
     }
 }
@@ -81,9 +84,9 @@ fn check_monotonic(
 fn check_one_change_per_revision(
     notes: &mut Findings,
     input: &CheckInput<'_>,
-    is_change: impl Fn(&Operation<'_>) -> bool,
+    is_change: impl Fn(&ParsedOperation<'_>) -> bool,
 ) {
-    let mut changes: BTreeMap<u64, &Operation<'_>> = BTreeMap::new();
+    let mut changes: BTreeMap<u64, &ParsedOperation<'_>> = BTreeMap::new();
     for operation in input.history.operations.iter().filter(|one| is_change(one)) {
         let Some((_, revision)) = operation.answer_position_and_revision() else {
             continue;
@@ -95,7 +98,13 @@ fn check_one_change_per_revision(
                 other.describe(),
                 operation.describe()
             );
-            notes.report_violation(message, other.proof().into_iter().chain(operation.proof()));
+            notes.report_violation(
+                message,
+                other
+                    .evidence_lines()
+                    .into_iter()
+                    .chain(operation.evidence_lines()),
+            );
         }
     }
 }
@@ -103,10 +112,10 @@ fn check_one_change_per_revision(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
-    fn revisions_grow_with_time() {
+    fn decreasing_or_duplicate_revision_is_detected() {
         let held = "1-2 claim a p => holds 10.0.0.1/32 7 new @5\n";
         for (bad, expected, good) in [
             (
@@ -145,7 +154,7 @@ mod tests {
                 "3-4 batch claim b p ; claim c p => refused pool_exhausted @5",
             ),
         ] {
-            assert_detects(check, held, (bad, expected), good);
+            assert_checker_detects(check_revision_order, held, (bad, expected), good);
         }
     }
 }

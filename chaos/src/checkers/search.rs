@@ -18,7 +18,7 @@ use todc_utils::specifications::Specification;
 use todc_utils::{Action, History, WGLChecker};
 
 /// Maximum number of model steps per search.
-pub(super) const STEPS_MAX: u64 = 200_000;
+pub(super) const SEARCH_STEPS_MAX: u64 = 200_000;
 /// Maximum memory of a search, which needs two flags per operation and step.
 const SEARCH_MEMORY_BYTES_MAX: u64 = 256 << 20;
 
@@ -53,7 +53,7 @@ pub(super) struct TimedOperation<M: SequentialModel> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct SearchReport {
+pub(super) struct LinearizationReport {
     pub(super) result: SearchResult,
     /// Steps of the model that were tried.
     pub(super) steps: u64,
@@ -78,16 +78,16 @@ pub(super) enum SearchResult {
 /// Looks for an order of a key's tasks, and sorts them.
 pub(super) fn search_linearization<M: SequentialModel>(
     tasks: &mut [TimedOperation<M>],
-) -> SearchReport {
-    search_with_step_limit(tasks, STEPS_MAX)
+) -> LinearizationReport {
+    search_with_step_limit(tasks, SEARCH_STEPS_MAX)
 }
 
 fn search_with_step_limit<M: SequentialModel>(
     tasks: &mut [TimedOperation<M>],
     steps_max: u64,
-) -> SearchReport {
+) -> LinearizationReport {
     tasks.sort_by_key(TimedOperation::start_sort_key);
-    let mut searched = SearchReport {
+    let mut searched = LinearizationReport {
         result: SearchResult::Linearizable,
         steps: 0,
         searches: 0,
@@ -318,34 +318,34 @@ mod tests {
     struct Register;
 
     #[derive(Debug)]
-    enum Op {
+    enum RegisterOp {
         Write(u64),
         Read(u64),
     }
 
     impl SequentialModel for Register {
         type State = u64;
-        type Op = Op;
+        type Op = RegisterOp;
 
-        fn step(state: &u64, op: &Op) -> Option<u64> {
+        fn step(state: &u64, op: &RegisterOp) -> Option<u64> {
             match op {
-                Op::Write(value) => Some(*value),
-                Op::Read(value) => (value == state).then_some(*state),
+                RegisterOp::Write(value) => Some(*value),
+                RegisterOp::Read(value) => (value == state).then_some(*state),
             }
         }
 
-        fn state_after_isolated_op(op: &Op, _: u64) -> Option<u64> {
+        fn state_after_isolated_op(op: &RegisterOp, _: u64) -> Option<u64> {
             match op {
-                Op::Write(value) | Op::Read(value) => Some(*value),
+                RegisterOp::Write(value) | RegisterOp::Read(value) => Some(*value),
             }
         }
 
-        fn highest_issued_generation(_: &Op) -> u64 {
+        fn highest_issued_generation(_: &RegisterOp) -> u64 {
             0
         }
     }
 
-    fn register_operation(from: usize, to: usize, op: Op) -> TimedOperation<Register> {
+    fn register_operation(from: usize, to: usize, op: RegisterOp) -> TimedOperation<Register> {
         TimedOperation {
             from,
             to,
@@ -358,12 +358,12 @@ mod tests {
     #[test]
     fn search_finds_existing_linearization() {
         let mut tasks = vec![
-            register_operation(1, 9, Op::Write(1)),
-            register_operation(2, 8, Op::Write(2)),
-            register_operation(3, 4, Op::Read(2)),
-            register_operation(5, 6, Op::Read(1)),
-            register_operation(10, 11, Op::Read(1)),
-            register_operation(12, 13, Op::Write(3)),
+            register_operation(1, 9, RegisterOp::Write(1)),
+            register_operation(2, 8, RegisterOp::Write(2)),
+            register_operation(3, 4, RegisterOp::Read(2)),
+            register_operation(5, 6, RegisterOp::Read(1)),
+            register_operation(10, 11, RegisterOp::Read(1)),
+            register_operation(12, 13, RegisterOp::Write(3)),
         ];
         let searched = search_linearization(&mut tasks);
         assert_eq!(searched.result, SearchResult::Linearizable);
@@ -373,11 +373,11 @@ mod tests {
     #[test]
     fn search_reports_first_non_linearizable_response() {
         let mut tasks = vec![
-            register_operation(1, 2, Op::Write(1)),
-            register_operation(3, 20, Op::Write(2)),
-            register_operation(4, 5, Op::Read(2)),
-            register_operation(6, 7, Op::Read(1)),
-            register_operation(8, 9, Op::Read(3)),
+            register_operation(1, 2, RegisterOp::Write(1)),
+            register_operation(3, 20, RegisterOp::Write(2)),
+            register_operation(4, 5, RegisterOp::Read(2)),
+            register_operation(6, 7, RegisterOp::Read(1)),
+            register_operation(8, 9, RegisterOp::Read(3)),
         ];
         let searched = search_linearization(&mut tasks);
         assert_eq!(
@@ -390,13 +390,13 @@ mod tests {
     }
 
     #[test]
-    fn in_flight_operation_is_optional() {
+    fn linearization_may_omit_in_flight_operation() {
         // The culprit is the read of 9; the write of 2 is under way then, and was read.
         let mut tasks = vec![
-            register_operation(1, 20, Op::Write(2)),
-            register_operation(2, 21, Op::Write(5)),
-            register_operation(3, 4, Op::Read(2)),
-            register_operation(5, 6, Op::Read(9)),
+            register_operation(1, 20, RegisterOp::Write(2)),
+            register_operation(2, 21, RegisterOp::Write(5)),
+            register_operation(3, 4, RegisterOp::Read(2)),
+            register_operation(5, 6, RegisterOp::Read(9)),
         ];
         let SearchResult::Contradiction { culprit, .. } = search_linearization(&mut tasks).result
         else {
@@ -406,12 +406,12 @@ mod tests {
     }
 
     #[test]
-    fn a_search_that_exceeds_its_bound_is_undecided() {
+    fn linearization_search_is_undecided_past_its_step_limit() {
         // Concurrent writes and a read of an unwritten value force a search of every subset.
         let mut tasks: Vec<TimedOperation<Register>> = (1..=30)
-            .map(|value| register_operation(value, 100, Op::Write(len_to_u64(value))))
+            .map(|value| register_operation(value, 100, RegisterOp::Write(len_to_u64(value))))
             .collect();
-        tasks.push(register_operation(90, 100, Op::Read(99)));
+        tasks.push(register_operation(90, 100, RegisterOp::Read(99)));
         let searched = search_with_step_limit(&mut tasks, 5_000);
         assert_eq!(
             searched.result,
@@ -425,9 +425,9 @@ mod tests {
         let mut tasks = vec![
             TimedOperation {
                 is_inferred: true,
-                ..register_operation(4, 4, Op::Write(1))
+                ..register_operation(4, 4, RegisterOp::Write(1))
             },
-            register_operation(4, 5, Op::Read(1)),
+            register_operation(4, 5, RegisterOp::Read(1)),
         ];
         assert_eq!(
             search_linearization(&mut tasks).result,

@@ -19,12 +19,15 @@
 
 use super::parsed_history::ParsedHistory;
 use super::verdict::Findings;
-use crate::history::{Change, ClaimedBlock, Consistency, Event, Line, Op, PoolConfig, Reply};
+use crate::history::{
+    AllocationChange, ClaimedBlock, ClientOp, Consistency, HistoryEvent, HistoryLine, PoolConfig,
+    Reply,
+};
 
-pub(crate) fn parse_history_notation(text: &str) -> Vec<Line> {
-    let mut lines = vec![Line {
+pub(crate) fn parse_history_notation(text: &str) -> Vec<HistoryLine> {
+    let mut lines = vec![HistoryLine {
         at_us: 0,
-        what: Event::Run {
+        what: HistoryEvent::Run {
             format: 1,
             seed: 1,
             nodes: vec![1, 2, 3],
@@ -49,7 +52,10 @@ pub(crate) fn parse_history_notation(text: &str) -> Vec<Line> {
 }
 
 /// Parses a table, which must be a valid history, and passes it to `inspect`.
-pub(crate) fn with_history<T>(text: &str, inspect: impl FnOnce(&ParsedHistory<'_>) -> T) -> T {
+pub(crate) fn with_parsed_history<T>(
+    text: &str,
+    inspect: impl FnOnce(&ParsedHistory<'_>) -> T,
+) -> T {
     let lines = parse_history_notation(text);
     let mut notes = Findings::new("well_formed", "");
     let history = ParsedHistory::read(&lines, &mut notes);
@@ -58,11 +64,11 @@ pub(crate) fn with_history<T>(text: &str, inspect: impl FnOnce(&ParsedHistory<'_
 }
 
 /// A checker's findings for a table.
-pub(crate) fn findings_for(
+pub(crate) fn run_checker_on_text(
     text: &str,
     check: impl FnOnce(&super::CheckInput<'_>) -> Findings,
 ) -> Vec<String> {
-    with_history(text, |history| {
+    with_parsed_history(text, |history| {
         let notes = check(&super::CheckInput::new(history));
         let messages = notes.messages();
         messages.into_iter().map(str::to_owned).collect()
@@ -71,19 +77,23 @@ pub(crate) fn findings_for(
 
 /// Asserts, for two tables with the same beginning, that the checker has one finding with this text for the first and
 /// none for the second.
-pub(crate) fn assert_detects(
+pub(crate) fn assert_checker_detects(
     check: impl Fn(&super::CheckInput<'_>) -> Findings,
     before: &str,
     (bad, expected): (&str, &str),
     good: &str,
 ) {
     let [bad, good] = [bad, good].map(|rest| format!("{before}{rest}"));
-    let messages = findings_for(&bad, &check);
+    let messages = run_checker_on_text(&bad, &check);
     assert!(
         messages.len() == 1 && messages[0].contains(expected),
         "{bad}\n{messages:#?}"
     );
-    assert_eq!(findings_for(&good, &check), [] as [String; 0], "{good}");
+    assert_eq!(
+        run_checker_on_text(&good, &check),
+        [] as [String; 0],
+        "{good}"
+    );
 }
 
 fn pool_config(name: &str, cidr: &str, grace_ms: u64) -> PoolConfig {
@@ -95,15 +105,15 @@ fn pool_config(name: &str, cidr: &str, grace_ms: u64) -> PoolConfig {
     }
 }
 
-fn line_at_ms(ms: &str, what: Event) -> Line {
-    Line {
+fn line_at_ms(ms: &str, what: HistoryEvent) -> HistoryLine {
+    HistoryLine {
         at_us: parse_number(ms) * 1_000,
         what,
     }
 }
 
 fn push_operation_lines(
-    lines: &mut Vec<Line>,
+    lines: &mut Vec<HistoryLine>,
     id: u64,
     (invoked, answered): (&str, &str),
     rest: &str,
@@ -114,12 +124,12 @@ fn push_operation_lines(
     };
     let op = match asked.trim().strip_prefix("batch ") {
         None => parse_op(asked),
-        Some(list) => Op::Batch {
+        Some(list) => ClientOp::Batch {
             operations: list.split(" ; ").map(parse_op).collect(),
         },
     };
-    let is_batch = matches!(op, Op::Batch { .. });
-    let invoke = Event::Invoke {
+    let is_batch = matches!(op, ClientOp::Batch { .. });
+    let invoke = HistoryEvent::Invoke {
         id,
         client: id,
         node: 1,
@@ -129,8 +139,8 @@ fn push_operation_lines(
     let code = || String::from("time_out");
     let end = match reply {
         None => return,
-        Some("failed") => Event::Fail { id, code: code() },
-        Some("unknown") => Event::Unknown { id, code: code() },
+        Some("failed") => HistoryEvent::Fail { id, code: code() },
+        Some("unknown") => HistoryEvent::Unknown { id, code: code() },
         Some(reply) => {
             let (what, revision) = reply.split_once(" @").expect("a reply has a revision");
             let revision = parse_number(revision);
@@ -145,13 +155,13 @@ fn push_operation_lines(
             } else {
                 self::parse_reply(what, revision)
             };
-            Event::Ok { id, reply }
+            HistoryEvent::Ok { id, reply }
         }
     };
     lines.push(line_at_ms(answered, end));
 }
 
-fn parse_op(text: &str) -> Op {
+fn parse_op(text: &str) -> ClientOp {
     let describe: Vec<&str> = text.split_whitespace().collect();
     let option = |key: &str| describe.iter().find_map(|word| word.strip_prefix(key));
     let name = || describe[1].to_owned();
@@ -162,26 +172,26 @@ fn parse_op(text: &str) -> Op {
         },
     };
     match describe[0] {
-        "claim" => Op::Claim {
+        "claim" => ClientOp::Claim {
             name: name(),
             pool: describe[2].to_owned(),
             cidr: option("cidr=").map(str::to_owned),
             ttl_ms: option("ttl=").map(parse_number),
         },
-        "release" => Op::Release {
+        "release" => ClientOp::Release {
             name: name(),
             generation: parse_number(describe[2]),
         },
-        "renew" => Op::Renew {
+        "renew" => ClientOp::Renew {
             name: name(),
             generation: parse_number(describe[2]),
             ttl_ms: option("ttl=").map_or(0, parse_number),
         },
-        "get" => Op::Get {
+        "get" => ClientOp::Get {
             name: name(),
             consistency: consistency(),
         },
-        "lookup" => Op::Lookup {
+        "lookup" => ClientOp::Lookup {
             block: name(),
             consistency: consistency(),
         },
@@ -227,22 +237,22 @@ fn parse_reply(text: &str, revision: u64) -> Reply {
 }
 
 /// Parses one line of a history.
-fn parse_history_event(text: &str) -> Event {
+fn parse_history_event(text: &str) -> HistoryEvent {
     let describe: Vec<&str> = text.split_whitespace().collect();
     let at_revision = || parse_number(describe[2].trim_start_matches('@'));
     match describe[0] {
-        "watching" => Event::Watching {
+        "watching" => HistoryEvent::Watching {
             watch: parse_number(describe[1]),
             node: 1,
             from_revision: parse_number(describe[2]),
         },
         "watched" => {
             let (revision, ordinal) = describe[2].split_once('.').unwrap_or((describe[2], "0"));
-            Event::Watched {
+            HistoryEvent::Watched {
                 watch: parse_number(describe[1]),
                 revision: parse_number(revision),
                 ordinal: parse_number(ordinal),
-                change: (describe[3] != "bookmark").then(|| Change {
+                change: (describe[3] != "bookmark").then(|| AllocationChange {
                     kind: describe[3].to_owned(),
                     name: Some(describe[4].to_owned()),
                     block: describe[5].to_owned(),
@@ -250,13 +260,13 @@ fn parse_history_event(text: &str) -> Event {
                 }),
             }
         }
-        "digest" => Event::Digest {
+        "digest" => HistoryEvent::Digest {
             node: parse_number(describe[1]),
             revision: at_revision(),
             index: parse_number(describe[3].trim_start_matches("index=")),
             digest: describe[4].to_owned(),
         },
-        "claims" => Event::Claims {
+        "claims" => HistoryEvent::Claims {
             node: parse_number(describe[1]),
             revision: at_revision(),
             claims: describe[3..]

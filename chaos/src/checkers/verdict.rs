@@ -14,7 +14,7 @@ pub struct Verdict {
     /// The violations and undecided searches, in checker order.
     pub findings: Vec<Finding>,
     /// What each checker examined.
-    pub checkers: Vec<Examined>,
+    pub checkers: Vec<CheckerSummary>,
 }
 
 /// A violation, or an undecided search.
@@ -23,16 +23,16 @@ pub struct Finding {
     /// The checker that found it.
     pub checker: &'static str,
     /// Whether it is certain.
-    pub kind: Kind,
+    pub kind: FindingKind,
     /// The description, as a sentence.
     pub message: String,
     /// The lines that prove it.
-    pub proof: Vec<Proof>,
+    pub proof: Vec<EvidenceLine>,
 }
 
 /// Whether a finding is certain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum FindingKind {
     /// The history violates a guarantee.
     Violation,
     /// A search exceeded its work limit. This does not count as success.
@@ -41,7 +41,7 @@ pub enum Kind {
 
 /// A line of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Proof {
+pub struct EvidenceLine {
     /// Counted from 1.
     pub line: usize,
     /// Its time.
@@ -52,7 +52,7 @@ pub struct Proof {
 
 /// What one checker examined. If that is nothing, its success proves nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Examined {
+pub struct CheckerSummary {
     /// Its name, that of its file.
     pub checker: &'static str,
     /// The guarantee that it checks.
@@ -103,7 +103,7 @@ impl Verdict {
     }
 }
 
-impl Examined {
+impl CheckerSummary {
     /// Whether the history had nothing for this checker to examine.
     pub fn is_empty(&self) -> bool {
         self.counts.iter().all(|(_, count)| *count == 0)
@@ -114,8 +114,8 @@ impl fmt::Display for Finding {
     /// The sentence, then the lines.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
-            Kind::Violation => "",
-            Kind::Undecided => "UNDECIDED: ",
+            FindingKind::Violation => "",
+            FindingKind::Undecided => "UNDECIDED: ",
         };
         write!(f, "{}: {kind}{}", self.checker, self.message)?;
         for (index, proof) in self.proof.iter().enumerate() {
@@ -130,7 +130,7 @@ impl fmt::Display for Finding {
     }
 }
 
-impl fmt::Display for Proof {
+impl fmt::Display for EvidenceLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (seconds, micros) = (self.at_us / 1_000_000, self.at_us % 1_000_000);
         write!(f, "line {} at {seconds}.{micros:06} s", self.line)?;
@@ -145,14 +145,14 @@ impl fmt::Display for Proof {
 #[derive(Debug)]
 pub(super) struct Findings {
     findings: Vec<Finding>,
-    examined: Examined,
+    examined: CheckerSummary,
 }
 
 impl Findings {
     pub(super) fn new(checker: &'static str, guarantee: &'static str) -> Self {
         Self {
             findings: Vec::new(),
-            examined: Examined {
+            examined: CheckerSummary {
                 checker,
                 guarantee,
                 counts: Vec::new(),
@@ -180,27 +180,32 @@ impl Findings {
     pub(super) fn report_violation(
         &mut self,
         message: String,
-        proof: impl IntoIterator<Item = Proof>,
+        proof: impl IntoIterator<Item = EvidenceLine>,
     ) {
         self.examined.wrong += 1;
         if self.examined.wrong <= FINDINGS_MAX {
-            self.add_finding(Kind::Violation, message, proof);
+            self.add_finding(FindingKind::Violation, message, proof);
         }
     }
 
     pub(super) fn report_undecided(
         &mut self,
         message: String,
-        proof: impl IntoIterator<Item = Proof>,
+        proof: impl IntoIterator<Item = EvidenceLine>,
     ) {
         self.examined.undecided += 1;
         if self.examined.undecided <= FINDINGS_MAX {
-            self.add_finding(Kind::Undecided, message, proof);
+            self.add_finding(FindingKind::Undecided, message, proof);
         }
     }
 
-    fn add_finding(&mut self, kind: Kind, message: String, proof: impl IntoIterator<Item = Proof>) {
-        let mut proof: Vec<Proof> = proof.into_iter().collect();
+    fn add_finding(
+        &mut self,
+        kind: FindingKind,
+        message: String,
+        proof: impl IntoIterator<Item = EvidenceLine>,
+    ) {
+        let mut proof: Vec<EvidenceLine> = proof.into_iter().collect();
         proof.sort_unstable();
         proof.dedup();
         self.findings.push(Finding {
@@ -223,8 +228,8 @@ impl Findings {
 mod tests {
     use super::*;
 
-    fn proof(line: usize) -> Proof {
-        Proof {
+    fn sample_evidence_line(line: usize) -> EvidenceLine {
+        EvidenceLine {
             line,
             at_us: 1_500_000,
             id: (line == 2).then_some(7),
@@ -234,7 +239,14 @@ mod tests {
     #[test]
     fn finding_lists_its_lines_sorted_without_duplicates() {
         let mut notes = Findings::new("tests", "a promise");
-        notes.report_violation("it is so".to_owned(), [proof(3), proof(2), proof(3)]);
+        notes.report_violation(
+            "it is so".to_owned(),
+            [
+                sample_evidence_line(3),
+                sample_evidence_line(2),
+                sample_evidence_line(3),
+            ],
+        );
         assert_eq!(
             notes.findings[0].to_string(),
             "tests: it is so [line 2 at 1.500000 s (operation 7), line 3 at 1.500000 s]"
@@ -242,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn undecided_is_not_ok_and_excess_findings_are_counted() {
+    fn verdict_fails_if_undecided_and_counts_findings_over_the_limit() {
         let mut verdict = Verdict::default();
         let mut notes = Findings::new("gives_up", "a promise");
         notes.count_checked("things", 2);

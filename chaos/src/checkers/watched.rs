@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::parsed_history::{HistoryPosition, ParsedHistory, WatchItem, WatchLine};
-use crate::history::Change;
+use crate::history::AllocationChange;
 
 #[derive(Debug, Default)]
 pub(super) struct MergedWatchEvents<'a> {
     /// Each change and the line that first reported it, by revision and ordinal.
-    pub(super) changes: BTreeMap<(u64, u64), (&'a Change, HistoryPosition)>,
+    pub(super) changes: BTreeMap<(u64, u64), (&'a AllocationChange, HistoryPosition)>,
     /// Event ids that were reported with different changes, and both lines.
     pub(super) conflicts: Vec<((u64, u64), HistoryPosition, HistoryPosition)>,
     /// In the order of the watches, then of the lines.
@@ -137,10 +137,10 @@ impl<'a> MergedWatchEvents<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::with_history;
+    use crate::checkers::testing::with_parsed_history;
 
     #[test]
-    fn coverage_of_watches_is_combined() {
+    fn merged_watches_cover_revisions_up_to_the_first_gap() {
         for (text, expected) in [
             ("5-6 get a => nothing @1", 0),
             ("1 watching 1 3\n5- get a\n6 watched 1 9 bookmark", 9),
@@ -155,7 +155,7 @@ mod tests {
                 12,
             ),
         ] {
-            let reached = with_history(text, |history| {
+            let reached = with_parsed_history(text, |history| {
                 MergedWatchEvents::from_history(history).observed_up_to()
             });
             assert_eq!(reached, expected, "{text}");

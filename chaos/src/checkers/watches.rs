@@ -5,26 +5,26 @@ use std::collections::BTreeSet;
 
 use super::CheckInput;
 use super::allocation::is_allocating_event;
-use super::parsed_history::{RequestOutcome, Response, SubOperation};
-use super::verdict::{Findings, Proof};
+use super::parsed_history::{ParsedResponse, RequestOutcome, SubOperation};
+use super::verdict::{EvidenceLine, Findings};
 use super::watched::{DeliveredWatchItem, WatchSegment};
-use crate::history::Change;
+use crate::history::AllocationChange;
 
-const NAME: &str = "watches";
+const CHECKER_NAME: &str = "watches";
 
-pub(super) fn check(input: &CheckInput<'_>) -> Findings {
+pub(super) fn check_watch_streams(input: &CheckInput<'_>) -> Findings {
     let guarantee = "all watches deliver the same changes, once each and in order";
-    let mut notes = Findings::new(NAME, guarantee);
+    let mut notes = Findings::new(CHECKER_NAME, guarantee);
     notes.count_checked("watches", input.history.watches.len());
     notes.count_checked("changes", input.watch_events.changes.len());
     for ((revision, ordinal), one, other) in &input.watch_events.conflicts {
         let message = format!("two watches report different changes for {revision}.{ordinal}");
-        notes.report_violation(message, [one.proof(), other.proof()]);
+        notes.report_violation(message, [one.evidence_line(), other.evidence_line()]);
     }
     for segment in &input.watch_events.segments {
         notes.count_checked("stretches", 1);
         check_events_in_order(&mut notes, segment);
-        check_segment_complete(&mut notes, input, segment);
+        check_watch_segment_complete(&mut notes, input, segment);
     }
     check_acknowledged_writes_have_events(&mut notes, input);
     notes
@@ -54,7 +54,7 @@ fn check_events_in_order(notes: &mut Findings, segment: &WatchSegment) {
         };
         if !what.is_empty() {
             let message = format!("watch {} {what}", segment.watch);
-            notes.report_violation(message, [shown.proof(), at.proof()]);
+            notes.report_violation(message, [shown.evidence_line(), at.evidence_line()]);
         }
         reported.insert(*event_id);
         (before, shown) = (before.max(*event_id), *at);
@@ -69,7 +69,11 @@ fn is_next_event_id((revision, ordinal): (u64, u64), next: (u64, u64)) -> bool {
 }
 
 /// Checks that this segment delivered every event in its range that any watch delivered.
-fn check_segment_complete(notes: &mut Findings, input: &CheckInput<'_>, segment: &WatchSegment) {
+fn check_watch_segment_complete(
+    notes: &mut Findings,
+    input: &CheckInput<'_>,
+    segment: &WatchSegment,
+) {
     let own: BTreeSet<(u64, u64)> = segment
         .delivered
         .iter()
@@ -90,7 +94,10 @@ fn check_segment_complete(notes: &mut Findings, input: &CheckInput<'_>, segment:
                 describe_change(change),
                 segment.covered_revision
             );
-            notes.report_violation(message, [at.proof(), last_line_of_watch_segment(segment)]);
+            notes.report_violation(
+                message,
+                [at.evidence_line(), last_line_of_watch_segment(segment)],
+            );
         }
     }
 }
@@ -117,7 +124,7 @@ fn check_acknowledged_writes_have_events(notes: &mut Findings, input: &CheckInpu
         let is_told = reported.any(|(_, (change, _))| {
             kinds.contains(&change.kind.as_str())
                 && change.generation == Some(generation)
-                && change.name.as_deref() == part.request.name()
+                && change.name.as_deref() == part.request.claim_name()
         });
         if !is_told {
             let message = format!(
@@ -129,7 +136,7 @@ fn check_acknowledged_writes_have_events(notes: &mut Findings, input: &CheckInpu
             notes.report_violation(
                 message,
                 operation
-                    .proof()
+                    .evidence_lines()
                     .into_iter()
                     .chain([last_line_of_watch_segment(segment)]),
             );
@@ -150,7 +157,10 @@ fn check_acknowledged_writes_have_events(notes: &mut Findings, input: &CheckInpu
             );
             notes.report_violation(
                 message,
-                [at.proof(), given.answered.proof_for_operation(given.id)],
+                [
+                    at.evidence_line(),
+                    given.answered.evidence_for_operation(given.id),
+                ],
             );
         }
     }
@@ -162,34 +172,34 @@ fn implied_watch_event(
     part: &SubOperation<'_>,
 ) -> Option<(&'static [&'static str], u64)> {
     match part.response? {
-        Response::Holds {
+        ParsedResponse::Holds {
             generation,
             new: true,
             ..
         } => Some((&["allocated", "returned"], generation)),
-        Response::Renewed { generation } => Some((&["renewed"], generation)),
-        Response::Released { generation } => {
+        ParsedResponse::Renewed { generation } => Some((&["renewed"], generation)),
+        ParsedResponse::Released { generation } => {
             let allocation = input.allocations.get(generation)?;
             allocation.release_that_certainly_ended_it()?;
             Some((&["released"], generation))
         }
-        Response::Holds { .. }
-        | Response::Found { .. }
-        | Response::HeldBy { .. }
-        | Response::Nothing
-        | Response::Refused { .. } => None,
+        ParsedResponse::Holds { .. }
+        | ParsedResponse::Found { .. }
+        | ParsedResponse::HeldBy { .. }
+        | ParsedResponse::Nothing
+        | ParsedResponse::Refused { .. } => None,
     }
 }
 
-fn last_line_of_watch_segment(segment: &WatchSegment) -> Proof {
+fn last_line_of_watch_segment(segment: &WatchSegment) -> EvidenceLine {
     let last = segment
         .delivered
         .last()
         .map_or(segment.started_at, |reported| reported.at);
-    last.proof()
+    last.evidence_line()
 }
 
-fn describe_change(change: &Change) -> String {
+fn describe_change(change: &AllocationChange) -> String {
     let name = change.name.as_deref().unwrap_or("nobody");
     format!("{} {name} {}", change.kind, change.block)
 }
@@ -197,7 +207,7 @@ fn describe_change(change: &Change) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     const WATCHED_CLAIM_HISTORY: &str =
         "0 watching 1 2\n1-2 claim a p => holds 10.0.0.1/32 7 new @3\n";
@@ -254,14 +264,14 @@ mod tests {
             ),
         ] {
             let bad = format!("{WATCHED_CLAIM_HISTORY}{bad}");
-            let messages = crate::checkers::testing::findings_for(&bad, check);
+            let messages = crate::checkers::testing::run_checker_on_text(&bad, check_watch_streams);
             assert!(
                 messages.iter().any(|one| one.contains(expected)),
                 "{bad}\n{messages:#?}"
             );
             let good = format!("{WATCHED_CLAIM_HISTORY}{good}");
             assert_eq!(
-                crate::checkers::testing::findings_for(&good, check),
+                crate::checkers::testing::run_checker_on_text(&good, check_watch_streams),
                 [] as [&str; 0],
                 "{good}"
             );
@@ -283,13 +293,13 @@ mod tests {
                 "4 watched 2 2 bookmark",
             ),
         ] {
-            assert_detects(check, both, (bad, expected), good);
+            assert_checker_detects(check_watch_streams, both, (bad, expected), good);
         }
         // A watch that resumes within a revision does not get its earlier events again.
         let goes_on = "0 watching 1 2\n1- batch claim a p ; claim b p\n\
                        3 watched 1 3.0 allocated a 10.0.0.1/32 7\n4 watching 1 3\n";
-        assert_detects(
-            check,
+        assert_checker_detects(
+            check_watch_streams,
             goes_on,
             (
                 "5 watched 1 3.2 allocated b 10.0.0.2/32 8",

@@ -4,10 +4,10 @@
 //! had. All of its other operations must then be applied by that revision.
 
 use super::CheckInput;
-use super::allocation::{Allocation, NEVER_US};
-use super::observations::{Observation, ObservedClaimState};
-use super::parsed_history::{Operation, Request, RequestOutcome, Response};
-use super::verdict::{Findings, Proof};
+use super::allocation::{NEVER_US, ObservedAllocation};
+use super::observations::{ClaimObservation, ObservedClaimState};
+use super::parsed_history::{ParsedOperation, ParsedRequest, ParsedResponse, RequestOutcome};
+use super::verdict::{EvidenceLine, Findings};
 
 const CHECKER_NAME: &str = "whole_batches";
 
@@ -16,16 +16,18 @@ pub(super) fn check_batch_atomicity(input: &CheckInput<'_>) -> Findings {
     for operation in input.history.operations.iter().filter(|one| one.is_batch) {
         notes.count_checked("batches", 1);
         let done = match operation.completion {
-            RequestOutcome::Answered { revision, .. } => Some((revision, operation.proof())),
+            RequestOutcome::Answered { revision, .. } => {
+                Some((revision, operation.evidence_lines()))
+            }
             RequestOutcome::Unknown => earliest_visible_revision(input, operation),
             RequestOutcome::BatchRefused { .. } | RequestOutcome::Failed => {
-                check_no_part_visible(&mut notes, input, operation);
+                check_batch_has_no_effect(&mut notes, input, operation);
                 None
             }
         };
         if let Some((revision, proof)) = done {
             notes.count_checked("batches that were done", 1);
-            check_all_parts_visible(&mut notes, input, operation, revision, &proof);
+            check_batch_fully_visible(&mut notes, input, operation, revision, &proof);
         }
     }
     notes
@@ -34,41 +36,43 @@ pub(super) fn check_batch_atomicity(input: &CheckInput<'_>) -> Findings {
 /// The lowest revision at which a client saw an effect that only this batch can have had.
 fn earliest_visible_revision(
     input: &CheckInput<'_>,
-    batch: &Operation<'_>,
-) -> Option<(u64, Vec<Proof>)> {
+    batch: &ParsedOperation<'_>,
+) -> Option<(u64, Vec<EvidenceLine>)> {
     let seen = batch
         .sub_operations
         .iter()
         .filter_map(|part| match part.request {
-            Request::Claim { name, .. } => {
-                let allocation = allocation_only_batch_explains(input, batch, name)?;
-                Some((allocation.revisions.0, allocation.revision_range_proof()))
+            ParsedRequest::Claim { name, .. } => {
+                let allocation = allocation_made_by_batch(input, batch, name)?;
+                Some((allocation.revisions.0, allocation.revision_range_evidence()))
             }
-            Request::Release { name, generation } => {
+            ParsedRequest::Release { name, generation } => {
                 let allocation = input.allocations.get(generation)?;
                 let is_only = allocation.release_attempts.len() == 1
                     && allocation
                         .leases
                         .iter()
                         .all(|term| term.expires_us == NEVER_US);
-                let gone = observations_of(input, name).find(|seen| {
+                let gone = observations_for_name(input, name).find(|seen| {
                     seen.rules_out_generation(generation) && seen.revision >= allocation.revisions.0
                 })?;
-                is_only.then(|| (gone.revision, gone.proof()))
+                is_only.then(|| (gone.revision, gone.evidence_lines()))
             }
-            Request::Renew { .. } | Request::Get { .. } | Request::Lookup { .. } => None,
+            ParsedRequest::Renew { .. }
+            | ParsedRequest::Get { .. }
+            | ParsedRequest::Lookup { .. } => None,
         });
     seen.min_by_key(|(revision, _)| *revision)
 }
 
 /// The allocation that the batch made for a name, if nothing else can have made it.
-fn allocation_only_batch_explains<'c, 'a>(
+fn allocation_made_by_batch<'c, 'a>(
     input: &'c CheckInput<'a>,
-    batch: &Operation<'_>,
+    batch: &ParsedOperation<'_>,
     name: &str,
-) -> Option<&'c Allocation<'a>> {
+) -> Option<&'c ObservedAllocation<'a>> {
     let mut claims = input.requests_for_name(name).filter(|(operation, part)| {
-        let is_claim = matches!(part.request, Request::Claim { .. });
+        let is_claim = matches!(part.request, ParsedRequest::Claim { .. });
         is_claim && (operation.has_unknown_outcome() || operation.id == batch.id)
     });
     let (claims, more) = (claims.next(), claims.next());
@@ -78,10 +82,14 @@ fn allocation_only_batch_explains<'c, 'a>(
 }
 
 /// Checks that a batch that was not applied has no visible effect.
-fn check_no_part_visible(notes: &mut Findings, input: &CheckInput<'_>, batch: &Operation<'_>) {
+fn check_batch_has_no_effect(
+    notes: &mut Findings,
+    input: &CheckInput<'_>,
+    batch: &ParsedOperation<'_>,
+) {
     for part in &batch.sub_operations {
-        if let Request::Claim { name, .. } = part.request
-            && let Some(allocation) = allocation_only_batch_explains(input, batch, name)
+        if let ParsedRequest::Claim { name, .. } = part.request
+            && let Some(allocation) = allocation_made_by_batch(input, batch, name)
         {
             let message = format!(
                 "{} was not done, but {name} holds {} (generation {}), which nothing else can have given it",
@@ -89,31 +97,42 @@ fn check_no_part_visible(notes: &mut Findings, input: &CheckInput<'_>, batch: &O
                 allocation.block,
                 allocation.generation
             );
-            notes.report_violation(message, batch.proof().into_iter().chain(allocation.proof()));
+            notes.report_violation(
+                message,
+                batch
+                    .evidence_lines()
+                    .into_iter()
+                    .chain(allocation.evidence_lines()),
+            );
         }
     }
 }
 
 /// Checks that each part of an applied batch is visible from its revision on.
-fn check_all_parts_visible(
+fn check_batch_fully_visible(
     notes: &mut Findings,
     input: &CheckInput<'_>,
-    batch: &Operation<'_>,
+    batch: &ParsedOperation<'_>,
     revision: u64,
-    proof: &[Proof],
+    proof: &[EvidenceLine],
 ) {
     for part in &batch.sub_operations {
         let missing = match (part.request, part.response) {
-            (Request::Claim { name, .. }, shown) => {
+            (ParsedRequest::Claim { name, .. }, shown) => {
                 find_missing_batch_claim(input, batch, name, shown, revision)
             }
-            (Request::Release { name, generation }, _) => {
-                let still = observations_of(input, name).find(|seen| {
+            (ParsedRequest::Release { name, generation }, _) => {
+                let still = observations_for_name(input, name).find(|seen| {
                     seen.revision >= revision && seen.state == ObservedClaimState::Holds(generation)
                 });
                 still.map(|seen| (name, *seen))
             }
-            (Request::Renew { .. } | Request::Get { .. } | Request::Lookup { .. }, _) => None,
+            (
+                ParsedRequest::Renew { .. }
+                | ParsedRequest::Get { .. }
+                | ParsedRequest::Lookup { .. },
+                _,
+            ) => None,
         };
         if let Some((name, seen)) = missing {
             let message = format!(
@@ -121,20 +140,20 @@ fn check_all_parts_visible(
                 batch.describe(),
                 seen.describe()
             );
-            notes.report_violation(message, proof.iter().copied().chain(seen.proof()));
+            notes.report_violation(message, proof.iter().copied().chain(seen.evidence_lines()));
         }
     }
 }
 
 fn find_missing_batch_claim<'a>(
     input: &CheckInput<'a>,
-    batch: &Operation<'_>,
+    batch: &ParsedOperation<'_>,
     name: &'a str,
-    shown: Option<Response<'_>>,
+    shown: Option<ParsedResponse<'_>>,
     revision: u64,
-) -> Option<(&'a str, Observation)> {
-    let may_be_over = |seen: &Observation| match shown {
-        Some(Response::Holds { generation, .. }) => input
+) -> Option<(&'a str, ClaimObservation)> {
+    let may_be_over = |seen: &ClaimObservation| match shown {
+        Some(ParsedResponse::Holds { generation, .. }) => input
             .allocations
             .get(generation)
             .is_none_or(|allocation| allocation.may_end_us <= seen.observed_at.at_us),
@@ -146,27 +165,27 @@ fn find_missing_batch_claim<'a>(
                     .is_none_or(|(at, _)| batch.invoked <= at)
                 && operation.completion != RequestOutcome::Failed;
             match part.request {
-                Request::Release { .. } => tried,
-                Request::Claim { ttl_us, .. } => ttl_us.is_some(),
-                Request::Renew { .. } => true,
-                Request::Get { .. } | Request::Lookup { .. } => false,
+                ParsedRequest::Release { .. } => tried,
+                ParsedRequest::Claim { ttl_us, .. } => ttl_us.is_some(),
+                ParsedRequest::Renew { .. } => true,
+                ParsedRequest::Get { .. } | ParsedRequest::Lookup { .. } => false,
             }
         }),
     };
-    let denied = |seen: &Observation| match shown {
-        Some(Response::Holds { generation, .. }) => seen.rules_out_generation(generation),
+    let denied = |seen: &ClaimObservation| match shown {
+        Some(ParsedResponse::Holds { generation, .. }) => seen.rules_out_generation(generation),
         _ => seen.state == ObservedClaimState::NoAllocation,
     };
-    let seen = observations_of(input, name)
+    let seen = observations_for_name(input, name)
         .find(|seen| seen.revision >= revision && denied(seen) && !may_be_over(seen))?;
     Some((name, *seen))
 }
 
 /// The observations of a name.
-fn observations_of<'c>(
+fn observations_for_name<'c>(
     input: &'c CheckInput<'_>,
     name: &str,
-) -> impl Iterator<Item = &'c Observation> {
+) -> impl Iterator<Item = &'c ClaimObservation> {
     let observed = input.observations.by_name.get(name);
     observed.into_iter().flatten()
 }
@@ -174,7 +193,7 @@ fn observations_of<'c>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checkers::testing::assert_detects;
+    use crate::checkers::testing::assert_checker_detects;
 
     #[test]
     fn partly_applied_batch_is_detected() {
@@ -211,7 +230,7 @@ mod tests {
                 format!("{refused}4- claim a p\n5-6 get a => found 10.0.0.1/32 7 @3"),
             ),
         ] {
-            assert_detects(check_batch_atomicity, held, (&bad, "batch ["), &good);
+            assert_checker_detects(check_batch_atomicity, held, (&bad, "batch ["), &good);
         }
     }
 }

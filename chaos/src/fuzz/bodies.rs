@@ -14,7 +14,7 @@ use api::requests::{
 use raft_store::types::Payload;
 
 /// The request bodies that create the initial state: a tenant, two pools and a claim.
-const SETUP_BODIES: [(u8, &str); 5] = [
+const SETUP_REQUEST_BODIES: [(u8, &str); 5] = [
     (0, r#"{"name": "acme"}"#),
     (
         2,
@@ -44,7 +44,7 @@ pub(super) fn fuzz_request_body(input: &[u8]) -> bool {
         return false;
     };
     let mut state = initial_state();
-    let answer = apply(&mut state, command);
+    let answer = apply_command(&mut state, command);
     let viewer = Name::new("acme").expect("a name");
     let shown = match Reply::of(&answer, Viewer::Tenant(&viewer)) {
         Ok(reply) => serde_json::to_string(&reply.body),
@@ -57,15 +57,15 @@ pub(super) fn fuzz_request_body(input: &[u8]) -> bool {
 
 fn initial_state() -> State {
     let mut state = State::new();
-    for (kind, body) in SETUP_BODIES {
+    for (kind, body) in SETUP_REQUEST_BODIES {
         let command = parse_request_body(kind, body.as_bytes()).expect("the request is valid");
-        let answer = apply(&mut state, command);
+        let answer = apply_command(&mut state, command);
         answer.result.expect("the command succeeds");
     }
     state
 }
 
-fn apply(state: &mut State, command: Command) -> Answer {
+fn apply_command(state: &mut State, command: Command) -> Answer {
     let entry = Entry {
         stamp: Stamp::default(),
         commands: vec![Envelope {

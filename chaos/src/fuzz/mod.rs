@@ -16,7 +16,7 @@ mod store;
 
 /// A fuzz target.
 #[derive(Debug, Clone, Copy)]
-pub struct Target {
+pub struct FuzzTarget {
     /// Its name, which is also that of its binary in `chaos/fuzz` and of its corpus directory.
     pub name: &'static str,
     /// Runs one input, and returns whether any of it was accepted.
@@ -24,32 +24,32 @@ pub struct Target {
 }
 
 /// All targets.
-pub const TARGETS: [Target; 7] = [
-    Target {
+pub const FUZZ_TARGETS: [FuzzTarget; 7] = [
+    FuzzTarget {
         name: "log",
         read: log::fuzz_log_recovery,
     },
-    Target {
+    FuzzTarget {
         name: "snapshots",
         read: snapshots::fuzz_snapshot_install,
     },
-    Target {
+    FuzzTarget {
         name: "frames",
         read: frames::fuzz_peer_frame,
     },
-    Target {
+    FuzzTarget {
         name: "bodies",
         read: bodies::fuzz_request_body,
     },
-    Target {
+    FuzzTarget {
         name: "names",
         read: names::fuzz_url_values,
     },
-    Target {
+    FuzzTarget {
         name: "manifests",
         read: manifests::fuzz_manifest,
     },
-    Target {
+    FuzzTarget {
         name: "commands",
         read: commands::fuzz_commands,
     },
@@ -60,7 +60,7 @@ pub const TARGETS: [Target; 7] = [
 /// # Panics
 /// There is no such target, or it has found something.
 pub fn read(name: &str, input: &[u8]) {
-    let target = TARGETS.iter().find(|target| target.name == name);
+    let target = FUZZ_TARGETS.iter().find(|target| target.name == name);
     let target = target.unwrap_or_else(|| panic!("no target is called {name}"));
     (target.read)(input);
 }

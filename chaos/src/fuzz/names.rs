@@ -35,7 +35,7 @@ pub(super) fn fuzz_url_values(input: &[u8]) -> bool {
         assert_eq!(path::block(&block.to_string()), Ok(block));
     }
     drop(PoolSelector::of_text(text));
-    parse_as_all_queries(text);
+    parse_as_every_query_type(text);
     Name::new(text).is_ok() || path::block(text).is_ok()
 }
 
@@ -57,7 +57,7 @@ fn assert_prefix_consistent(block: Prefix) {
     assert!(block.parent().is_none_or(|parent| parent.contains(block)));
 }
 
-fn parse_as_all_queries(text: &str) {
+fn parse_as_every_query_type(text: &str) {
     let acme = Name::new("acme").expect("a name");
     let some = Some(text);
     drop(query::PoolList::parse(some, &acme));

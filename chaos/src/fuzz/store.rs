@@ -14,7 +14,7 @@ const DATA_DIR: &str = "/node/data";
 /// Small, so that an input can be all of a segment.
 const SEGMENT_BYTES: u64 = 16 << 10;
 /// The seed of the simulated host.
-const SEED: u64 = 1;
+const SIM_HOST_SEED: u64 = 1;
 
 /// A simulated host, which outlives its processes.
 #[derive(Debug)]
@@ -27,8 +27,8 @@ impl SimulatedHost {
     /// A host with an empty store that was opened and closed once.
     pub(super) fn with_an_empty_store() -> Self {
         let machine = Self {
-            disk: SimFs::new(SEED),
-            applied: MemoryBackend::new(SEED),
+            disk: SimFs::new(SIM_HOST_SEED),
+            applied: MemoryBackend::new(SIM_HOST_SEED),
         };
         run_simulated_process(async {
             let opened = machine.open();
@@ -43,7 +43,7 @@ impl SimulatedHost {
         options.wal.segment_size = SEGMENT_BYTES;
         options.wal.cache_size = 2 << 10;
         options.applied = Some(Arc::new(self.applied.clone()));
-        let env: Arc<dyn Env> = Arc::new(SimEnv::new(SEED, self.disk.clone()));
+        let env: Arc<dyn Env> = Arc::new(SimEnv::new(SIM_HOST_SEED, self.disk.clone()));
         raft_store::open(&env, options)
     }
 

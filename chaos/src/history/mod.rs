@@ -6,5 +6,8 @@
 mod record;
 mod recorder;
 
-pub use record::{Change, ClaimedBlock, Consistency, Event, Line, Op, PoolConfig, Reply, Stage};
-pub use recorder::{Recorder, read, write};
+pub use record::{
+    AllocationChange, ClaimedBlock, ClientOp, Consistency, FaultStage, HistoryEvent, HistoryLine,
+    PoolConfig, Reply,
+};
+pub use recorder::{HistoryRecorder, read_history, write_history};

@@ -5,18 +5,18 @@ use serde::{Deserialize, Serialize};
 
 /// One line of a history, with its time on the recorder's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line {
+pub struct HistoryLine {
     /// Microseconds since the start of the run, by a monotonic clock.
     pub at_us: u64,
     /// What happened.
     #[serde(flatten)]
-    pub what: Event,
+    pub what: HistoryEvent,
 }
 
 /// What happened.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub enum Event {
+pub enum HistoryEvent {
     /// The first line.
     Run {
         /// Version of this format: 1.
@@ -37,7 +37,7 @@ pub enum Event {
         /// The node that receives the request.
         node: u64,
         /// The operation.
-        op: Op,
+        op: ClientOp,
     },
     /// The state machine answered, with a result or a rejection.
     Ok {
@@ -67,7 +67,7 @@ pub enum Event {
         /// The affected nodes.
         nodes: Vec<u64>,
         /// Whether it begins, ends, or does both at once.
-        stage: Stage,
+        stage: FaultStage,
     },
     /// A node was observed to be the leader.
     Leader {
@@ -94,7 +94,7 @@ pub enum Event {
         /// Its index among the changes of that revision, from 0.
         ordinal: u64,
         /// The change; absent for a bookmark, which only says that all events up to this revision were delivered.
-        change: Option<Change>,
+        change: Option<AllocationChange>,
     },
     /// At the end: the digest of a node's state at a revision.
     Digest {
@@ -145,7 +145,7 @@ pub struct ClaimedBlock {
 /// A client's operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
-pub enum Op {
+pub enum ClientOp {
     /// Claims a block for a name, or returns its existing one. All claims of one name are identical.
     Claim {
         /// The name.
@@ -178,7 +178,7 @@ pub enum Op {
     /// An atomic batch of claims and releases.
     Batch {
         /// In order.
-        operations: Vec<Op>,
+        operations: Vec<ClientOp>,
     },
     /// Reads a claim by name.
     Get {
@@ -296,7 +296,7 @@ impl Reply {
 /// Whether a fault begins or ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
+pub enum FaultStage {
     /// The fault starts.
     Begins,
     /// The fault ends.
@@ -307,7 +307,7 @@ pub enum Stage {
 
 /// A change to an allocation, as a watch reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
+pub struct AllocationChange {
     /// The event's type in the API: `allocated`, `returned`, `released`, `renewed`, `expiring`, `reclaimed` and so on.
     pub kind: String,
     /// The block.

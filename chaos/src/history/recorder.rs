@@ -5,51 +5,51 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 
-use super::{Event, Line, Op};
+use super::{ClientOp, HistoryEvent, HistoryLine};
 
 /// Takes lines from many clients; clones write to the same history.
 #[derive(Debug, Clone, Default)]
-pub struct Recorder(Arc<Mutex<RecorderState>>);
+pub struct HistoryRecorder(Arc<Mutex<HistoryRecorderState>>);
 
 #[derive(Debug, Default)]
-struct RecorderState {
-    lines: Vec<Line>,
+struct HistoryRecorderState {
+    lines: Vec<HistoryLine>,
     next_id: u64,
 }
 
-impl Recorder {
+impl HistoryRecorder {
     /// Appends a line.
-    pub fn record(&self, at_us: u64, what: Event) {
-        self.lock().lines.push(Line { at_us, what });
+    pub fn record(&self, at_us: u64, what: HistoryEvent) {
+        self.lock().lines.push(HistoryLine { at_us, what });
     }
 
     /// Records a request, and returns its id for the response.
-    pub fn invoke(&self, at_us: u64, client: u64, node: u64, op: Op) -> u64 {
+    pub fn record_invocation(&self, at_us: u64, client: u64, node: u64, op: ClientOp) -> u64 {
         let mut recorded = self.lock();
         let id = recorded.next_id;
         recorded.next_id += 1;
-        let what = Event::Invoke {
+        let what = HistoryEvent::Invoke {
             id,
             client,
             node,
             op,
         };
-        recorded.lines.push(Line { at_us, what });
+        recorded.lines.push(HistoryLine { at_us, what });
         id
     }
 
     /// All lines so far.
-    pub fn lines(&self) -> Vec<Line> {
+    pub fn lines(&self) -> Vec<HistoryLine> {
         self.lock().lines.clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, RecorderState> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, HistoryRecorderState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Writes a history.
-pub fn write(lines: &[Line], mut to: impl Write) -> Result<()> {
+pub fn write_history(lines: &[HistoryLine], mut to: impl Write) -> Result<()> {
     for line in lines {
         serde_json::to_writer(&mut to, line)?;
         to.write_all(b"\n")?;
@@ -61,7 +61,7 @@ pub fn write(lines: &[Line], mut to: impl Write) -> Result<()> {
 ///
 /// # Errors
 /// A line that is not one, with its number.
-pub fn read(from: impl BufRead) -> Result<Vec<Line>> {
+pub fn read_history(from: impl BufRead) -> Result<Vec<HistoryLine>> {
     from.lines()
         .enumerate()
         .map(|(number, line)| {
@@ -78,20 +78,20 @@ mod tests {
 
     #[test]
     fn recorded_history_round_trips() -> Result<()> {
-        let recorder = Recorder::default();
-        let op = Op::Get {
+        let recorder = HistoryRecorder::default();
+        let op = ClientOp::Get {
             name: "a".to_owned(),
             consistency: Consistency::Linearizable,
         };
-        let id = recorder.invoke(5, 1, 2, op);
+        let id = recorder.record_invocation(5, 1, 2, op);
         let reply = Reply::Found {
             block: "10.0.0.0/32".to_owned(),
             generation: 7,
             revision: 9,
         };
-        recorder.record(8, Event::Ok { id, reply });
+        recorder.record(8, HistoryEvent::Ok { id, reply });
         let mut text = Vec::new();
-        write(&recorder.lines(), &mut text)?;
+        write_history(&recorder.lines(), &mut text)?;
         assert_eq!(
             String::from_utf8(text.clone())?,
             "{\"at_us\":5,\"event\":\"invoke\",\"id\":0,\"client\":1,\"node\":2,\
@@ -99,8 +99,8 @@ mod tests {
              {\"at_us\":8,\"event\":\"ok\",\"id\":0,\
              \"reply\":{\"was\":\"found\",\"block\":\"10.0.0.0/32\",\"generation\":7,\"revision\":9}}\n"
         );
-        assert_eq!(read(text.as_slice())?, recorder.lines());
-        assert!(read(&b"{}\n"[..]).is_err());
+        assert_eq!(read_history(text.as_slice())?, recorder.lines());
+        assert!(read_history(&b"{}\n"[..]).is_err());
         Ok(())
     }
 }

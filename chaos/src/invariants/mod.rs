@@ -25,7 +25,7 @@ use anyhow::{Context, Result};
 
 pub use acknowledged_stays::AcknowledgedWrite;
 pub use counts_equal_sets::PoolCounts;
-pub use reported_change::{Change, ClockBounds, ReportedEvent};
+pub use reported_change::{LogClockBounds, ReplicatedChange, ReportedEvent};
 pub use votes_are_kept::GrantedVote;
 
 use acknowledged_stays::DurableWritesInvariant;
@@ -138,7 +138,11 @@ impl Invariants {
     ///
     /// # Errors
     /// The violated invariant.
-    pub fn observe(&mut self, at_ms: u64, observation: &NodeObservation) -> Result<()> {
+    pub fn check_node_observation(
+        &mut self,
+        at_ms: u64,
+        observation: &NodeObservation,
+    ) -> Result<()> {
         self.unique_leader
             .check(observation)
             .context("one leader a vote")?;
@@ -205,17 +209,17 @@ impl Invariants {
     }
 
     /// The newest revision that any node has reported.
-    pub fn reported_up_to(&self) -> u64 {
+    pub fn newest_reported_revision(&self) -> u64 {
         self.same_events.latest_revision()
     }
 
     /// Records that a client is about to release an allocation.
-    pub fn release_requested(&mut self, generation: u64) {
+    pub fn record_release_request(&mut self, generation: u64) {
         self.durable_writes.record_release_request(generation);
     }
 
     /// Records an acknowledged write.
-    pub fn acknowledged(&mut self, acknowledged: AcknowledgedWrite) {
+    pub fn record_acknowledged_write(&mut self, acknowledged: AcknowledgedWrite) {
         self.durable_writes.record_acknowledged(acknowledged);
     }
 
@@ -255,7 +259,7 @@ impl Invariants {
     }
 
     /// The newest acknowledged revision, which a linearizable read that starts now must include.
-    pub fn newest_acknowledged(&self) -> u64 {
+    pub fn newest_acknowledged_revision(&self) -> u64 {
         self.read_freshness.required_revision()
     }
 
@@ -263,7 +267,7 @@ impl Invariants {
     ///
     /// # Errors
     /// It is older.
-    pub fn read(&self, wanted: u64, shown: u64) -> Result<()> {
+    pub fn check_read_freshness(&self, wanted: u64, shown: u64) -> Result<()> {
         ReadFreshnessInvariant::check(wanted, shown).context("reads reach what they must")
     }
 

@@ -11,11 +11,11 @@ use super::ReportedEvent;
 #[derive(Debug)]
 pub(super) struct GracePeriodInvariant {
     grace_ms: fn(&str) -> u64,
-    grace_blocks: BTreeMap<String, GraceBlock>,
+    grace_blocks: BTreeMap<String, BlockInGracePeriod>,
 }
 
 #[derive(Debug)]
-struct GraceBlock {
+struct BlockInGracePeriod {
     name: String,
     /// The grace period lasts at least through this millisecond.
     free_at_ms: u64,
@@ -39,7 +39,7 @@ impl GracePeriodInvariant {
             EventKind::Released | EventKind::Expired => {
                 let grace_ms = (self.grace_ms)(&reported.change.pool);
                 if grace_ms > 0 {
-                    let kept = GraceBlock {
+                    let kept = BlockInGracePeriod {
                         name: name.clone(),
                         free_at_ms: reported.clock.from_ms + grace_ms,
                     };

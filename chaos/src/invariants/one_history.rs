@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use allocator::view::EventKind;
 use anyhow::{Context, Result, ensure};
 
-use super::{Change, ReportedEvent};
+use super::{ReplicatedChange, ReportedEvent};
 
 /// All reported events.
 #[derive(Debug, Default)]
 pub(super) struct SameEventsInvariant {
-    changes: BTreeMap<(u64, u32), Change>,
+    changes: BTreeMap<(u64, u32), ReplicatedChange>,
 }
 
 impl SameEventsInvariant {
@@ -52,7 +52,7 @@ impl SameEventsInvariant {
     }
 
     /// The event after the given id.
-    pub(super) fn event_after(&self, id: (u64, u32)) -> Option<((u64, u32), &Change)> {
+    pub(super) fn event_after(&self, id: (u64, u32)) -> Option<((u64, u32), &ReplicatedChange)> {
         use std::ops::Bound::{Excluded, Unbounded};
         self.changes
             .range((Excluded(id), Unbounded))

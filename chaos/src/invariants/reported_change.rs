@@ -9,15 +9,15 @@ pub struct ReportedEvent {
     /// Its revision and ordinal.
     pub id: (u64, u32),
     /// The change.
-    pub change: Change,
+    pub change: ReplicatedChange,
     /// When it happened by the log clock, as precisely as was observed.
-    pub clock: ClockBounds,
+    pub clock: LogClockBounds,
 }
 
 /// The part of an event that all nodes must always report identically. Wall time is excluded, because a clock
 /// correction rewrites it; the digests show that all nodes do so alike.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct ReplicatedChange {
     /// What happened.
     pub kind: EventKind,
     /// The pool.
@@ -30,7 +30,7 @@ pub struct Change {
 
 /// Bounds of a time by the log's clock, in milliseconds, both inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClockBounds {
+pub struct LogClockBounds {
     /// Not before.
     pub from_ms: u64,
     /// Not after.
@@ -39,13 +39,13 @@ pub struct ClockBounds {
 
 impl ReportedEvent {
     /// Converts an event.
-    pub fn from_view(event: EventView, clock: ClockBounds) -> Self {
+    pub fn from_view(event: EventView, clock: LogClockBounds) -> Self {
         let allocation = event
             .claim
             .map(|claim| (claim.spec.name.to_string(), claim.block, claim.generation));
         Self {
             id: (event.id.revision, event.id.ordinal),
-            change: Change {
+            change: ReplicatedChange {
                 kind: event.kind,
                 pool: event.pool.map(|pool| pool.to_string()).unwrap_or_default(),
                 allocation,
@@ -67,13 +67,13 @@ pub(crate) fn sample_reported_event(
     let block = block.parse().expect("a CIDR");
     ReportedEvent {
         id: (revision, 0),
-        change: Change {
+        change: ReplicatedChange {
             kind,
             pool: "p".to_owned(),
             allocation: Some((name.to_owned(), block, generation)),
             source: format!("s{revision}"),
         },
-        clock: ClockBounds {
+        clock: LogClockBounds {
             from_ms: at_ms,
             to_ms: at_ms,
         },

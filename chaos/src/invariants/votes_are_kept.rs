@@ -63,7 +63,7 @@ mod tests {
     use crate::invariants::sample_observation;
 
     #[test]
-    fn forgotten_vote_is_detected() -> Result<()> {
+    fn vote_lost_in_a_restart_is_detected() -> Result<()> {
         let mut invariant = DurableVotesInvariant::default();
         let grant = |node, start, vote| GrantedVote { node, start, vote };
         invariant.check_granted_vote(grant(1, 1, (3, 3)))?;

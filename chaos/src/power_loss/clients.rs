@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use cluster_tests::http::Connection;
-use cluster_tests::ledger::Ledger;
+use cluster_tests::ledger::ClaimLedger;
 use cluster_tests::tenant::{Allocation, Tenant};
 use cluster_tests::wait;
 use serde_json::json;
@@ -23,11 +23,11 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The clients of all rounds, with one ledger.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct PowerLossClients {
     addresses: Vec<SocketAddr>,
     tenant: Tenant,
     pool: String,
-    ledger: Arc<Mutex<Ledger>>,
+    ledger: Arc<Mutex<ClaimLedger>>,
     /// Numbers names across rounds, so that none is used twice.
     names: Arc<AtomicU64>,
 }
@@ -39,7 +39,7 @@ pub(super) struct RunningClients {
     acknowledged: Arc<AtomicU64>,
 }
 
-impl Clients {
+impl PowerLossClients {
     pub(super) fn new(addresses: Vec<SocketAddr>, tenant: Tenant, pool: &str) -> Self {
         Self {
             addresses,
@@ -50,7 +50,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub(super) fn ledger(&self) -> MutexGuard<'_, ClaimLedger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -66,7 +66,7 @@ impl Clients {
         let acknowledged = Arc::new(AtomicU64::new(0));
         let mut tasks = JoinSet::new();
         for number in 0..count {
-            let client = Client {
+            let client = PowerLossClient {
                 connection: Connection::new(self.addresses[number % self.addresses.len()])
                     .with_deadline(RESPONSE_TIMEOUT),
                 tenant: self.tenant.clone(),
@@ -107,17 +107,17 @@ impl RunningClients {
     }
 }
 
-struct Client {
+struct PowerLossClient {
     connection: Connection,
     tenant: Tenant,
     pool: String,
-    ledger: Arc<Mutex<Ledger>>,
+    ledger: Arc<Mutex<ClaimLedger>>,
     names: Arc<AtomicU64>,
     acknowledged: Arc<AtomicU64>,
     own_claims: Vec<(String, Allocation)>,
 }
 
-impl Client {
+impl PowerLossClient {
     /// Works until the connection breaks, which leaves its last operation unknown.
     async fn run(mut self) -> Result<()> {
         loop {
@@ -176,7 +176,7 @@ impl Client {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Ledger> {
+    fn lock(&self) -> MutexGuard<'_, ClaimLedger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

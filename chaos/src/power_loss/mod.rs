@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::sandbox::data_volume::{self, DataVolume};
 use crate::sandbox::{inside, outside};
-use clients::Clients;
+use clients::PowerLossClients;
 
 const CLIENT_COUNT: usize = 24;
 /// Minimum number of acknowledged operations before the power loss.
@@ -32,7 +32,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// A claim that was lost, or a node that did not come back.
-pub fn run(rounds: u32) -> Result<()> {
+pub fn run_power_loss_test(rounds: u32) -> Result<()> {
     if !inside::is_in_sandbox() {
         return outside::run_in_sandbox(&[
             "power-loss".into(),
@@ -41,10 +41,10 @@ pub fn run(rounds: u32) -> Result<()> {
     }
     inside::prepare_sandbox()?;
     let runtime = tokio::runtime::Runtime::new().context("a runtime")?;
-    runtime.block_on(async { run_rounds(rounds, &inside::shutdown_token()?).await })
+    runtime.block_on(async { run_power_loss_rounds(rounds, &inside::shutdown_token()?).await })
 }
 
-async fn run_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
+async fn run_power_loss_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
     let mut disks: Vec<DataVolume> = (1..=3)
         .map(|id| {
             DataVolume::on_loop_device(Path::new(inside::SANDBOX_WORK_DIR), &format!("disk-{id}"))
@@ -56,11 +56,11 @@ async fn run_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
         .collect();
     let mut cluster = TestCluster::unstarted(3, &[], Some(&data_dirs))?;
     cluster.start_all()?;
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/8"] });
     let tenant = Tenant::with_pool(&mut connection, "power", &pool).await?;
-    let mut clients = Clients::new(cluster.addresses(), tenant.clone(), "p");
+    let mut clients = PowerLossClients::new(cluster.addresses(), tenant.clone(), "p");
 
     for round in (1..=rounds).take_while(|_| !shutdown.is_cancelled()) {
         let running = clients.start(CLIENT_COUNT);
@@ -70,7 +70,7 @@ async fn run_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
         for id in cluster.ids() {
             cluster.signal(id, Signal::STOP)?;
         }
-        data_volume::shut_down_without_flush(disks.iter().map(DataVolume::mount_point))?;
+        data_volume::shut_down_fs_without_flush(disks.iter().map(DataVolume::mount_point))?;
         cluster.kill_all()?;
         let acknowledged = running.stop().await?;
         for disk in &mut disks {
@@ -79,7 +79,7 @@ async fn run_rounds(rounds: u32, shutdown: &CancellationToken) -> Result<()> {
 
         cluster.start_all()?;
         cluster
-            .ready_all()
+            .wait_all_ready()
             .await
             .with_context(|| format!("round {round}: every node starts by itself"))?;
         let mut listed = None;

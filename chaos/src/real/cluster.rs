@@ -90,7 +90,7 @@ impl Cluster {
     pub(super) async fn lose_power(&mut self, ids: &[u64]) -> Result<()> {
         self.signal(ids, Signal::STOP)?;
         let disks = ids.iter().map(|id| &self.node(*id).volume);
-        data_volume::shut_down_without_flush(
+        data_volume::shut_down_fs_without_flush(
             disks
                 .filter(|volume| volume.supports_power_loss())
                 .map(DataVolume::mount_point),
@@ -160,7 +160,7 @@ impl Cluster {
     /// Each node's cluster status; an error if one does not answer.
     pub(super) async fn fetch_statuses(&self) -> Result<Vec<Value>> {
         let asked = self.nodes.iter().map(|node| async move {
-            let mut connection = connection(node.id);
+            let mut connection = status_connection(node.id);
             connection.get("/v1/cluster").await?.expect(200)
         });
         join_all(asked).await.into_iter().collect()
@@ -193,13 +193,13 @@ impl Cluster {
 pub(super) async fn wait_until_ready(id: u64, within: Duration) -> Result<()> {
     let what = format!("node {id} is ready");
     wait::until(&what, within, || async move {
-        let reply = connection(id).get("/readyz").await.ok()?;
+        let reply = status_connection(id).get("/readyz").await.ok()?;
         (reply.status == 200).then_some(())
     })
     .await
 }
 
 /// A connection to a node, for one status request.
-pub(super) fn connection(id: u64) -> Connection {
+pub(super) fn status_connection(id: u64) -> Connection {
     Connection::new(world::node_http_address(id)).with_deadline(POLL_TIMEOUT)
 }

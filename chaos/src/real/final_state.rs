@@ -14,7 +14,7 @@ use super::faults::Testbed;
 use super::load::{LEASE_POOL, RunningWorkload, Watchers};
 use super::recorder::RunRecorder;
 use super::world;
-use crate::history::{ClaimedBlock, Event};
+use crate::history::{ClaimedBlock, HistoryEvent};
 
 /// The deadline for the nodes to converge and become idle.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -76,13 +76,13 @@ pub(super) async fn heal_and_record_final_state(
             })
             .collect();
         compared.record_first_or_compare(node, &format!("{index} {text}"), &claims, &recorder);
-        recorder.record_event(Event::Digest {
+        recorder.record_event(HistoryEvent::Digest {
             node,
             revision,
             index,
             digest: text.to_owned(),
         });
-        recorder.record_event(Event::Claims {
+        recorder.record_event(HistoryEvent::Claims {
             node,
             revision,
             claims,

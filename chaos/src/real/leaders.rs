@@ -12,7 +12,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::recorder::RunRecorder;
 use super::world;
-use crate::history::Event;
+use crate::history::HistoryEvent;
 
 /// How often each node is asked.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -86,7 +86,7 @@ impl LeaderTracker {
             let at = Instant::now();
             self.lock().insert(node, LeaderReport { at, leader_term });
             if let Some(term) = leader_term.filter(|_| noted != leader_term) {
-                recorder.record_event(Event::Leader { node, term });
+                recorder.record_event(HistoryEvent::Leader { node, term });
             }
             noted = leader_term.or(noted);
         }

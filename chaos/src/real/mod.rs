@@ -43,17 +43,17 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::checkers;
-use crate::history::{self, Event, Line};
+use crate::history::{self, HistoryEvent, HistoryLine};
 use crate::report;
-pub use crate::sandbox::outside::REQUIREMENTS;
+pub use crate::sandbox::outside::SANDBOX_REQUIREMENTS;
 use crate::sandbox::{inside, outside};
 use cluster::Cluster;
-pub use faults::Kind;
+pub use faults::FaultKind;
 use faults::{FaultSchedule, Testbed};
 use leaders::LeaderTracker;
 use load::{RunningWorkload, Watchers};
-pub use options::Options;
-use proxy::Proxy;
+pub use options::FaultTestOptions;
+use proxy::FaultProxy;
 use recorder::RunRecorder;
 use stats::RunCoverage;
 
@@ -66,28 +66,28 @@ const WORKER_THREAD_COUNT: usize = 3;
 ///
 /// # Errors
 /// A violation was found, or the run could not be completed.
-pub fn run(options: &Options) -> Result<()> {
+pub fn run_real_cluster_test(options: &FaultTestOptions) -> Result<()> {
     if inside::is_in_sandbox() {
         return run_inside_sandbox(options);
     }
-    let options = Options {
+    let options = FaultTestOptions {
         seed: Some(options.seed.unwrap_or_else(rand::random)),
         ..options.clone()
     };
     let args: Vec<String> = options
-        .args()
+        .to_cli_args()
         .iter()
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
     let seed = options.seed.unwrap_or_default();
-    report::print(&format!(
+    report::print_result_line(&format!(
         "seed {seed} (again with: ipam-chaos {})",
         args.join(" ")
     ));
-    outside::run_in_sandbox(&options.args())
+    outside::run_in_sandbox(&options.to_cli_args())
 }
 
-fn run_inside_sandbox(options: &Options) -> Result<()> {
+fn run_inside_sandbox(options: &FaultTestOptions) -> Result<()> {
     // Create it before a mount can hide its path.
     let history = options.history.as_deref().map(create_file).transpose()?;
     let page = options.html.as_deref().map(create_file).transpose()?;
@@ -100,13 +100,13 @@ fn run_inside_sandbox(options: &Options) -> Result<()> {
     runtime.block_on(async {
         let recorder = RunRecorder::start_now();
         let mut cluster = None;
-        let run_test = run_test(options, &recorder, &mut cluster).await;
+        let run_test = run_cluster_under_faults(options, &recorder, &mut cluster).await;
         if let Err(error) = &run_test {
             recorder.report_violation(&format!("the run could not continue: {error:#}"));
         }
         let lines = recorder.history_lines();
         if let Some(history) = history {
-            history::write(&lines, BufWriter::new(history))?;
+            history::write_history(&lines, BufWriter::new(history))?;
         }
         check_history(&lines, &options.enabled_fault_kinds(), &recorder, page)?;
         let findings = recorder.findings();
@@ -114,7 +114,7 @@ fn run_inside_sandbox(options: &Options) -> Result<()> {
             save_history_and_logs(&lines, cluster.as_ref())?;
         }
         if findings.is_empty() {
-            report::print("no violations found");
+            report::print_result_line("no violations found");
             return Ok(());
         }
         bail!("found {} violations", findings.len())
@@ -123,8 +123,8 @@ fn run_inside_sandbox(options: &Options) -> Result<()> {
 
 /// Runs all checks on a finished history, and reports their findings.
 fn check_history(
-    lines: &[Line],
-    asked: &[Kind],
+    lines: &[HistoryLine],
+    asked: &[FaultKind],
     recorder: &RunRecorder,
     page: Option<File>,
 ) -> Result<()> {
@@ -137,12 +137,12 @@ fn check_history(
         .filter(|kind| !stats.faults.contains(kind.as_str()))
         .collect();
     if !left_out.is_empty() {
-        report::print(&format!("no time for {}", left_out.join(", ")));
+        report::print_result_line(&format!("no time for {}", left_out.join(", ")));
     }
-    let verdict = checkers::check(lines);
-    report::print(&report::text(lines, &verdict));
+    let verdict = checkers::run_all_checkers(lines);
+    report::print_result_line(&report::text_report(lines, &verdict));
     if let Some(mut page) = page {
-        let html = report::html("A run of real processes", lines, &verdict);
+        let html = report::html_report("A run of real processes", lines, &verdict);
         page.write_all(html.as_bytes())?;
     }
     for finding in &verdict.findings {
@@ -155,8 +155,8 @@ fn check_history(
 }
 
 /// Runs the test from the start of the nodes until they converge. The cluster is left in `kept`, for its logs.
-async fn run_test(
-    options: &Options,
+async fn run_cluster_under_faults(
+    options: &FaultTestOptions,
     recorder: &RunRecorder,
     kept: &mut Option<Cluster>,
 ) -> Result<()> {
@@ -169,7 +169,7 @@ async fn run_test(
         recorder.clone(),
     )?;
     let ids = cluster.ids();
-    recorder.record_event(Event::Run {
+    recorder.record_event(HistoryEvent::Run {
         format: 1,
         seed,
         nodes: ids.clone(),
@@ -183,7 +183,7 @@ async fn run_test(
 
     let mut tasks = JoinSet::new();
     let leaders = LeaderTracker::start_polling(&ids, recorder, &mut tasks);
-    let proxy = Proxy::start(&ids, &mut random).await?;
+    let proxy = FaultProxy::start(&ids, &mut random).await?;
     let watchers = Watchers::start(&ids, &tenant, revision, recorder, &mut random).await?;
     let load = RunningWorkload::start(&ids, &tenant, recorder, &mut random);
     let faults_random = StdRng::from_rng(&mut random);
@@ -229,10 +229,10 @@ fn create_file(path: &Path) -> Result<File> {
 }
 
 /// Keeps the evidence: the history and the nodes' logs.
-fn save_history_and_logs(lines: &[Line], cluster: Option<&Cluster>) -> Result<()> {
+fn save_history_and_logs(lines: &[HistoryLine], cluster: Option<&Cluster>) -> Result<()> {
     let folder = TempDir::with_prefix("ipam-chaos-")?.keep();
     let history = create_file(&folder.join("history.jsonl"))?;
-    history::write(lines, BufWriter::new(history))?;
+    history::write_history(lines, BufWriter::new(history))?;
     if let Some(cluster) = cluster {
         cluster.save_logs_to(&folder)?;
     }

@@ -57,7 +57,7 @@ impl Node {
     /// Starts it, without waiting for it.
     pub(super) fn start(&mut self) -> Result<()> {
         ensure!(self.process.is_none(), "node {} runs already", self.id);
-        let mut command = world::command_in_node_netns(self.id, binary::ipamd()?);
+        let mut command = world::command_in_node_netns(self.id, binary::ipamd_path()?);
         command
             .arg("serve")
             .args(["--node-id", &self.id.to_string()])

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use super::faults::Kind;
+use super::faults::FaultKind;
 
 /// Options of a fault test on real nodes
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Options {
+pub struct FaultTestOptions {
     /// How long faults and load last, such as 60s or 10m; recovery and checking take additional time
     #[arg(long, value_parser = parse_duration)]
     pub duration: Duration,
@@ -22,7 +22,7 @@ pub struct Options {
     pub seed: Option<u64>,
     /// Inject only these faults, separated by commas
     #[arg(long, value_delimiter = ',')]
-    pub faults: Vec<Kind>,
+    pub faults: Vec<FaultKind>,
     /// Write the history to this file, as JSON lines
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
@@ -31,9 +31,9 @@ pub struct Options {
     pub html: Option<PathBuf>,
 }
 
-impl Options {
+impl FaultTestOptions {
     /// The command-line arguments that reproduce this run.
-    pub(super) fn args(&self) -> Vec<OsString> {
+    pub(super) fn to_cli_args(&self) -> Vec<OsString> {
         let mut args: Vec<OsString> = vec![
             "run".into(),
             "--duration".into(),
@@ -58,9 +58,9 @@ impl Options {
     }
 
     /// The kinds of faults that are enabled.
-    pub(super) fn enabled_fault_kinds(&self) -> Vec<Kind> {
+    pub(super) fn enabled_fault_kinds(&self) -> Vec<FaultKind> {
         if self.faults.is_empty() {
-            Kind::value_variants().to_vec()
+            FaultKind::value_variants().to_vec()
         } else {
             self.faults.clone()
         }
@@ -96,23 +96,23 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Parser)]
-    struct Line {
+    struct TestCommandLine {
         #[command(flatten)]
-        options: Options,
+        options: FaultTestOptions,
     }
 
     #[test]
     fn options_round_trip_through_arguments() {
-        let options = Options {
+        let options = FaultTestOptions {
             duration: Duration::from_mins(10),
             nodes: 5,
             seed: Some(7),
-            faults: vec![Kind::KillLeader, Kind::ClockSteps],
+            faults: vec![FaultKind::KillLeader, FaultKind::ClockSteps],
             history: Some("h.jsonl".into()),
             html: Some(PathBuf::from("/tmp/h.html")),
         };
         assert_eq!(
-            Line::try_parse_from(options.args())
+            TestCommandLine::try_parse_from(options.to_cli_args())
                 .expect("the generated arguments parse")
                 .options,
             options

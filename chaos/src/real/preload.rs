@@ -120,7 +120,7 @@ print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 100
 ";
 
     /// The host's real clock, read by a process without the library.
-    fn seconds_now() -> Result<String> {
+    fn host_clock_seconds() -> Result<String> {
         Ok(run_command(Command::new("date").arg("+%s"))?
             .trim()
             .to_owned())
@@ -128,7 +128,11 @@ print('slow' if took >= 0.6 else 'quick', *results, *[round((clock - true) / 100
 
     fn run_fault_probe(control: &FaultControlFile) -> Result<String> {
         let mut python = Command::new("python3");
-        control.set_preload_env(python.args(["-c", FAULT_PROBE_SCRIPT]).arg(seconds_now()?));
+        control.set_preload_env(
+            python
+                .args(["-c", FAULT_PROBE_SCRIPT])
+                .arg(host_clock_seconds()?),
+        );
         Ok(run_command(&mut python)?.trim().to_owned())
     }
 

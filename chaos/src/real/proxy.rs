@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::Result;
-use cluster_tests::delay_line::{Exit, delay_line};
+use cluster_tests::delay_line::{DelayOutput, delay_line};
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::io::AsyncWriteExt;
@@ -45,7 +45,7 @@ struct ProxyState {
 
 /// The proxy. Its tasks end with it.
 #[derive(Debug)]
-pub(super) struct Proxy {
+pub(super) struct FaultProxy {
     state: watch::Sender<ProxyState>,
     _tasks: JoinSet<()>,
 }
@@ -55,7 +55,7 @@ pub(super) fn proxy_port(to: u64) -> u16 {
     PROXY_BASE_PORT + u16::try_from(to).expect("few nodes")
 }
 
-impl Proxy {
+impl FaultProxy {
     /// Listens for all nodes, on the bridge.
     pub(super) async fn start(nodes: &[u64], random: &mut StdRng) -> Result<Self> {
         let state = watch::Sender::new(ProxyState::default());
@@ -71,13 +71,13 @@ impl Proxy {
         })
     }
 
-    pub(super) fn set(&self, conditions: LinkConditions) {
+    pub(super) fn set_link_conditions(&self, conditions: LinkConditions) {
         self.state
             .send_modify(|state| state.conditions = conditions);
     }
 
     /// Removes all faults, and closes the connections through the proxy.
-    pub(super) fn clear(&self) {
+    pub(super) fn clear_faults(&self) {
         self.state.send_modify(|state| {
             state.conditions = LinkConditions::default();
             state.epoch += 1;
@@ -186,7 +186,7 @@ impl ProxyDirection {
     }
 
     /// Writes each chunk after its delay, unless this direction is stalled.
-    async fn write_delayed_chunks(mut self, mut write: OwnedWriteHalf, mut exit: Exit) {
+    async fn write_delayed_chunks(mut self, mut write: OwnedWriteHalf, mut exit: DelayOutput) {
         while let Some(bytes) = exit.next().await {
             let way = (self.from, self.to);
             let clear = self

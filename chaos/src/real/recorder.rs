@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster_tests::requirements::print_uncaptured;
 use tokio::time::Instant;
 
-use crate::history::{Event, Line, Op, Recorder, Reply};
+use crate::history::{ClientOp, HistoryEvent, HistoryLine, HistoryRecorder, Reply};
 
 /// Maximum number of findings that are printed. The rest are only counted.
 const FINDINGS_PRINTED_MAX: usize = 30;
@@ -23,7 +23,7 @@ struct RunRecorderInner {
 
 #[derive(Debug, Default)]
 struct RunRecords {
-    recorder: Recorder,
+    recorder: HistoryRecorder,
     /// The request and acknowledgement times of writes, sorted by the latter.
     acknowledged: Vec<(u64, u64)>,
     findings: Vec<String>,
@@ -50,18 +50,18 @@ impl RunRecorder {
         u64::try_from(self.0.started_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    pub(super) fn record_event(&self, what: Event) {
+    pub(super) fn record_event(&self, what: HistoryEvent) {
         // The time is read under the lock, so that the lines are in order of time.
         let written = self.lock();
         written.recorder.record(self.now_us(), what);
     }
 
     /// Records a request. Call this before sending it.
-    pub(super) fn record_request(&self, client: u64, node: u64, op: Op) -> PendingRequest {
+    pub(super) fn record_request(&self, client: u64, node: u64, op: ClientOp) -> PendingRequest {
         let written = self.lock();
         let at_us = self.now_us();
-        let is_write = !matches!(op, Op::Get { .. } | Op::Lookup { .. });
-        let id = written.recorder.invoke(at_us, client, node, op);
+        let is_write = !matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. });
+        let id = written.recorder.record_invocation(at_us, client, node, op);
         PendingRequest {
             id,
             at_us,
@@ -78,7 +78,7 @@ impl RunRecorder {
         }
         written.recorder.record(
             now,
-            Event::Ok {
+            HistoryEvent::Ok {
                 id: pending.id,
                 reply,
             },
@@ -87,7 +87,7 @@ impl RunRecorder {
 
     /// Records a definite failure.
     pub(super) fn record_failure(&self, pending: PendingRequest, code: String) {
-        self.record_event(Event::Fail {
+        self.record_event(HistoryEvent::Fail {
             id: pending.id,
             code,
         });
@@ -95,7 +95,7 @@ impl RunRecorder {
 
     /// Records an unknown outcome.
     pub(super) fn record_unknown_outcome(&self, pending: PendingRequest, code: String) {
-        self.record_event(Event::Unknown {
+        self.record_event(HistoryEvent::Unknown {
             id: pending.id,
             code,
         });
@@ -129,7 +129,7 @@ impl RunRecorder {
         self.lock().findings.clone()
     }
 
-    pub(super) fn history_lines(&self) -> Vec<Line> {
+    pub(super) fn history_lines(&self) -> Vec<HistoryLine> {
         self.lock().recorder.lines()
     }
 
@@ -160,7 +160,7 @@ mod tests {
     async fn outage_ends_with_first_write_sent_after_fault() {
         let recorder = RunRecorder::start_now();
         let step = || tokio::time::advance(Duration::from_micros(10));
-        let release = || Op::Release {
+        let release = || ClientOp::Release {
             name: "a".to_owned(),
             generation: 1,
         };
@@ -175,7 +175,7 @@ mod tests {
         let read = recorder.record_request(
             2,
             1,
-            Op::Get {
+            ClientOp::Get {
                 name: "a".to_owned(),
                 consistency: Consistency::Linearizable,
             },

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::load::targets_contended_name_or_block;
-use crate::history::{Event, Line, Stage};
+use crate::history::{FaultStage, HistoryEvent, HistoryLine};
 
 /// The percentage of operations with unknown outcome must be below this.
 const UNKNOWN_OUTCOME_PERCENT_MAX: u64 = 5;
@@ -23,18 +23,18 @@ pub(super) struct RunCoverage<'a> {
 }
 
 impl<'a> RunCoverage<'a> {
-    pub(super) fn from_history(lines: &'a [Line]) -> Self {
+    pub(super) fn from_history(lines: &'a [HistoryLine]) -> Self {
         let mut stats = Self::default();
         for line in lines {
             match &line.what {
-                Event::Invoke { op, .. } => {
+                HistoryEvent::Invoke { op, .. } => {
                     stats.operations += 1;
                     stats.contended += u64::from(targets_contended_name_or_block(op));
                 }
-                Event::Ok { .. } | Event::Fail { .. } => stats.known_outcomes += 1,
-                Event::Fault {
+                HistoryEvent::Ok { .. } | HistoryEvent::Fail { .. } => stats.known_outcomes += 1,
+                HistoryEvent::Fault {
                     kind,
-                    stage: Stage::Begins | Stage::Happens,
+                    stage: FaultStage::Begins | FaultStage::Happens,
                     ..
                 } => drop(stats.faults.insert(kind)),
                 _ => {}
@@ -68,21 +68,21 @@ impl<'a> RunCoverage<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Consistency, Op, Reply};
+    use crate::history::{ClientOp, Consistency, Reply};
 
-    fn history_line(what: Event) -> Line {
-        Line { at_us: 0, what }
+    fn history_line(what: HistoryEvent) -> HistoryLine {
+        HistoryLine { at_us: 0, what }
     }
 
     /// A history with one fault and the given numbers of reads, contended reads and answered reads.
-    fn sample_history(reads: u64, contended: u64, answered: u64) -> Vec<Line> {
+    fn sample_history(reads: u64, contended: u64, answered: u64) -> Vec<HistoryLine> {
         let invoke = |id| {
             let name = if id < contended { "hot-1" } else { "own-1-1" };
-            history_line(Event::Invoke {
+            history_line(HistoryEvent::Invoke {
                 id,
                 client: 1,
                 node: 1,
-                op: Op::Get {
+                op: ClientOp::Get {
                     name: name.to_owned(),
                     consistency: Consistency::Linearizable,
                 },
@@ -90,12 +90,12 @@ mod tests {
         };
         let ok = |id| {
             let reply = Reply::Nothing { revision: 1 };
-            history_line(Event::Ok { id, reply })
+            history_line(HistoryEvent::Ok { id, reply })
         };
-        let fault = history_line(Event::Fault {
+        let fault = history_line(HistoryEvent::Fault {
             kind: "kill-all".to_owned(),
             nodes: vec![1],
-            stage: Stage::Begins,
+            stage: FaultStage::Begins,
         });
         std::iter::once(fault)
             .chain((0..reads).map(invoke))
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn run_with_many_unknowns_low_contention_or_no_fault_is_inconclusive() {
+    fn run_needs_known_outcomes_contention_and_a_fault_to_be_conclusive() {
         for (lines, shortcomings) in [
             (sample_history(100, 30, 96), 0),
             (sample_history(100, 30, 95), 1),

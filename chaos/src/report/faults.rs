@@ -1,6 +1,6 @@
 //! Extracts the faults from a history as time intervals, and notes whether each one affected the leader.
 
-use crate::history::{Event, Line, Stage};
+use crate::history::{FaultStage, HistoryEvent, HistoryLine};
 
 /// A fault, from its beginning to its end; one that happens at an instant has both at once.
 #[derive(Debug, Clone)]
@@ -14,18 +14,18 @@ pub(super) struct FaultInterval {
 }
 
 /// All faults, by their beginnings. One that does not end lasts to the end of the run.
-pub(super) fn extract_faults(lines: &[Line], end_us: u64) -> Vec<FaultInterval> {
+pub(super) fn extract_faults(lines: &[HistoryLine], end_us: u64) -> Vec<FaultInterval> {
     let mut faults: Vec<FaultInterval> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
     let mut leader: Option<u64> = None;
     for line in lines {
-        if let Event::Leader { node, .. } = &line.what {
+        if let HistoryEvent::Leader { node, .. } = &line.what {
             leader = Some(*node);
         }
-        let Event::Fault { kind, nodes, stage } = &line.what else {
+        let HistoryEvent::Fault { kind, nodes, stage } = &line.what else {
             continue;
         };
-        if *stage == Stage::Ends {
+        if *stage == FaultStage::Ends {
             // The one of the same nodes, if there is one: several of a kind may be under way.
             let is_it =
                 |index: &usize| faults[*index].kind == *kind && faults[*index].nodes == *nodes;
@@ -40,7 +40,7 @@ pub(super) fn extract_faults(lines: &[Line], end_us: u64) -> Vec<FaultInterval> 
             }
             continue;
         }
-        let lasts = *stage == Stage::Begins;
+        let lasts = *stage == FaultStage::Begins;
         if lasts {
             open.push(faults.len());
         }
@@ -70,7 +70,8 @@ mod tests {
 {"at_us":9,"event":"leader","node":1,"term":3}
 {"at_us":20,"event":"leader","node":2,"term":2}
 "#;
-        let lines = crate::history::read(text.as_bytes()).expect("the constant is a history");
+        let lines =
+            crate::history::read_history(text.as_bytes()).expect("the constant is a history");
         let faults = HistoryStats::from_history(&lines).faults;
         let rows: Vec<(&str, u64, u64, bool)> = faults
             .iter()

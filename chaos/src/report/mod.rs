@@ -13,20 +13,20 @@ mod timeline;
 mod units;
 
 use crate::checkers::Verdict;
-use crate::history::Line;
+use crate::history::HistoryLine;
 
 /// Renders a run's statistics and findings as text.
-pub fn text(lines: &[Line], verdict: &Verdict) -> String {
+pub fn text_report(lines: &[HistoryLine], verdict: &Verdict) -> String {
     text::render_text_report(&stats::HistoryStats::from_history(lines), verdict)
 }
 
 /// Renders them as an HTML page, with a timeline of operations, faults and leaders.
-pub fn html(title: &str, lines: &[Line], verdict: &Verdict) -> String {
+pub fn html_report(title: &str, lines: &[HistoryLine], verdict: &Verdict) -> String {
     page::render_html_report(title, &stats::HistoryStats::from_history(lines), verdict)
 }
 
 /// Prints a line of results to standard output. Progress goes to standard error.
-pub fn print(line: &str) {
+pub fn print_result_line(line: &str) {
     use std::io::Write;
     // A closed stdout is not an error.
     drop(writeln!(std::io::stdout().lock(), "{line}"));

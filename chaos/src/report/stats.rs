@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::faults::{FaultInterval, extract_faults};
 use super::outages::{Outage, find_write_outages};
 use super::units::percentile;
-use crate::history::{Consistency, Event, Line, Op, Reply};
+use crate::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
 
 /// Kinds of operations, in the order in which they are reported.
 const OPERATION_KINDS: [&str; 9] = [
@@ -32,7 +32,7 @@ pub(super) struct HistoryStats {
     pub(super) contended: u64,
     pub(super) completed: Vec<CompletedOperation>,
     pub(super) faults: Vec<FaultInterval>,
-    pub(super) leaderships: Vec<Leadership>,
+    pub(super) leaderships: Vec<LeadershipInterval>,
     pub(super) outages: Vec<Outage>,
 }
 
@@ -69,7 +69,7 @@ pub(super) struct CompletedOperation {
 
 /// A leader, until the next one is seen.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Leadership {
+pub(super) struct LeadershipInterval {
     pub(super) node: u64,
     pub(super) term: u64,
     pub(super) from_us: u64,
@@ -99,12 +99,12 @@ impl OperationOutcome {
 }
 
 impl HistoryStats {
-    pub(super) fn from_history(lines: &[Line]) -> Self {
+    pub(super) fn from_history(lines: &[HistoryLine]) -> Self {
         let mut stats = Self {
             end_us: lines.iter().map(|line| line.at_us).max().unwrap_or(0),
             ..Self::default()
         };
-        if let Some(Event::Run { seed, nodes, .. }) = lines.first().map(|line| &line.what) {
+        if let Some(HistoryEvent::Run { seed, nodes, .. }) = lines.first().map(|line| &line.what) {
             stats.seed = *seed;
             nodes.clone_into(&mut stats.nodes);
         }
@@ -142,7 +142,7 @@ impl HistoryStats {
         counts
     }
 
-    fn tally_operations(&mut self, lines: &[Line]) {
+    fn tally_operations(&mut self, lines: &[HistoryLine]) {
         let mut kinds: Vec<OperationKindStats> = OPERATION_KINDS
             .iter()
             .map(|kind| OperationKindStats {
@@ -150,13 +150,13 @@ impl HistoryStats {
                 ..OperationKindStats::default()
             })
             .collect();
-        let mut open: BTreeMap<u64, (u64, &Op)> = BTreeMap::new();
+        let mut open: BTreeMap<u64, (u64, &ClientOp)> = BTreeMap::new();
         let mut clients_of: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
         let mut clients = BTreeSet::new();
         for line in lines {
             let at_us = line.at_us;
             let (id, outcome) = match &line.what {
-                Event::Invoke { id, client, op, .. } => {
+                HistoryEvent::Invoke { id, client, op, .. } => {
                     open.insert(*id, (at_us, op));
                     clients.insert(*client);
                     for what in targeted_names_and_blocks(op) {
@@ -164,12 +164,12 @@ impl HistoryStats {
                     }
                     continue;
                 }
-                Event::Ok { id, reply } => match reply {
+                HistoryEvent::Ok { id, reply } => match reply {
                     Reply::Refused { .. } => (*id, OperationOutcome::Refused),
                     _ => (*id, OperationOutcome::Done),
                 },
-                Event::Fail { id, .. } => (*id, OperationOutcome::Failed),
-                Event::Unknown { id, .. } => (*id, OperationOutcome::Unknown),
+                HistoryEvent::Fail { id, .. } => (*id, OperationOutcome::Failed),
+                HistoryEvent::Unknown { id, .. } => (*id, OperationOutcome::Unknown),
                 _ => continue,
             };
             if let Some((asked_us, op)) = open.remove(&id) {
@@ -192,13 +192,13 @@ impl HistoryStats {
         kinds.retain(|kind| kind.count_with_outcomes(&OperationOutcome::ALL) > 0);
         self.kinds = kinds;
         self.clients = clients.len();
-        let is_contended = |op: &Op| {
+        let is_contended = |op: &ClientOp| {
             targeted_names_and_blocks(op)
                 .iter()
                 .any(|what| clients_of[what].len() > 1)
         };
         let contended = lines.iter().filter(|line| match &line.what {
-            Event::Invoke { op, .. } => is_contended(op),
+            HistoryEvent::Invoke { op, .. } => is_contended(op),
             _ => false,
         });
         self.contended = u64::try_from(contended.count()).unwrap_or(u64::MAX);
@@ -221,7 +221,7 @@ impl OperationKindStats {
 
     fn record_completion(
         &mut self,
-        op: &Op,
+        op: &ClientOp,
         (asked_us, at_us): (u64, u64),
         outcome: OperationOutcome,
     ) -> CompletedOperation {
@@ -233,33 +233,35 @@ impl OperationKindStats {
             at_us,
             outcome,
             latency_us,
-            is_write: is_answered && !matches!(op, Op::Get { .. } | Op::Lookup { .. }),
+            is_write: is_answered && !matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. }),
         }
     }
 }
 
-fn operation_kind_index(op: &Op) -> usize {
+fn operation_kind_index(op: &ClientOp) -> usize {
     let is_local = |consistency: &Consistency| matches!(consistency, Consistency::Local { .. });
     match op {
-        Op::Claim { cidr, .. } => usize::from(cidr.is_some()),
-        Op::Release { .. } => 2,
-        Op::Renew { .. } => 3,
-        Op::Batch { .. } => 4,
-        Op::Get { consistency, .. } => 5 + usize::from(is_local(consistency)),
-        Op::Lookup { consistency, .. } => 7 + usize::from(is_local(consistency)),
+        ClientOp::Claim { cidr, .. } => usize::from(cidr.is_some()),
+        ClientOp::Release { .. } => 2,
+        ClientOp::Renew { .. } => 3,
+        ClientOp::Batch { .. } => 4,
+        ClientOp::Get { consistency, .. } => 5 + usize::from(is_local(consistency)),
+        ClientOp::Lookup { consistency, .. } => 7 + usize::from(is_local(consistency)),
     }
 }
 
 /// Names and exact blocks that an operation is about.
-fn targeted_names_and_blocks(op: &Op) -> Vec<&str> {
+fn targeted_names_and_blocks(op: &ClientOp) -> Vec<&str> {
     match op {
-        Op::Claim { name, cidr, .. } => [Some(name.as_str()), cidr.as_deref()]
+        ClientOp::Claim { name, cidr, .. } => [Some(name.as_str()), cidr.as_deref()]
             .into_iter()
             .flatten()
             .collect(),
-        Op::Release { name, .. } | Op::Renew { name, .. } | Op::Get { name, .. } => vec![name],
-        Op::Lookup { block, .. } => vec![block],
-        Op::Batch { operations } => operations
+        ClientOp::Release { name, .. }
+        | ClientOp::Renew { name, .. }
+        | ClientOp::Get { name, .. } => vec![name],
+        ClientOp::Lookup { block, .. } => vec![block],
+        ClientOp::Batch { operations } => operations
             .iter()
             .flat_map(targeted_names_and_blocks)
             .collect(),
@@ -267,10 +269,10 @@ fn targeted_names_and_blocks(op: &Op) -> Vec<&str> {
 }
 
 /// A leader that is seen again in the same term goes on.
-fn extract_leaderships(lines: &[Line], end_us: u64) -> Vec<Leadership> {
-    let mut leaderships: Vec<Leadership> = Vec::new();
+fn extract_leaderships(lines: &[HistoryLine], end_us: u64) -> Vec<LeadershipInterval> {
+    let mut leaderships: Vec<LeadershipInterval> = Vec::new();
     for line in lines {
-        let Event::Leader { node, term } = line.what else {
+        let HistoryEvent::Leader { node, term } = line.what else {
             continue;
         };
         if leaderships
@@ -282,7 +284,7 @@ fn extract_leaderships(lines: &[Line], end_us: u64) -> Vec<Leadership> {
         if let Some(last) = leaderships.last_mut() {
             last.to_us = line.at_us;
         }
-        leaderships.push(Leadership {
+        leaderships.push(LeadershipInterval {
             node,
             term,
             from_us: line.at_us,
@@ -296,8 +298,8 @@ fn extract_leaderships(lines: &[Line], end_us: u64) -> Vec<Leadership> {
 mod tests {
     use super::*;
 
-    fn parse_history(text: &str) -> Vec<Line> {
-        crate::history::read(text.as_bytes()).expect("the constant is a history")
+    fn parse_history(text: &str) -> Vec<HistoryLine> {
+        crate::history::read_history(text.as_bytes()).expect("the constant is a history")
     }
 
     #[test]

@@ -407,7 +407,7 @@ pub(super) fn escape_html(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::stats::{CompletedOperation, Leadership};
+    use crate::report::stats::{CompletedOperation, LeadershipInterval};
 
     #[test]
     fn svg_size_is_independent_of_run_length() {
@@ -426,7 +426,7 @@ mod tests {
                 to_us: number * 10_000 + 5_000,
                 hits_leader: true,
             };
-            let leadership = |number: u64| Leadership {
+            let leadership = |number: u64| LeadershipInterval {
                 node: number % 3,
                 term: number,
                 from_us: number * 20_000,

@@ -8,7 +8,7 @@ use api::plural::counted;
 use super::outages::median_and_max_length_us;
 use super::stats::{HistoryStats, OperationOutcome};
 use super::units::{format_count, format_duration, format_percent, format_time_since_start};
-use crate::checkers::{Kind, Verdict};
+use crate::checkers::{FindingKind, Verdict};
 
 pub(super) fn render_text_report(stats: &HistoryStats, verdict: &Verdict) -> String {
     let mut text = String::new();
@@ -183,8 +183,8 @@ fn format_checker_counts(counts: &[(&'static str, u64)]) -> String {
 fn write_findings(text: &mut String, verdict: &Verdict) -> std::fmt::Result {
     for finding in &verdict.findings {
         let kind = match finding.kind {
-            Kind::Violation => "",
-            Kind::Undecided => "undecided: ",
+            FindingKind::Violation => "",
+            FindingKind::Undecided => "undecided: ",
         };
         writeln!(text, "\n{}: {kind}{}", finding.checker, finding.message)?;
         for proof in &finding.proof {

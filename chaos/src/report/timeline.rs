@@ -4,7 +4,7 @@ use super::stats::{HistoryStats, OperationOutcome};
 use super::units::percentile;
 
 /// Maximum number of intervals in a timeline.
-const BUCKETS_MAX: u64 = 150;
+const TIMELINE_BUCKETS_MAX: u64 = 150;
 
 /// Lengths of an interval in milliseconds.
 const BUCKET_WIDTHS_MS: [u64; 13] = [
@@ -29,12 +29,12 @@ pub(super) struct TimelineBucket {
 
 impl Timeline {
     pub(super) fn from_stats(stats: &HistoryStats) -> Self {
-        let fits = |width_ms: &u64| stats.end_us / (width_ms * 1_000) < BUCKETS_MAX;
+        let fits = |width_ms: &u64| stats.end_us / (width_ms * 1_000) < TIMELINE_BUCKETS_MAX;
         let found = BUCKET_WIDTHS_MS.into_iter().find(fits);
         // For runs of half a day or more.
         let width_us = match found {
             Some(width_ms) => width_ms * 1_000,
-            None => stats.end_us.div_ceil(BUCKETS_MAX) + 1,
+            None => stats.end_us.div_ceil(TIMELINE_BUCKETS_MAX) + 1,
         };
         let index = |us: u64| usize::try_from(us / width_us).unwrap_or(0);
         let count = index(stats.end_us) + 1;

@@ -125,7 +125,7 @@ impl DataVolume {
 }
 
 /// Shuts the file systems that are mounted there down at one instant, without a flush of their journals.
-pub(crate) fn shut_down_without_flush<'a>(
+pub(crate) fn shut_down_fs_without_flush<'a>(
     mount_points: impl Iterator<Item = &'a Path>,
 ) -> Result<()> {
     let mut python = Command::new("python3");

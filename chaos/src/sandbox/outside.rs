@@ -16,7 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::inside;
 
 /// What the host must provide.
-pub const REQUIREMENTS: &[Requirement] = &[
+pub const SANDBOX_REQUIREMENTS: &[Requirement] = &[
     Requirement::Root,
     Requirement::LoopDevices,
     Requirement::Program("ip"),
@@ -33,14 +33,14 @@ pub const REQUIREMENTS: &[Requirement] = &[
 
 /// Runs this binary in the sandbox with these arguments, and waits for it.
 pub(crate) fn run_in_sandbox(args: &[OsString]) -> Result<()> {
-    let missing = REQUIREMENTS
+    let missing = SANDBOX_REQUIREMENTS
         .iter()
         .find_map(|requirement| requirement.unmet_reason());
     if let Some(missing) = missing {
         bail!("a run of real processes {missing}");
     }
     // A daemon that is older than its sources is built here: cargo has no network inside.
-    binary::ipamd()?;
+    binary::ipamd_path()?;
     // One thread, this one: the kernel ends what is inside when the thread that started it ends.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -7,10 +7,10 @@ use raft_store::DigestAnswer;
 
 use super::clients::{hosts, pools};
 use super::ledger::PodAndTokenLedger;
-use crate::history::{ClaimedBlock, Event};
+use crate::history::{ClaimedBlock, HistoryEvent};
 
 /// More than the workload can create.
-const CLAIMS_MAX: usize = 100_000;
+const LISTED_CLAIMS_MAX: usize = 100_000;
 
 /// All claims, and the revision at which they are listed.
 pub(super) fn list_all_claims(replica: &Replica) -> Result<(u64, Vec<ClaimedBlock>)> {
@@ -20,14 +20,19 @@ pub(super) fn list_all_claims(replica: &Replica) -> Result<(u64, Vec<ClaimedBloc
         loop {
             let filter = ClaimFilter::default();
             let page = state
-                .claims(&pools::tenant(), &filter, after.as_ref(), CLAIMS_MAX)
+                .claims(
+                    &pools::workload_tenant(),
+                    &filter,
+                    after.as_ref(),
+                    LISTED_CLAIMS_MAX,
+                )
                 .map_err(|rejection| anyhow!("{rejection:?}"))?;
             held.extend(page.items.into_iter().map(|claim| ClaimedBlock {
                 name: claim.spec.name.to_string(),
                 block: claim.block.to_string(),
                 generation: claim.generation,
             }));
-            ensure!(held.len() < CLAIMS_MAX, "the list has an end");
+            ensure!(held.len() < LISTED_CLAIMS_MAX, "the list has an end");
             match page.next {
                 Some(next) => after = Some(next),
                 None => return Ok((state.revision(), held)),
@@ -38,7 +43,7 @@ pub(super) fn list_all_claims(replica: &Replica) -> Result<(u64, Vec<ClaimedBloc
 
 /// Every running pod has a claim for its address.
 pub(super) fn check_pods_have_claims(replica: &Replica, ledger: &PodAndTokenLedger) -> Result<()> {
-    let tenant = pools::name(hosts::TENANT)?;
+    let tenant = pools::parse_name(hosts::POD_TENANT)?;
     for (number, (pod, _)) in ledger.pods.iter().enumerate() {
         let name = hosts::pod_name(number)?;
         let claim = replica.applied().read(|state| state.claim(&tenant, &name));
@@ -52,9 +57,13 @@ pub(super) fn check_pods_have_claims(replica: &Replica, ledger: &PodAndTokenLedg
 }
 
 /// The digest at a revision.
-pub(super) fn state_digest_event(node: u64, revision: u64, replica: &Replica) -> Result<Event> {
+pub(super) fn state_digest_event(
+    node: u64,
+    revision: u64,
+    replica: &Replica,
+) -> Result<HistoryEvent> {
     match replica.applied().digest_at(Some(revision)) {
-        DigestAnswer::At(mark) => Ok(Event::Digest {
+        DigestAnswer::At(mark) => Ok(HistoryEvent::Digest {
             node,
             revision,
             index: mark.index,

@@ -30,17 +30,17 @@ use raft_store::Runtime;
 use raft_store::env::sim::Latency;
 
 use crate::checkers;
-use crate::history::{Event, Line};
+use crate::history::{HistoryEvent, HistoryLine};
 use faults::FaultInjector;
-pub use faults::kinds::Kind;
+pub use faults::kinds::FaultKind;
 use ledger::RecoveryStage;
 use links::{BlockedLinks, DirectedLinks};
-use observe::Observer;
+use observe::ClusterObserver;
 use oracle::Oracle;
 pub use scenario::Scenario;
 use stats::ObservedLeaderships;
-pub use stats::Stats;
-pub use trace::Trace;
+pub use stats::SimulationStats;
+pub use trace::SimulationTrace;
 use world::SimulationState;
 
 /// The deadline for the cluster to form and the pools to be created.
@@ -59,29 +59,29 @@ const SLOW_SYNC_LATENCY_RANGE: (Duration, Duration) =
 
 /// The result of a successful run.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct SimulationOutcome {
     /// All events, in order.
-    pub trace: Trace,
+    pub trace: SimulationTrace,
     /// Its statistics.
-    pub stats: Stats,
+    pub stats: SimulationStats,
     /// The clients' requests and responses.
-    pub history: Vec<Line>,
+    pub history: Vec<HistoryLine>,
 }
 
 /// Why a run failed, with what had happened until then.
 #[derive(Debug)]
-pub struct Failure {
+pub struct SimulationFailure {
     /// The violation.
     pub error: anyhow::Error,
     /// All events, in order.
-    pub trace: Trace,
+    pub trace: SimulationTrace,
 }
 
 /// Runs a simulation.
 ///
 /// # Errors
 /// An invariant was violated, a node did not recover, or the history failed a check.
-pub fn run(scenario: &Scenario) -> Result<Outcome, Failure> {
+pub fn run_simulation(scenario: &Scenario) -> Result<SimulationOutcome, SimulationFailure> {
     run_seeded_simulation(scenario, |run| {
         let mut faults = FaultInjector::new(run.world.scenario.seed);
         run.run_with_faults(&mut faults, run.world.scenario.duration)?;
@@ -97,8 +97,10 @@ pub fn run(scenario: &Scenario) -> Result<Outcome, Failure> {
 /// leadership.
 ///
 /// # Errors
-/// Another leadership began, or something that [`run`] would not accept.
-pub fn run_with_slow_followers(scenario: &Scenario) -> Result<Outcome, Failure> {
+/// Another leadership began, or something that [`run_simulation`] would not accept.
+pub fn run_with_slow_followers(
+    scenario: &Scenario,
+) -> Result<SimulationOutcome, SimulationFailure> {
     run_seeded_simulation(scenario, |run| {
         let leader = run.world.newest_known_leader().context("somebody leads")?;
         let leaderships = run.leaderships.count();
@@ -106,7 +108,7 @@ pub fn run_with_slow_followers(scenario: &Scenario) -> Result<Outcome, Failure> 
             sync: SLOW_SYNC_LATENCY_RANGE,
             ..run.world.scenario.disk
         };
-        for (id, machine) in run.world.machines().filter(|(id, _)| *id != leader) {
+        for (id, machine) in run.world.hosts().filter(|(id, _)| *id != leader) {
             machine.disk().set_latency(slow);
             run.trace_event(&format!("the disk of node {id} is slow"));
         }
@@ -123,7 +125,7 @@ pub fn run_with_slow_followers(scenario: &Scenario) -> Result<Outcome, Failure> 
 fn run_seeded_simulation(
     scenario: &Scenario,
     drive: impl FnOnce(&mut SimulationRun<'_>) -> Result<()>,
-) -> Result<Outcome, Failure> {
+) -> Result<SimulationOutcome, SimulationFailure> {
     Runtime::seed_thread(scenario.seed);
     let mut run = SimulationRun::new(scenario.clone());
     let result = run
@@ -134,7 +136,7 @@ fn run_seeded_simulation(
     Runtime::unseed_thread();
     match result {
         Ok(()) => Ok(outcome),
-        Err(error) => Err(Failure {
+        Err(error) => Err(SimulationFailure {
             error,
             trace: outcome.trace,
         }),
@@ -154,9 +156,9 @@ struct SimulationRun<'a> {
     sim: turmoil::Sim<'a>,
     world: SimulationState,
     links: BlockedLinks,
-    observer: Observer,
+    observer: ClusterObserver,
     leaderships: ObservedLeaderships,
-    stats: Stats,
+    stats: SimulationStats,
     /// The hosts that are down, each with the links that are blocked for it.
     down: BTreeMap<u64, DirectedLinks>,
     /// The nodes that had a disk failure since their last start, and until when they may stop because of it.
@@ -180,17 +182,17 @@ impl SimulationRun<'_> {
             .simulation_duration(Duration::from_hours(24))
             .build();
         let world = SimulationState::new(scenario);
-        for (id, machine) in world.machines() {
+        for (id, machine) in world.hosts() {
             machine.disk().set_latency(world.scenario.disk);
             world.register_host(&mut sim, id);
         }
         Self {
             sim,
-            observer: Observer::new(world.scenario.seed),
+            observer: ClusterObserver::new(world.scenario.seed),
             world,
             links: BlockedLinks::default(),
             leaderships: ObservedLeaderships::default(),
-            stats: Stats::default(),
+            stats: SimulationStats::default(),
             down: BTreeMap::new(),
             exit_allowed_until: BTreeMap::new(),
             failing_disks: BTreeSet::new(),
@@ -201,7 +203,7 @@ impl SimulationRun<'_> {
 
     /// The nodes find each other, and the clients make their pools.
     fn form_cluster(&mut self) -> Result<()> {
-        let what = Event::Run {
+        let what = HistoryEvent::Run {
             format: 1,
             seed: self.world.scenario.seed,
             nodes: self.world.scenario.nodes.clone(),
@@ -307,7 +309,7 @@ impl SimulationRun<'_> {
         for (node, replica) in self.world.replicas() {
             let (revision, claims) = final_state::list_all_claims(&replica)?;
             let digest = final_state::state_digest_event(node, revision, &replica)?;
-            let claims = Event::Claims {
+            let claims = HistoryEvent::Claims {
                 node,
                 revision,
                 claims,
@@ -316,7 +318,7 @@ impl SimulationRun<'_> {
             oracle.history.record(at, claims);
             oracle.history.record(at, digest);
         }
-        let verdict = checkers::check(&self.world.oracle.lock().history.lines());
+        let verdict = checkers::run_all_checkers(&self.world.oracle.lock().history.lines());
         let findings: Vec<String> = verdict.findings.iter().map(ToString::to_string).collect();
         ensure!(
             verdict.is_ok(),
@@ -330,10 +332,10 @@ impl SimulationRun<'_> {
         Ok(())
     }
 
-    fn outcome(&self) -> Outcome {
+    fn outcome(&self) -> SimulationOutcome {
         let oracle = self.world.oracle.lock();
         let frames = self.world.net_state.frame_fault_counts();
-        let stats = Stats {
+        let stats = SimulationStats {
             elections: self.leaderships.count(),
             frames: (frames.lost, frames.duplicated, frames.reordered),
             acknowledged: oracle.acknowledged,
@@ -342,7 +344,7 @@ impl SimulationRun<'_> {
             unanswered: (oracle.unknown, oracle.not_proposed),
             ..self.stats.clone()
         };
-        Outcome {
+        SimulationOutcome {
             trace: oracle.trace.clone(),
             stats,
             history: oracle.history.lines(),
@@ -399,7 +401,7 @@ impl SimulationRun<'_> {
             let cut = links::links_between(&[*id], &all);
             self.links.cut(&self.sim, &cut);
             self.down.insert(*id, cut);
-            let machine = self.world.machine(*id);
+            let machine = self.world.host(*id);
             match ending {
                 HostCrashKind::Killed => machine.kill(),
                 HostCrashKind::PowerLost => {

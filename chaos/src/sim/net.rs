@@ -21,7 +21,7 @@ use turmoil::net::{TcpListener, TcpStream};
 /// Longest frame: that of the nodes.
 const FRAME_BYTES_MAX: usize = 4 << 20;
 /// The buffer between a node and the fault injector.
-const PIPE_BYTES: usize = 64 << 10;
+const PIPE_BUFFER_BYTES: usize = 64 << 10;
 /// A delayed frame is sent after this much silence.
 const REORDER_DELAY_MAX: Duration = Duration::from_millis(40);
 /// How often a stalled connection checks whether it may continue.
@@ -46,10 +46,10 @@ pub(super) struct LinkConditions {
 
 /// The shared state of the network: each node's link conditions, the observed votes, and statistics.
 #[derive(Debug, Clone)]
-pub(super) struct NetState(Arc<Mutex<NetStateInner>>);
+pub(super) struct SimNetState(Arc<Mutex<SimNetStateInner>>);
 
 #[derive(Debug)]
-struct NetStateInner {
+struct SimNetStateInner {
     random: StdRng,
     conditions: BTreeMap<u64, LinkConditions>,
     granted_votes: Vec<VoterAndVote>,
@@ -77,9 +77,9 @@ enum FrameAction {
     ResetConnection,
 }
 
-impl NetState {
+impl SimNetState {
     pub(super) fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(NetStateInner {
+        Self(Arc::new(Mutex::new(SimNetStateInner {
             random: StdRng::seed_from_u64(seed),
             conditions: BTreeMap::new(),
             granted_votes: Vec::new(),
@@ -147,7 +147,7 @@ impl NetState {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, NetStateInner> {
+    fn lock(&self) -> MutexGuard<'_, SimNetStateInner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -156,11 +156,11 @@ impl NetState {
 #[derive(Debug, Clone)]
 pub(super) struct SimNet {
     node: u64,
-    net_state: NetState,
+    net_state: SimNetState,
 }
 
 impl SimNet {
-    pub(super) fn new(node: u64, net_state: NetState) -> Self {
+    pub(super) fn new(node: u64, net_state: SimNetState) -> Self {
         Self { node, net_state }
     }
 }
@@ -169,7 +169,7 @@ impl Net for SimNet {
     fn connect<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await?;
-            Ok(Box::new(Connection::new(stream, self)) as BoxStream)
+            Ok(Box::new(SimConnection::new(stream, self)) as BoxStream)
         })
     }
 
@@ -207,7 +207,7 @@ impl Listener for SimListener {
     fn accept(&mut self) -> NetFuture<'_, (BoxStream, Origin)> {
         Box::pin(async move {
             let (stream, from) = self.listener.accept().await?;
-            let stream = Connection::new(stream, &self.net);
+            let stream = SimConnection::new(stream, &self.net);
             Ok((Box::new(stream) as BoxStream, Origin::at(from.to_string())))
         })
     }
@@ -219,15 +219,15 @@ impl Listener for SimListener {
 
 /// A node's end of a connection. It reads from the network, and writes to a pipe that leads through the fault injector.
 #[derive(Debug)]
-struct Connection {
+struct SimConnection {
     from: turmoil::net::tcp::OwnedReadHalf,
     to: DuplexStream,
 }
 
-impl Connection {
+impl SimConnection {
     fn new(stream: TcpStream, net: &SimNet) -> Self {
         let (from, out) = stream.into_split();
-        let (to, written) = tokio::io::duplex(PIPE_BYTES);
+        let (to, written) = tokio::io::duplex(PIPE_BUFFER_BYTES);
         let (node, net_state) = (net.node, net.net_state.clone());
         drop(tokio::spawn(async move {
             // Both ends notice a broken connection themselves.
@@ -237,7 +237,7 @@ impl Connection {
     }
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for SimConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -247,7 +247,7 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for SimConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -268,7 +268,7 @@ impl AsyncWrite for Connection {
 /// Forwards a node's frames on one connection, applying that node's link conditions.
 async fn forward_frames(
     node: u64,
-    net_state: &NetState,
+    net_state: &SimNetState,
     from: DuplexStream,
     mut to: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
@@ -281,7 +281,7 @@ async fn forward_frames(
     loop {
         let next = if delayed.is_some() {
             let Ok(next) = tokio::time::timeout(REORDER_DELAY_MAX, frames.next()).await else {
-                to.write_all(&length_prefixed(delayed.take())).await?;
+                to.write_all(&length_prefixed_frame(delayed.take())).await?;
                 continue;
             };
             next
@@ -291,7 +291,7 @@ async fn forward_frames(
         let mut next = Some(next);
         while let Some(arrived) = next {
             let Some(frame) = arrived.transpose()? else {
-                out.extend_from_slice(&length_prefixed(delayed.take()));
+                out.extend_from_slice(&length_prefixed_frame(delayed.take()));
                 to.write_all(&out).await?;
                 return to.shutdown().await;
             };
@@ -310,9 +310,9 @@ async fn forward_frames(
                     FrameAction::Deliver | FrameAction::Reorder => 1,
                 };
                 for _ in 0..times {
-                    out.extend_from_slice(&length_prefixed(Some(frame.clone())));
+                    out.extend_from_slice(&length_prefixed_frame(Some(frame.clone())));
                 }
-                out.extend_from_slice(&length_prefixed(delayed.take()));
+                out.extend_from_slice(&length_prefixed_frame(delayed.take()));
             }
             // Send the frames that have already arrived in the same write.
             next = frames.next().now_or_never();
@@ -329,7 +329,7 @@ async fn forward_frames(
 }
 
 /// A frame with its length prefix; empty for `None`.
-fn length_prefixed(frame: Option<Bytes>) -> Bytes {
+fn length_prefixed_frame(frame: Option<Bytes>) -> Bytes {
     let Some(frame) = frame else {
         return Bytes::new();
     };

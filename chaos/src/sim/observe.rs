@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 use super::clients::pools;
 use super::common::derive_seed;
 use super::{Oracle, SimulationRun};
-use crate::invariants::{ClockBounds, GrantedVote, NodeObservation, PoolCounts, ReportedEvent};
+use crate::invariants::{GrantedVote, LogClockBounds, NodeObservation, PoolCounts, ReportedEvent};
 
 /// The number of watch clients, each of which stays with one node for a while.
 const WATCHER_COUNT: u64 = 2;
@@ -23,7 +23,7 @@ const REVISIONS_REREAD_AFTER_RESTART: u64 = 200;
 const EVENTS_PER_READ_MAX: usize = 1_000;
 
 /// The observations so far.
-pub(super) struct Observer {
+pub(super) struct ClusterObserver {
     random: StdRng,
     nodes: BTreeMap<u64, LastNodeObservation>,
     watchers: Vec<Watcher>,
@@ -47,7 +47,7 @@ struct Watcher {
     after: Option<EventId>,
 }
 
-impl Observer {
+impl ClusterObserver {
     pub(super) fn new(seed: u64) -> Self {
         let watcher = |number| Watcher {
             number,
@@ -90,7 +90,7 @@ impl SimulationRun<'_> {
         {
             let mut oracle = self.world.oracle.lock();
             for (node, vote) in granted_votes {
-                let start = self.world.machine(node).start_count();
+                let start = self.world.host(node).start_count();
                 oracle
                     .invariants
                     .check_granted_vote(GrantedVote { node, start, vote })?;
@@ -103,7 +103,9 @@ impl SimulationRun<'_> {
             {
                 let mut oracle = self.world.oracle.lock();
                 oracle.trace.record_observation(at, &observation);
-                oracle.invariants.observe(at_ms, &observation)?;
+                oracle
+                    .invariants
+                    .check_node_observation(at_ms, &observation)?;
             }
             // The invariants about events follow a cluster from its first event on.
             if !is_restored {
@@ -122,7 +124,7 @@ impl SimulationRun<'_> {
 
     fn check_events(&mut self, observation: NodeObservation) -> Result<()> {
         let node = observation.node;
-        let Some(replica) = self.world.machine(node).replica() else {
+        let Some(replica) = self.world.host(node).replica() else {
             return Ok(());
         };
         let before = self.observer.nodes.get(&node);
@@ -137,11 +139,16 @@ impl SimulationRun<'_> {
             )
         } else {
             // Read its latest events again: they must match the earlier reports.
-            let clock = ClockBounds {
+            let clock = LogClockBounds {
                 from_ms: 0,
                 to_ms: observation.clock_ms,
             };
-            let known = self.world.oracle.lock().invariants.reported_up_to();
+            let known = self
+                .world
+                .oracle
+                .lock()
+                .invariants
+                .newest_reported_revision();
             let from = known
                 .min(observation.revision)
                 .saturating_sub(REVISIONS_REREAD_AFTER_RESTART);
@@ -152,7 +159,12 @@ impl SimulationRun<'_> {
             observation.snapshot_installs - seen.observation.snapshot_installs
         });
         self.stats.snapshot_installs += installed;
-        let known = self.world.oracle.lock().invariants.reported_up_to();
+        let known = self
+            .world
+            .oracle
+            .lock()
+            .invariants
+            .newest_reported_revision();
         let last_event = if last_event.revision < observation.revision {
             feed_events_to_invariants(&self.world.oracle, &replica, last_event, clock)?
         } else {
@@ -168,8 +180,13 @@ impl SimulationRun<'_> {
                 last_event,
             },
         );
-        let is_newest =
-            observation.revision == self.world.oracle.lock().invariants.reported_up_to();
+        let is_newest = observation.revision
+            == self
+                .world
+                .oracle
+                .lock()
+                .invariants
+                .newest_reported_revision();
         let counts = if is_newest {
             read_pool_counts(&replica)?
         } else {
@@ -182,7 +199,7 @@ impl SimulationRun<'_> {
 
     fn detect_missing_voter(&mut self, node: u64) {
         if self.wiped > 0
-            && let Some(replica) = self.world.machine(node).replica()
+            && let Some(replica) = self.world.host(node).replica()
         {
             let members = replica.status().members;
             let voters = members
@@ -199,7 +216,7 @@ impl SimulationRun<'_> {
             if self.observer.random.random_ratio(1, WATCHER_SWITCH_ONE_IN) {
                 watcher.node = nodes[self.observer.random.random_range(..nodes.len())];
             }
-            let Some(replica) = self.world.machine(watcher.node).replica() else {
+            let Some(replica) = self.world.host(watcher.node).replica() else {
                 continue;
             };
             let from = watcher.after.map_or(0, |after| after.revision);
@@ -214,7 +231,7 @@ impl SimulationRun<'_> {
             let mut oracle = self.world.oracle.lock();
             for event in page.items {
                 watcher.after = Some(event.id);
-                let clock = ClockBounds {
+                let clock = LogClockBounds {
                     from_ms: 0,
                     to_ms: u64::MAX,
                 };
@@ -229,12 +246,12 @@ impl SimulationRun<'_> {
 
 /// The log clock interval in which the changes between two observations happened. It is exact if only one entry was
 /// applied.
-fn clock_bounds_between(before: &NodeObservation, now: &NodeObservation) -> ClockBounds {
+fn clock_bounds_between(before: &NodeObservation, now: &NodeObservation) -> LogClockBounds {
     let index =
         |observation: &NodeObservation| observation.applied.map_or(0, |applied| applied.index);
     let one_entry =
         before.snapshot_installs == now.snapshot_installs && index(now) == index(before) + 1;
-    ClockBounds {
+    LogClockBounds {
         from_ms: if one_entry {
             now.clock_ms
         } else {
@@ -249,7 +266,7 @@ fn feed_events_to_invariants(
     oracle: &Oracle,
     replica: &Replica,
     mut after: EventId,
-    clock: ClockBounds,
+    clock: LogClockBounds,
 ) -> Result<EventId> {
     loop {
         let page = replica
@@ -271,8 +288,8 @@ fn feed_events_to_invariants(
 }
 
 /// An event for the invariants. They follow the claims of one tenant; of the others they only compare the events.
-fn to_reported_event(mut event: EventView, clock: ClockBounds) -> ReportedEvent {
-    if event.tenant != pools::tenant() {
+fn to_reported_event(mut event: EventView, clock: LogClockBounds) -> ReportedEvent {
+    if event.tenant != pools::workload_tenant() {
         event.claim = None;
     }
     ReportedEvent::from_view(event, clock)
@@ -284,7 +301,7 @@ fn read_pool_counts(replica: &Replica) -> Result<Vec<PoolCounts>> {
         let mut counts = Vec::new();
         for pool in pools::pool_names() {
             // The pool may not exist yet.
-            if let Ok(view) = state.pool(&pools::tenant(), &pools::name(pool)?) {
+            if let Ok(view) = state.pool(&pools::workload_tenant(), &pools::parse_name(pool)?) {
                 counts.push(PoolCounts {
                     pool: pool.to_owned(),
                     claims: view.claims.allocated,

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::clients::pools;
 use super::ledger::{PodAndTokenLedger, RecoveryStage};
 use super::replacement::MemberReplacement;
-use super::trace::Trace;
-use crate::history::Recorder;
+use super::trace::SimulationTrace;
+use crate::history::HistoryRecorder;
 use crate::invariants::Invariants;
 
 /// A shared handle to the oracle.
@@ -18,8 +18,8 @@ pub(super) struct Oracle(Arc<Mutex<OracleState>>);
 /// The oracle's state.
 pub(super) struct OracleState {
     pub(super) invariants: Invariants,
-    pub(super) history: Recorder,
-    pub(super) trace: Trace,
+    pub(super) history: HistoryRecorder,
+    pub(super) trace: SimulationTrace,
     pub(super) ledger: PodAndTokenLedger,
     /// The backup, once a node has written it.
     pub(super) backup: Option<Vec<u8>>,
@@ -50,8 +50,8 @@ impl Oracle {
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(OracleState {
             invariants: Invariants::new(pools::GRACE_AND_TTL_RULES),
-            history: Recorder::default(),
-            trace: Trace::default(),
+            history: HistoryRecorder::default(),
+            trace: SimulationTrace::default(),
             ledger: PodAndTokenLedger::default(),
             backup: None,
             pools_created: false,

@@ -14,7 +14,7 @@ use raft_store::env::Env;
 use raft_store::env::sim::{SimEnv, SimFs};
 
 use super::clients::hosts;
-use super::clients::pools::name;
+use super::clients::pools::parse_name;
 use super::common::{derive_seed, host_name, simulated_time};
 use super::faults::FaultInjector;
 use super::oracle::Oracle;
@@ -30,7 +30,7 @@ pub(super) async fn take_backup_when_due(
     replica: Replica,
     oracle: Oracle,
 ) -> Result<()> {
-    let (tenant, pool) = (name(hosts::TENANT)?, name("shared")?);
+    let (tenant, pool) = (parse_name(hosts::POD_TENANT)?, parse_name("shared")?);
     while oracle.lock().backup.is_none() {
         tokio::time::sleep(POLL_INTERVAL).await;
         let has_pools = replica
@@ -64,7 +64,7 @@ impl SimulationRun<'_> {
         };
         let mut run = SimulationRun::new(scenario);
         run.time_before_restore = self.sim.elapsed();
-        for (_, machine) in run.world.machines() {
+        for (_, machine) in run.world.hosts() {
             machine.shift_wall_clock(i64::try_from(run.time_before_restore.as_millis())?);
         }
         {
@@ -92,7 +92,7 @@ impl SimulationRun<'_> {
             random: seed,
             wall_ms: outside.wall_ms(),
         });
-        let env = SimEnv::new(seed, self.world.machine(1).disk());
+        let env = SimEnv::new(seed, self.world.host(1).disk());
         Ok(backup.restore_into(&env, &PathBuf::from(format!("/{}", host_name(1))))?)
     }
 

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use super::faults::kinds::Kind;
+use super::faults::kinds::FaultKind;
 
 /// Seeds up to this one keep their address plan, so that the seeds that are recorded for planted bugs stay valid.
 const FIXED_ADDRESS_PLAN_SEED_MAX: u64 = 15;
@@ -20,7 +20,7 @@ pub struct Scenario {
     /// How long faults are injected, between cluster formation and the final recovery.
     pub duration: Duration,
     /// The kinds of faults to inject; empty for a run without faults.
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FaultKind>,
     pub(super) nodes: Vec<u64>,
     pub(super) tick: Duration,
     pub(super) message: (Duration, Duration),
@@ -50,7 +50,7 @@ impl Scenario {
         let millis = Duration::from_millis;
         // Most runs use a subset of the kinds, so that frequent ones do not hide rare ones.
         let share = *[1.0, 0.6, 0.3].choose(&mut random).unwrap_or(&1.0);
-        let kinds = Kind::ALL
+        let kinds = FaultKind::ALL
             .into_iter()
             .filter(|kind| kind.occurs_in_every_run() || random.random_bool(share))
             .collect();

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::faults::kinds::Kind;
+use super::faults::kinds::FaultKind;
 
 /// The statistics of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Stats {
+pub struct SimulationStats {
     /// Faults by kind; each counts once when it begins.
-    pub faults: BTreeMap<Kind, u64>,
+    pub faults: BTreeMap<FaultKind, u64>,
     /// Leaderships: pairs of term and leader.
     pub elections: u64,
     /// Hosts that lost power.
@@ -32,8 +32,8 @@ pub struct Stats {
     pub unanswered: (u64, u64),
 }
 
-impl Stats {
-    pub(super) fn count_fault(&mut self, kind: Kind) {
+impl SimulationStats {
+    pub(super) fn count_fault(&mut self, kind: FaultKind) {
         *self.faults.entry(kind).or_default() += 1;
     }
 
@@ -61,7 +61,7 @@ impl Stats {
     }
 }
 
-impl fmt::Display for Stats {
+impl fmt::Display for SimulationStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (lost, twice, late) = self.frames;
         writeln!(

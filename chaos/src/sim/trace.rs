@@ -10,7 +10,7 @@ use crate::invariants::NodeObservation;
 
 /// A trace; clones write to the same one.
 #[derive(Clone, Default)]
-pub struct Trace(Arc<Mutex<TraceState>>);
+pub struct SimulationTrace(Arc<Mutex<TraceState>>);
 
 #[derive(Default)]
 struct TraceState {
@@ -18,7 +18,7 @@ struct TraceState {
     last_observations: BTreeMap<u64, NodeObservation>,
 }
 
-impl Trace {
+impl SimulationTrace {
     pub(super) fn record_event(&self, at: Duration, what: &str) {
         self.lock()
             .lines
@@ -87,15 +87,15 @@ impl Trace {
     }
 }
 
-impl PartialEq for Trace {
+impl PartialEq for SimulationTrace {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0) || self.lock().lines == other.lock().lines
     }
 }
 
-impl Eq for Trace {}
+impl Eq for SimulationTrace {}
 
-impl fmt::Debug for Trace {
+impl fmt::Debug for SimulationTrace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Trace({} events, {:016x})", self.len(), self.hash())
     }

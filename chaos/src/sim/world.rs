@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use super::clients::{self, ClientConfig};
 use super::common::{derive_seed, host_name, peer_address, simulated_time};
-use super::net::{NetState, SimNet};
+use super::net::{SimNet, SimNetState};
 use super::operator;
 use super::oracle::Oracle;
 use super::restore;
@@ -35,7 +35,7 @@ pub(super) struct SimulationState {
     pub(super) scenario: Scenario,
     machines: BTreeMap<u64, SimulatedHost>,
     pub(super) oracle: Oracle,
-    pub(super) net_state: NetState,
+    pub(super) net_state: SimNetState,
 }
 
 /// One host. Its disk outlives its processes.
@@ -182,7 +182,7 @@ impl SimulationState {
             .iter()
             .map(|id| (*id, SimulatedHost::new(scenario.seed, *id)))
             .collect();
-        let net_state = NetState::new(derive_seed(scenario.seed, u64::MAX, 0));
+        let net_state = SimNetState::new(derive_seed(scenario.seed, u64::MAX, 0));
         Self {
             machines,
             oracle: Oracle::new(),
@@ -210,11 +210,11 @@ impl SimulationState {
         });
     }
 
-    pub(super) fn machine(&self, id: u64) -> &SimulatedHost {
+    pub(super) fn host(&self, id: u64) -> &SimulatedHost {
         &self.machines[&id]
     }
 
-    pub(super) fn machines(&self) -> impl Iterator<Item = (u64, &SimulatedHost)> {
+    pub(super) fn hosts(&self) -> impl Iterator<Item = (u64, &SimulatedHost)> {
         self.machines.iter().map(|(id, machine)| (*id, machine))
     }
 
@@ -242,7 +242,7 @@ impl SimulationState {
             let last_status = inside.last_status.as_ref();
             inside.exit_reason.is_none() && last_status.is_some_and(|(_, health)| health.is_ready())
         };
-        self.machines().all(|(_, machine)| says_so(machine))
+        self.hosts().all(|(_, machine)| says_so(machine))
     }
 
     /// All nodes follow the same leader and have applied the whole of its log.
@@ -281,11 +281,11 @@ impl SimulationState {
                 None => format!("node {id} does not run: {:?}", inside.exit_reason),
             }
         };
-        self.machines().map(of).collect::<Vec<_>>().join("; ")
+        self.hosts().map(of).collect::<Vec<_>>().join("; ")
     }
 
     pub(super) fn replicas(&self) -> Vec<(u64, Replica)> {
-        self.machines()
+        self.hosts()
             .filter_map(|(id, machine)| Some((id, machine.replica()?)))
             .collect()
     }
@@ -297,7 +297,7 @@ async fn run_node(
     machine: SimulatedHost,
     scenario: Scenario,
     oracle: Oracle,
-    net_state: NetState,
+    net_state: SimNetState,
 ) -> Result<()> {
     let (id, start, env) = {
         let mut inside = machine.lock();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use allocator::command::Command;
 use allocator::rules;
-use chaos::fuzz::commands::{self, Options};
+use chaos::fuzz::commands::{self, CommandHistoryOptions};
 use cluster_tests::requirements::print_uncaptured;
 
 fn env_var_number(name: &str) -> Option<u64> {
@@ -26,7 +26,7 @@ pub(crate) fn state_version_under_test() -> u32 {
 }
 
 /// The variants of `Command`, from the error for an unknown one.
-fn all_commands() -> BTreeSet<String> {
+fn command_variant_names() -> BTreeSet<String> {
     let error = serde_json::from_str::<Command>(r#""none""#)
         .expect_err("no command")
         .to_string();
@@ -39,14 +39,14 @@ fn all_commands() -> BTreeSet<String> {
 }
 
 #[test]
-fn histories_use_every_command_and_keep_gateways_reserved() {
-    let (mut unused, mut failed) = (all_commands(), Vec::new());
+fn random_histories_cover_every_command_and_never_allocate_a_gateway() {
+    let (mut unused, mut failed) = (command_variant_names(), Vec::new());
     assert!(unused.len() >= 41, "{unused:?}");
-    let seeds = seed_range(cluster_tests::size(60, 200));
+    let seeds = seed_range(cluster_tests::quick_or_full(60, 200));
     for seed in seeds.clone() {
         let history = commands::history_from_seed(
             seed,
-            Options {
+            CommandHistoryOptions {
                 version: state_version_under_test(),
                 is_for_export: false,
             },

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use chaos::exports;
-use cluster_tests::{TestCluster, size};
+use cluster_tests::{TestCluster, quick_or_full};
 
 use crate::commands::{seed_range, state_version_under_test};
 
@@ -17,11 +17,13 @@ fn assert_no_failures(failures: &[String]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imported_export_equals_original() -> Result<()> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
     assert_no_failures(
-        &exports::copy(
+        &exports::check_export_round_trips(
             &cluster,
-            seed_range(size(3, 12)),
+            seed_range(quick_or_full(3, 12)),
             state_version_under_test(),
         )
         .await?,
@@ -31,21 +33,27 @@ async fn imported_export_equals_original() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gateway_rule_outside_its_subnet_survives_an_export() -> Result<()> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
     for seed in [264, 358] {
         let seeds = seed..seed + 1;
-        assert_no_failures(&exports::copy(&cluster, seeds, state_version_under_test()).await?);
+        assert_no_failures(
+            &exports::check_export_round_trips(&cluster, seeds, state_version_under_test()).await?,
+        );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_from_export_restores_original() -> Result<()> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
     assert_no_failures(
-        &exports::recover(
+        &exports::check_recovery_from_exports(
             &cluster,
-            seed_range(size(3, 12)),
+            seed_range(quick_or_full(3, 12)),
             state_version_under_test(),
         )
         .await?,
@@ -56,10 +64,15 @@ async fn recovery_from_export_restores_original() -> Result<()> {
 /// Reservations made way for a pool in the first two histories, and a range claim was edited in the third.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_replaces_ended_reservations_and_updates_range_claims() -> Result<()> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
     for seed in [38, 97, 72] {
         let seeds = seed..seed + 1;
-        assert_no_failures(&exports::recover(&cluster, seeds, state_version_under_test()).await?);
+        assert_no_failures(
+            &exports::check_recovery_from_exports(&cluster, seeds, state_version_under_test())
+                .await?,
+        );
     }
     Ok(())
 }

@@ -5,13 +5,13 @@ use std::panic::catch_unwind;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use chaos::fuzz::TARGETS;
+use chaos::fuzz::FUZZ_TARGETS;
 use cluster_tests::requirements::print_uncaptured;
 
 #[test]
 fn no_fuzz_corpus_input_causes_a_panic() -> Result<()> {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus");
-    for target in TARGETS {
+    for target in FUZZ_TARGETS {
         let folder = corpus.join(target.name);
         let inputs = fs::read_dir(&folder).with_context(|| format!("{}", folder.display()))?;
         let (mut read, mut accepted) = (0, 0);

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use chaos::real::REQUIREMENTS;
+use chaos::real::SANDBOX_REQUIREMENTS;
 use cluster_tests::process::Process;
 use cluster_tests::requirements::require;
 use cluster_tests::wait;
@@ -16,14 +16,14 @@ const ROUND_TIMEOUT: Duration = Duration::from_mins(5);
 #[tokio::test]
 #[ignore = "needs root, loop devices and network namespaces"]
 async fn every_acknowledged_claim_survives_the_power_loss_of_all_disks() -> Result<()> {
-    require(REQUIREMENTS)?;
+    require(SANDBOX_REQUIREMENTS)?;
     let folder = TempDir::new()?;
     let mut run = Process::start(
         Command::new(env!("CARGO_BIN_EXE_ipam-chaos")).args(["power-loss", "--rounds", "2"]),
         &folder.path().join("log"),
     )?;
     wait::until("the first round ends", ROUND_TIMEOUT, || async {
-        (!run.printed().is_empty()).then_some(())
+        (!run.output().is_empty()).then_some(())
     })
     .await?;
 
@@ -36,8 +36,8 @@ async fn every_acknowledged_claim_survives_the_power_loss_of_all_disks() -> Resu
     let status = run
         .wait_for_exit(ROUND_TIMEOUT)
         .await
-        .with_context(|| run.printed())?;
-    let printed = run.printed();
+        .with_context(|| run.output())?;
+    let printed = run.output();
     ensure!(status.success(), "{status}: {printed}");
     ensure!(printed.matches("none lost").count() == 2, "{printed}");
     Ok(())

@@ -3,33 +3,33 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use chaos::sim::{self, Failure, Outcome, Scenario, Stats};
-use cluster_tests::size;
+use chaos::sim::{self, Scenario, SimulationFailure, SimulationOutcome, SimulationStats};
+use cluster_tests::quick_or_full;
 
 /// A fixed seed, so that only a code change can cause a failure.
-const SEED: u64 = 2_026;
+const SIMULATION_SEED: u64 = 2_026;
 
-fn run_scenario(scenario: &Scenario) -> Result<Outcome> {
-    sim::run(scenario).map_err(|failure: Failure| failure.error)
+fn run_scenario(scenario: &Scenario) -> Result<SimulationOutcome> {
+    sim::run_simulation(scenario).map_err(|failure: SimulationFailure| failure.error)
 }
 
 #[test]
 fn simulation_keeps_invariants_and_is_deterministic() -> Result<()> {
-    let duration = Duration::from_secs(size(10, 20));
-    let scenario = Scenario::from_seed(SEED, duration);
+    let duration = Duration::from_secs(quick_or_full(10, 20));
+    let scenario = Scenario::from_seed(SIMULATION_SEED, duration);
     let first = run_scenario(&scenario)?;
     let second = run_scenario(&scenario)?;
     ensure!(
         first.trace == second.trace,
         "the same seed gave different traces: {}",
-        first_difference(&first, &second)
+        first_trace_difference(&first, &second)
     );
     ensure!(first == second, "equal traces, different outcomes");
     ensure!(
         first.stats.plan_changes > 0,
         "the address plan never changed"
     );
-    let other = run_scenario(&Scenario::from_seed(SEED + 1, duration))?;
+    let other = run_scenario(&Scenario::from_seed(SIMULATION_SEED + 1, duration))?;
     ensure!(
         first.trace != other.trace,
         "another seed gave the same trace"
@@ -39,17 +39,17 @@ fn simulation_keeps_invariants_and_is_deterministic() -> Result<()> {
 
 #[test]
 fn slow_follower_disks_cause_no_election() -> Result<()> {
-    let scenario = Scenario::from_seed(SEED, Duration::from_secs(20)).without_faults();
+    let scenario = Scenario::from_seed(SIMULATION_SEED, Duration::from_secs(20)).without_faults();
     sim::run_with_slow_followers(&scenario).map_err(|failure| failure.error)?;
     Ok(())
 }
 
 #[test]
 fn simulation_without_faults_answers_every_request() -> Result<()> {
-    for seed in SEED..SEED + size(1, 4) {
+    for seed in SIMULATION_SEED..SIMULATION_SEED + quick_or_full(1, 4) {
         let scenario =
-            Scenario::from_seed(seed, Duration::from_secs(size(10, 20))).without_faults();
-        let Stats {
+            Scenario::from_seed(seed, Duration::from_secs(quick_or_full(10, 20))).without_faults();
+        let SimulationStats {
             acknowledged,
             unanswered,
             ..
@@ -62,7 +62,7 @@ fn simulation_without_faults_answers_every_request() -> Result<()> {
     Ok(())
 }
 
-fn first_difference(one: &Outcome, other: &Outcome) -> String {
+fn first_trace_difference(one: &SimulationOutcome, other: &SimulationOutcome) -> String {
     let (one, other) = (one.trace.text(), other.trace.text());
     let differing = one
         .lines()

@@ -13,7 +13,7 @@ impl Client {
     /// A warning for the user if other claims of the tenant have this claim's MAC address in its subnet, or if that cannot be
     /// found out. The claim may be the result of a dry run.
     pub async fn same_mac_warning(&self, tenant: &Name, claim: &Claim) -> Option<String> {
-        let mac = macs_of(&claim.labels).into_iter().next()?;
+        let mac = macs_from_labels(&claim.labels).into_iter().next()?;
         let subnet = claim.status.subnet.0;
         match self.claims_with_mac(tenant, claim, &mac).await {
             Ok(others) if others.is_empty() => None,
@@ -42,7 +42,7 @@ impl Client {
                 if hit.kind == FoundKind::Claim
                     && hit.name != claim.name
                     && hit.cidrs.iter().any(|cidr| subnet.contains(cidr.0))
-                    && macs_of(&hit.labels).contains(mac)
+                    && macs_from_labels(&hit.labels).contains(mac)
                     && let Some(pool) = &hit.pool
                     && self
                         .may_share_space(tenant, pool, &claim.status.pool)
@@ -76,7 +76,7 @@ impl Client {
     }
 }
 
-fn macs_of(labels: &Labels) -> Vec<String> {
+fn macs_from_labels(labels: &Labels) -> Vec<String> {
     let label = labels.0.get(MAC_LABEL);
     label.map(|label| macs_in_label(label)).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use client::Error;
 use serde_json::json;
 
 use super::node::{MockNode, MockResponse};
-use super::{client, name};
+use super::{new_test_client, parse_name};
 
 fn rejection_response(code: Code) -> MockResponse {
     MockResponse::Problem(Problem::new(code, "it is so"))
@@ -25,8 +25,8 @@ async fn run_scripted_cascade(
     if_revision: Option<u64>,
 ) -> (String, usize) {
     let node = MockNode::start(script).await;
-    let answer = client(&[&node.url])
-        .pool_cascade(&name("acme"), &name("p"), 7, None, if_revision)
+    let answer = new_test_client(&[&node.url])
+        .pool_cascade(&parse_name("acme"), &parse_name("p"), 7, None, if_revision)
         .await;
     let summary = match answer {
         Ok(answer) => format!("deleted {}", answer.body.deleted),

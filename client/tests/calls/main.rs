@@ -15,15 +15,15 @@ use api::requests::{
     PoolCreate, TenantCreate,
 };
 use client::{Client, Consistency, Error, Filter, FreeBlocks, Options};
-use node::{MockNode, MockResponse, claim_json, closed_url, tenant_json};
+use node::{MockNode, MockResponse, claim_json, closed_port_url, tenant_json};
 use serde_json::json;
 use tokio::time::Instant;
 
-fn name(text: &str) -> Name {
+fn parse_name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-fn client(endpoints: &[&str]) -> Client {
+fn new_test_client(endpoints: &[&str]) -> Client {
     let options = Options {
         deadline: Duration::from_secs(5),
         ..Options::new(endpoints.iter().copied())
@@ -41,11 +41,20 @@ fn unnamed_claim() -> ClaimCreate {
 #[tokio::test]
 async fn connection_failure_fails_over_and_keeps_new_endpoint() {
     let node = MockNode::start([MockResponse::Answer(200, tenant_json("acme"))]).await;
-    let client = client(&[&closed_url().await, &closed_url().await, &node.url]);
+    let client = new_test_client(&[
+        &closed_port_url().await,
+        &closed_port_url().await,
+        &node.url,
+    ]);
     for _ in 0..3 {
         assert_eq!(
-            client.tenant_show(&name("acme")).await.unwrap().body.name,
-            name("acme")
+            client
+                .tenant_show(&parse_name("acme"))
+                .await
+                .unwrap()
+                .body
+                .name,
+            parse_name("acme")
         );
     }
     assert_eq!(node.request_lines(), ["GET /v1/tenants/acme"; 3]);
@@ -62,8 +71,8 @@ async fn unavailable_node_fails_over_to_next_endpoint() {
         let first = MockNode::start([MockResponse::RetryAfter(1, problem)]).await;
         let second = MockNode::start([MockResponse::Answer(201, claim_json("c", 1))]).await;
         let started = Instant::now();
-        let answer = client(&[&first.url, &second.url])
-            .claim_create(&name("acme"), &unnamed_claim())
+        let answer = new_test_client(&[&first.url, &second.url])
+            .claim_create(&parse_name("acme"), &unnamed_claim())
             .await
             .unwrap();
         assert!(answer.is_new() && answer.revision == Some(9));
@@ -86,8 +95,8 @@ async fn retry_after_is_honoured_with_single_endpoint() {
     ])
     .await;
     let started = Instant::now();
-    client(&[&node.url])
-        .tenant_show(&name("acme"))
+    new_test_client(&[&node.url])
+        .tenant_show(&parse_name("acme"))
         .await
         .unwrap();
     assert!(started.elapsed() >= Duration::from_secs(1));
@@ -103,8 +112,8 @@ async fn claim_with_unknown_outcome_is_retried_with_same_name() {
     ] {
         let first = MockNode::start([unknown]).await;
         let second = MockNode::start([MockResponse::Answer(200, claim_json("c", 1))]).await;
-        let answer = client(&[&first.url, &second.url])
-            .claim_create(&name("acme"), &unnamed_claim())
+        let answer = new_test_client(&[&first.url, &second.url])
+            .claim_create(&parse_name("acme"), &unnamed_claim())
             .await
             .unwrap();
         assert!(!answer.is_new());
@@ -126,9 +135,9 @@ async fn delete_with_unknown_outcome_is_not_retried() {
     ] {
         let first = MockNode::start([unknown]).await;
         let second = MockNode::start([MockResponse::Answer(200, json!({}))]).await;
-        let client = client(&[&first.url, &second.url]);
+        let client = new_test_client(&[&first.url, &second.url]);
         let error = client
-            .pool_delete(&name("acme"), &name("p"), Some(4))
+            .pool_delete(&parse_name("acme"), &parse_name("p"), Some(4))
             .await
             .unwrap_err();
         assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
@@ -144,17 +153,17 @@ async fn delete_with_unknown_outcome_is_not_retried() {
 async fn unapplied_delete_is_retried_on_next_endpoint() {
     let first = MockNode::start([MockResponse::Problem(Problem::no_leader())]).await;
     let second = MockNode::start([MockResponse::Answer(200, tenant_json("acme"))]).await;
-    let client = client(&[&closed_url().await, &first.url, &second.url]);
-    client.tenant_delete(&name("acme")).await.unwrap();
+    let client = new_test_client(&[&closed_port_url().await, &first.url, &second.url]);
+    client.tenant_delete(&parse_name("acme")).await.unwrap();
     assert_eq!(second.request_lines(), ["DELETE /v1/tenants/acme"]);
 }
 
 #[tokio::test]
 async fn release_always_sends_generation() {
     let node = MockNode::start([MockResponse::Answer(200, claim_json("c", 17))]).await;
-    let client = client(&[&node.url]);
+    let client = new_test_client(&[&node.url]);
     client
-        .claim_release_current(&name("acme"), &name("c"))
+        .claim_release_current(&parse_name("acme"), &parse_name("c"))
         .await
         .unwrap();
     let expected = [
@@ -186,8 +195,8 @@ async fn batch_is_retried_only_if_every_release_has_generation() {
         operations: vec![create.clone(), release(Some(3))],
     };
     let node = MockNode::start(script.clone()).await;
-    client(&[&node.url])
-        .batch_apply(&name("acme"), &fenced)
+    new_test_client(&[&node.url])
+        .batch_apply(&parse_name("acme"), &fenced)
         .await
         .unwrap();
     let requests = node.requests();
@@ -200,8 +209,8 @@ async fn batch_is_retried_only_if_every_release_has_generation() {
         operations: vec![create, release(None)],
     };
     let node = MockNode::start(script).await;
-    let error = client(&[&node.url])
-        .batch_apply(&name("acme"), &unfenced)
+    let error = new_test_client(&[&node.url])
+        .batch_apply(&parse_name("acme"), &unfenced)
         .await
         .unwrap_err();
     assert!(matches!(error, Error::OutcomeUnknown { .. }), "{error}");
@@ -213,8 +222,8 @@ async fn refusal_is_not_retried_and_keeps_its_details() {
     let full = Problem::new(Code::PoolExhausted, "full").with("free", "0");
     let node = MockNode::start([MockResponse::Problem(full)]).await;
     let other = MockNode::start([MockResponse::Answer(201, claim_json("c", 1))]).await;
-    let error = client(&[&node.url, &other.url])
-        .claim_create(&name("acme"), &unnamed_claim())
+    let error = new_test_client(&[&node.url, &other.url])
+        .claim_create(&parse_name("acme"), &unnamed_claim())
         .await
         .unwrap_err();
     assert_eq!(error.code(), Some("pool_exhausted"));
@@ -232,16 +241,20 @@ async fn local_reads_send_revision_of_own_writes() {
         MockResponse::Answer(200, tenant_json("acme")),
     ])
     .await;
-    let client = client(&[&node.url]);
+    let client = new_test_client(&[&node.url]);
     let spec = TenantCreate {
         name: "acme".to_owned(),
         ..TenantCreate::default()
     };
     client.tenant_create(&spec).await.unwrap();
-    client.clone().tenant_show(&name("acme")).await.unwrap();
+    client
+        .clone()
+        .tenant_show(&parse_name("acme"))
+        .await
+        .unwrap();
     client
         .with_consistency(Consistency::Linearizable)
-        .tenant_show(&name("acme"))
+        .tenant_show(&parse_name("acme"))
         .await
         .unwrap();
     let requests = node.requests();
@@ -264,9 +277,9 @@ async fn dry_run_sends_its_parameter_and_is_retried() {
         MockResponse::Answer(200, tenant_json("acme")),
     ])
     .await;
-    client(&[&node.url])
+    new_test_client(&[&node.url])
         .with_dry_run()
-        .tenant_delete(&name("acme"))
+        .tenant_delete(&parse_name("acme"))
         .await
         .unwrap();
     assert_eq!(
@@ -280,17 +293,17 @@ async fn call_returns_last_error_at_deadline() {
     let deadline = Duration::from_millis(400);
     let started = Instant::now();
     let busy = MockNode::start([MockResponse::Problem(Problem::no_leader())]).await;
-    let error = client(&[&busy.url])
+    let error = new_test_client(&[&busy.url])
         .with_deadline(deadline)
-        .tenant_show(&name("acme"))
+        .tenant_show(&parse_name("acme"))
         .await
         .unwrap_err();
     assert_eq!(error.code(), Some("no_leader"));
     assert!(busy.request_lines().len() > 1);
 
-    let error = client(&[&closed_url().await])
+    let error = new_test_client(&[&closed_port_url().await])
         .with_deadline(deadline)
-        .tenant_show(&name("acme"))
+        .tenant_show(&parse_name("acme"))
         .await
         .unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
@@ -300,9 +313,9 @@ async fn call_returns_last_error_at_deadline() {
         MockResponse::Problem(Problem::no_leader()),
     ])
     .await;
-    let error = client(&[&unknown.url])
+    let error = new_test_client(&[&unknown.url])
         .with_deadline(deadline)
-        .claim_create(&name("acme"), &unnamed_claim())
+        .claim_create(&parse_name("acme"), &unnamed_claim())
         .await
         .unwrap_err();
     assert!(
@@ -316,15 +329,15 @@ async fn call_returns_last_error_at_deadline() {
 async fn deadline_during_attempt_returns_previous_refusal() {
     let wait = Duration::from_millis(600);
     let slow = MockNode::start([MockResponse::DelayedProblem(wait, Problem::no_leader())]).await;
-    let (gone, deadline) = (closed_url().await, Duration::from_secs(1));
+    let (gone, deadline) = (closed_port_url().await, Duration::from_secs(1));
     for endpoints in [vec![&*slow.url], vec![&*slow.url, &*gone]] {
-        let client = client(&endpoints).with_deadline(deadline);
-        let error = client.tenant_show(&name("acme")).await.unwrap_err();
+        let client = new_test_client(&endpoints).with_deadline(deadline);
+        let error = client.tenant_show(&parse_name("acme")).await.unwrap_err();
         assert_eq!(error.code(), Some("no_leader"), "{error}");
     }
     // No response arrived before the deadline.
-    let client = client(&[&slow.url]).with_deadline(wait / 5);
-    let error = client.tenant_show(&name("acme")).await.unwrap_err();
+    let client = new_test_client(&[&slow.url]).with_deadline(wait / 5);
+    let error = client.tenant_show(&parse_name("acme")).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error}");
 }
 
@@ -340,7 +353,7 @@ async fn unresponsive_node_costs_one_attempt_timeout() {
     let started = Instant::now();
     Client::new(&options)
         .unwrap()
-        .tenant_show(&name("acme"))
+        .tenant_show(&parse_name("acme"))
         .await
         .unwrap();
     assert!(started.elapsed() < Duration::from_secs(5));
@@ -354,8 +367,8 @@ async fn non_api_response_is_reported_as_unexpected() {
         MockResponse::Answer(200, json!({ "surprise": true })),
     ] {
         let node = MockNode::start([script]).await;
-        let error = client(&[&node.url])
-            .tenant_show(&name("acme"))
+        let error = new_test_client(&[&node.url])
+            .tenant_show(&parse_name("acme"))
             .await
             .unwrap_err();
         assert!(matches!(error, Error::Unexpected { .. }), "{error}");
@@ -370,7 +383,7 @@ async fn every_operation_requests_its_documented_path() {
         ..Options::new([node.url.clone()])
     };
     let client = Client::new(&options).unwrap();
-    let (acme, p, c) = (name("acme"), name("p"), name("c"));
+    let (acme, p, c) = (parse_name("acme"), parse_name("p"), parse_name("c"));
     let block = "10.0.0.0/24".parse().unwrap();
     let member = api::requests::MemberAdd {
         address: "n:1".to_owned(),
@@ -410,7 +423,7 @@ async fn every_operation_requests_its_documented_path() {
         client.batch_apply(&acme, &Batch::default());
         client.allocation_list(&acme, &Filter::new());
         client.allocation_list_all(&Filter::new());
-        client.allocation_show(&acme, block, Some(&name("blue")));
+        client.allocation_show(&acme, block, Some(&parse_name("blue")));
         client.allocation_reclaim(&acme, &AllocationReclaim::default());
         client.lookup_show(&acme, block, None);
         client.cluster_show();

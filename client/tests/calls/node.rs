@@ -96,7 +96,7 @@ impl MockNode {
 }
 
 /// The URL of a closed port.
-pub(crate) async fn closed_url() -> String {
+pub(crate) async fn closed_port_url() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     format!("http://{}", listener.local_addr().unwrap())
 }

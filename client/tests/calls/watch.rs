@@ -4,8 +4,8 @@ use api::Problem;
 use api::views::{WatchEvent, WatchType};
 use client::{Error, Filter};
 
-use super::node::{MockNode, MockResponse, closed_url};
-use super::{client, name};
+use super::node::{MockNode, MockResponse, closed_port_url};
+use super::{new_test_client, parse_name};
 
 fn format_sse_event(id: &str, kind: &str) -> String {
     let revision = id.split('.').next().unwrap();
@@ -40,9 +40,9 @@ async fn watch_resumes_after_last_event_on_another_node() {
         event_stream_response(&[("10.1", "poolChanged"), ("11.0", "poolDeleted")]),
     ])
     .await;
-    let client = client(&[&closed_url().await, &first.url, &second.url]);
+    let client = new_test_client(&[&closed_port_url().await, &first.url, &second.url]);
     let filter = Filter::new().by("kind", "Pool");
-    let mut watch = client.event_watch(Some(&name("acme")), &filter, Some(5));
+    let mut watch = client.event_watch(Some(&parse_name("acme")), &filter, Some(5));
     let mut seen = Vec::new();
     while seen.len() < 4 {
         seen.push(revision_and_type(&watch.next().await.unwrap()));
@@ -72,7 +72,7 @@ async fn watch_resumes_after_last_event_on_another_node() {
 async fn watch_of_compacted_history_fails_with_oldest_revision() {
     let compacted = Problem::compacted(5, 8);
     let refusing = MockNode::start([MockResponse::Problem(compacted.clone())]).await;
-    let mut watch = client(&[&refusing.url]).event_watch(None, &Filter::new(), Some(5));
+    let mut watch = new_test_client(&[&refusing.url]).event_watch(None, &Filter::new(), Some(5));
     let Err(Error::Refused(problem)) = watch.next().await else {
         panic!("it is refused")
     };
@@ -85,7 +85,7 @@ async fn watch_of_compacted_history_fails_with_oldest_revision() {
     end.write(None, &mut text);
     let text = String::from_utf8(text).unwrap();
     let ending = MockNode::start([MockResponse::Events(text)]).await;
-    let mut watch = client(&[&ending.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&ending.url]).event_watch(None, &Filter::new(), None);
     assert_eq!(watch.next().await.unwrap().revision, 5);
     let Err(Error::Refused(problem)) = watch.next().await else {
         panic!("it is refused")
@@ -96,13 +96,13 @@ async fn watch_of_compacted_history_fails_with_oldest_revision() {
 #[tokio::test]
 async fn malformed_event_stream_is_an_error() {
     let node = MockNode::start([MockResponse::Events("data: {]\n\n".to_owned())]).await;
-    let mut watch = client(&[&node.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&node.url]).event_watch(None, &Filter::new(), None);
     assert!(matches!(
         watch.next().await,
         Err(Error::Unexpected { status: 200, .. })
     ));
     let node = MockNode::start([MockResponse::NotJson(404)]).await;
-    let mut watch = client(&[&node.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&node.url]).event_watch(None, &Filter::new(), None);
     assert!(matches!(
         watch.next().await,
         Err(Error::Unexpected { status: 404, .. })
@@ -112,7 +112,7 @@ async fn malformed_event_stream_is_an_error() {
 #[tokio::test]
 async fn stream_that_closes_immediately_is_reopened_with_backoff() {
     let ends = MockNode::start([MockResponse::Events(": idle\n\n".to_owned())]).await;
-    let mut watch = client(&[&ends.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&ends.url]).event_watch(None, &Filter::new(), None);
     let window = std::time::Duration::from_secs(1);
     assert!(
         tokio::time::timeout(window, watch.next()).await.is_err(),
@@ -128,7 +128,7 @@ async fn stream_that_closes_immediately_is_reopened_with_backoff() {
         event_stream_response(&[("8.0", "poolDeleted")]),
     ];
     let serving = MockNode::start(events).await;
-    let mut watch = client(&[&serving.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&serving.url]).event_watch(None, &Filter::new(), None);
     assert_eq!(revision_and_type(&watch.next().await.unwrap()).0, 7);
     assert_eq!(revision_and_type(&watch.next().await.unwrap()).0, 8);
 }
@@ -136,7 +136,7 @@ async fn stream_that_closes_immediately_is_reopened_with_backoff() {
 #[tokio::test]
 async fn success_response_without_event_stream_is_an_error() {
     let page = MockNode::start([MockResponse::NotJson(200)]).await;
-    let mut watch = client(&[&page.url]).event_watch(None, &Filter::new(), None);
+    let mut watch = new_test_client(&[&page.url]).event_watch(None, &Filter::new(), None);
     let Err(Error::Unexpected {
         status: 200,
         reason,
@@ -157,7 +157,7 @@ async fn watch_honours_retry_after() {
         event_stream_response(&[("7.0", "poolCreated")]),
     ])
     .await;
-    let client = client(&[&busy.url, &serving.url]);
+    let client = new_test_client(&[&busy.url, &serving.url]);
     let mut watch = client.event_watch(None, &Filter::new(), None);
     assert_eq!(revision_and_type(&watch.next().await.unwrap()).0, 7);
     assert_eq!(

@@ -13,8 +13,8 @@ use api::openapi::examples;
 use api::routes::{Method, Needs, Operation, operations};
 use bytes::Bytes;
 use cluster_tests::TestCluster;
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
-use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::http::{Connection, Reply};
 use cluster_tests::wait;
 use hyper::Method as HttpMethod;
@@ -36,7 +36,7 @@ const NODE_ROLE_OPERATIONS: [&str; 6] = [
 ];
 
 /// Sends an example request for the operation, without changing anything.
-async fn send_example(
+async fn send_example_request(
     connection: &mut Connection,
     operation: &Operation,
     tenant: &str,
@@ -72,7 +72,7 @@ async fn send_example(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_route_allows_exactly_the_roles_in_the_route_table() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     for tenant in ["own", "shared", "foreign", "acme"] {
         admin
@@ -89,7 +89,7 @@ async fn each_route_allows_exactly_the_roles_in_the_route_table() -> Result<()> 
     let ranks = ["viewer", "user", "operator", "admin"];
     let mut tokens = vec![("nobody", None, None)];
     for role in ranks {
-        let everywhere = token(
+        let everywhere = create_token(
             &mut admin,
             &format!("{role}-all"),
             json!([{ "role": role }]),
@@ -101,13 +101,13 @@ async fn each_route_allows_exactly_the_roles_in_the_route_table() -> Result<()> 
             tokens.push((
                 role,
                 Some("own"),
-                Some(token(&mut admin, role, roles).await?),
+                Some(create_token(&mut admin, role, roles).await?),
             ));
         }
     }
     // No example request concerns this token's host.
     let roles = json!([{ "role": "node", "tenant": "own", "node": "elsewhere" }]);
-    let node_token = token(&mut admin, "node", roles).await?;
+    let node_token = create_token(&mut admin, "node", roles).await?;
     tokens.push(("node", Some("own"), Some(node_token)));
     let rank = |role: &str| ranks.iter().position(|known| *known == role);
     let mut requests = 0;
@@ -133,7 +133,7 @@ async fn each_route_allows_exactly_the_roles_in_the_route_table() -> Result<()> 
                     (_, Some(_)) if is_of_tenant && !in_scope => "tenant_not_found",
                     (_, Some(_)) => "forbidden",
                 };
-                let reply = send_example(&mut connection, operation, tenant).await?;
+                let reply = send_example_request(&mut connection, operation, tenant).await?;
                 let code = reply.code();
                 let refusals = ["unauthenticated", "forbidden", "tenant_not_found"];
                 let found = refusals
@@ -186,19 +186,22 @@ async fn each_route_allows_exactly_the_roles_in_the_route_table() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_read_or_watch_gets_401_after_token_revocation() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     for (number, path) in ["/v1/watch", "/v1/pools", "/v1/tenants"].iter().enumerate() {
-        let secret = token(&mut admin, "ci", json!([{ "role": "viewer" }])).await?;
+        let secret = create_token(&mut admin, "ci", json!([{ "role": "viewer" }])).await?;
         let mut viewer = cluster.connection(1).with_token(&secret);
         let revision = viewer.get("/v1/pools").await?.header_number(IPAM_REVISION);
         let next = (revision.context("a revision")? + 1).to_string();
-        let (seen, revoked) = tokio::join!(viewer.get_with(path, IF_MIN_REVISION, &next), async {
-            sleep(Duration::from_millis(200)).await;
-            admin.delete("/v1/tokens/ci").await?;
-            let tenant = json!({ "name": format!("later-{number}") });
-            admin.post("/v1/tenants", &tenant).await?.expect(201)
-        });
+        let (seen, revoked) = tokio::join!(
+            viewer.get_with_header(path, IF_MIN_REVISION, &next),
+            async {
+                sleep(Duration::from_millis(200)).await;
+                admin.delete("/v1/tokens/ci").await?;
+                let tenant = json!({ "name": format!("later-{number}") });
+                admin.post("/v1/tenants", &tenant).await?.expect(201)
+            }
+        );
         revoked?;
         seen.and_then(|seen| seen.expect(401)).context(*path)?;
     }
@@ -207,7 +210,7 @@ async fn waiting_read_or_watch_gets_401_after_token_revocation() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shared_pool_reveals_claiming_tenants_only_to_its_owner() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     let mut operator = async |tenant: &str| -> Result<Connection> {
         let made = admin
@@ -215,7 +218,7 @@ async fn shared_pool_reveals_claiming_tenants_only_to_its_owner() -> Result<()> 
             .await?;
         made.expect(201)?;
         let roles = json!([{ "role": "operator", "tenant": tenant }]);
-        let secret = token(&mut admin, &format!("of-{tenant}"), roles).await?;
+        let secret = create_token(&mut admin, &format!("of-{tenant}"), roles).await?;
         Ok(cluster.connection(1).with_token(&secret))
     };
     let mut lender = operator("lender").await?;
@@ -263,15 +266,15 @@ async fn shared_pool_reveals_claiming_tenants_only_to_its_owner() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recreated_tenant_cannot_see_history_of_deleted_tenant() -> Result<()> {
     const ACME_TENANT_PATH: &str = "/v1/tenants/acme";
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
-    let everywhere = token(&mut admin, "auditor", json!([{ "role": "viewer" }])).await?;
+    let everywhere = create_token(&mut admin, "auditor", json!([{ "role": "viewer" }])).await?;
     let (mut watched, mut held_at) = (Vec::new(), Vec::new());
     for name in ["earlier", "later"] {
         let tenant = json!({ "name": "acme" });
         admin.post("/v1/tenants", &tenant).await?.expect(201)?;
         let roles = json!([{ "role": "operator", "tenant": "acme" }]);
-        let secret = token(&mut admin, name, roles).await?;
+        let secret = create_token(&mut admin, name, roles).await?;
         let mut own = cluster.connection(1).with_token(&secret);
         let pool = json!({ "name": name, "cidrs": ["10.0.0.0/24"] });
         own.post(&format!("{ACME_TENANT_PATH}/pools"), &pool)
@@ -290,7 +293,7 @@ async fn recreated_tenant_cannot_see_history_of_deleted_tenant() -> Result<()> {
         watch.write_all(head.as_bytes()).await?;
         let mut response = Vec::new();
         while !String::from_utf8_lossy(&response).contains("10.0.0.7") {
-            let read = timeout(READY_WITHIN, watch.read_buf(&mut response)).await??;
+            let read = timeout(READY_TIMEOUT, watch.read_buf(&mut response)).await??;
             ensure!(read > 0, "{}", String::from_utf8_lossy(&response));
         }
         watched.push((watch, response));
@@ -319,7 +322,7 @@ async fn recreated_tenant_cannot_see_history_of_deleted_tenant() -> Result<()> {
         admin.delete(ACME_TENANT_PATH).await?.expect(200)?;
     }
     for ((mut watch, mut response), other) in watched.into_iter().zip(["later", "earlier"]) {
-        let ended = timeout(READY_WITHIN, watch.read_to_end(&mut response)).await;
+        let ended = timeout(READY_TIMEOUT, watch.read_to_end(&mut response)).await;
         ended.context("a watch ends with its tenant")??;
         let response = String::from_utf8_lossy(&response);
         ensure!(!response.contains(other), "{response}");
@@ -329,7 +332,7 @@ async fn recreated_tenant_cannot_see_history_of_deleted_tenant() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
-    let (cluster, _folder) = secured(3, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(3, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     admin
         .post("/v1/tenants", &json!({ "name": "acme" }))
@@ -341,7 +344,7 @@ async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
         .await?
         .expect(201)?;
     let roles = json!([{ "role": "user", "tenant": "acme" }]);
-    let secret = token(&mut admin, "ci", roles.clone()).await?;
+    let secret = create_token(&mut admin, "ci", roles.clone()).await?;
 
     let mut watching = cluster
         .connection(3)
@@ -377,7 +380,7 @@ async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
             Ok(())
         }));
     }
-    timeout(READY_WITHIN, busy.wait()).await?;
+    timeout(READY_TIMEOUT, busy.wait()).await?;
     admin.delete("/v1/tokens/ci").await?.expect(200)?;
     revoked.send_replace(true);
     for requests in tasks {
@@ -390,7 +393,7 @@ async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
     );
 
     // A new token with the same name may repeat the first token's claim.
-    let secret = token(&mut admin, "ci", roles).await?;
+    let secret = create_token(&mut admin, "ci", roles).await?;
     let mut again = cluster.connection(2).with_token(&secret);
     let claim = json!({ "name": "n1-0", "pool": "p" });
     again
@@ -417,14 +420,14 @@ async fn revoked_token_is_rejected_on_every_node() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_leader_returns_503_for_unknown_token() -> Result<()> {
-    let (mut cluster, _folder) = secured(3, &[]).await?;
+    let (mut cluster, _folder) = start_secured_cluster(3, &[]).await?;
     for id in [2, 3] {
         cluster.kill(id)?;
     }
     let mut known = cluster.connection(1).with_token(ADMIN_TOKEN);
     known.get("/v1/tenants").await?.expect(200)?;
     let new = format!("ipam_{}", "0".repeat(64));
-    let refused = wait::until("it has no leader", READY_WITHIN, || {
+    let refused = wait::until("it has no leader", READY_TIMEOUT, || {
         let mut unknown = cluster.connection(1).with_token(&new);
         async move {
             let reply = unknown.get("/v1/tenants").await.ok()?;
@@ -448,7 +451,7 @@ async fn access_control_can_be_enabled_and_admin_token_recovered() -> Result<()>
         .expect(201)?;
     // Tokens are made before they are needed.
     let roles = json!([{ "role": "viewer", "tenant": "acme" }]);
-    let early = token(&mut open, "early", roles).await?;
+    let early = create_token(&mut open, "early", roles).await?;
 
     let folder = TempDir::with_prefix("ipam-access-")?;
     let file = folder.path().join("token");
@@ -456,9 +459,9 @@ async fn access_control_can_be_enabled_and_admin_token_recovered() -> Result<()>
     cluster.stop(1).await?;
     cluster.add_flags(&["--bootstrap-token-file", file.to_str().context("a path")?]);
     cluster.start(1)?;
-    cluster.ready(1).await?;
+    cluster.wait_ready(1).await?;
     for id in cluster.ids() {
-        let refused = wait::until("everyone needs a token", READY_WITHIN, || {
+        let refused = wait::until("everyone needs a token", READY_TIMEOUT, || {
             let mut connection = cluster.connection(id);
             async move {
                 let reply = connection.get("/v1/tenants/acme").await.ok()?;
@@ -484,12 +487,16 @@ async fn access_control_can_be_enabled_and_admin_token_recovered() -> Result<()>
     for id in cluster.ids() {
         fs::write(cluster.data_dir(id).join("new-admin-token"), another)?;
     }
-    wait::until("the leader makes a token of the file", READY_WITHIN, || {
-        let mut admin = cluster.connection(2).with_token(another);
-        async move {
-            let reply = admin.get("/v1/tokens").await.ok()?;
-            (reply.status == 200).then_some(())
-        }
-    })
+    wait::until(
+        "the leader makes a token of the file",
+        READY_TIMEOUT,
+        || {
+            let mut admin = cluster.connection(2).with_token(another);
+            async move {
+                let reply = admin.get("/v1/tokens").await.ok()?;
+                (reply.status == 200).then_some(())
+            }
+        },
+    )
     .await
 }

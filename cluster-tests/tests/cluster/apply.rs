@@ -25,7 +25,7 @@ impl IpamctlFixture {
 
     fn output(&self, line: &str) -> Result<Output> {
         let endpoint = format!("http://{}", self.cluster.address(1));
-        Ok(Command::new(binary::ipamctl()?)
+        Ok(Command::new(binary::ipamctl_path()?)
             .args(line.split(' '))
             .env("IPAMCTL_ENDPOINTS", endpoint)
             .env("IPAMCTL_TENANT", "acme")

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use api::scalar::Time;
-use cluster_tests::access::{ADMIN_TOKEN, secured};
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::process::Process;
 use cluster_tests::wait::until;
 use cluster_tests::{TestCluster, binary};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-pub(crate) const ADDRESS: &str = "10.0.0.7";
+pub(crate) const REALLOCATED_ADDRESS: &str = "10.0.0.7";
 
 /// An operator with a tenant, a pool of one address, and a directory for files.
 pub(crate) struct ArchiveFixture {
@@ -38,7 +38,8 @@ impl ArchiveFixture {
         }
         operator.connect_to(cluster);
         operator.run_expecting_success("tenant create isp")?;
-        operator.run_expecting_success(&format!("pool create one --cidr {ADDRESS}/32"))?;
+        operator
+            .run_expecting_success(&format!("pool create one --cidr {REALLOCATED_ADDRESS}/32"))?;
         operator.run_expecting_success("pool create many --cidr 10.1.0.0/16")?;
         Ok(operator)
     }
@@ -65,7 +66,7 @@ impl ArchiveFixture {
 
     pub(crate) fn run(&self, line: &str) -> Result<Output> {
         Ok(self
-            .configure_command(Command::new(binary::ipamctl()?), line)
+            .configure_command(Command::new(binary::ipamctl_path()?), line)
             .output()?)
     }
 
@@ -104,7 +105,7 @@ impl ArchiveFixture {
     /// Checks that `lookup --at` with these flags finds these holders.
     pub(crate) fn check_holders(&self, holders: &[(String, String)], flags: &str) -> Result<()> {
         for (name, at) in holders {
-            let found = self.json(&format!("lookup {ADDRESS} --at {at}{flags}"))?;
+            let found = self.json(&format!("lookup {REALLOCATED_ADDRESS} --at {at}{flags}"))?;
             ensure!(
                 found["allocation"]["owner"] == format!("line/{name}"),
                 "{name} at {at}: {found}"
@@ -153,14 +154,14 @@ impl ArchiveFixture {
     pub(crate) async fn restore(&mut self, backup: &str) -> Result<TestCluster> {
         let cluster = TestCluster::unstarted(1, &[], None)?;
         restore_into(&self.home.path().join(backup), cluster.data_dir(1))?;
-        let cluster = cluster.started().await?;
+        let cluster = cluster.start_and_wait().await?;
         self.connect_to(&cluster);
         Ok(cluster)
     }
 }
 
 fn restore_into(backup: &Path, directory: &Path) -> Result<()> {
-    let mut command = Command::new(binary::ipamd()?);
+    let mut command = Command::new(binary::ipamd_path()?);
     command
         .args(["restore", "--from"])
         .arg(backup)
@@ -198,11 +199,11 @@ async fn create_claims_in_batches(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn archive_has_each_event_once_despite_kills_full_disk_and_failover() -> Result<()> {
-    let (mut cluster, _token) = secured(3, &[]).await?;
+    let (mut cluster, _token) = start_secured_cluster(3, &[]).await?;
     let mut operator = ArchiveFixture::new(&cluster, Some(ADMIN_TOKEN))?;
     let follower = |operator: &ArchiveFixture| {
         let mut command =
-            operator.configure_command(Command::new(binary::ipamctl()?), "archive a --follow");
+            operator.configure_command(Command::new(binary::ipamctl_path()?), "archive a --follow");
         Process::start(&mut command, &operator.home.path().join("log"))
     };
     operator.reallocate(ALLOCATION_TIME_MARGIN).await?;
@@ -211,7 +212,7 @@ async fn archive_has_each_event_once_despite_kills_full_disk_and_failover() -> R
     let mut limited = Command::new("sh");
     limited
         .args(["-c", "trap '' XFSZ; ulimit -f 20; exec \"$0\" \"$@\""])
-        .arg(binary::ipamctl()?);
+        .arg(binary::ipamctl_path()?);
     let output = operator.configure_command(limited, "archive a").output()?;
     ensure!(
         String::from_utf8_lossy(&output.stderr).contains("cannot write"),
@@ -250,14 +251,14 @@ async fn archive_has_each_event_once_despite_kills_full_disk_and_failover() -> R
     cluster.kill_all()?;
     operator.check_holders(&operator.holders, " --archive a")?;
     let text = operator.run_expecting_success(&format!(
-        "lookup {ADDRESS} --at {} --archive a",
+        "lookup {REALLOCATED_ADDRESS} --at {} --archive a",
         operator.holders[1].1
     ))?;
     ensure!(
         text.contains("token:bootstrap") && text.contains("for-c1"),
         "{text}"
     );
-    let listed = operator.json(&format!("history {ADDRESS} --archive a"))?;
+    let listed = operator.json(&format!("history {REALLOCATED_ADDRESS} --archive a"))?;
     ensure!(
         listed["items"][1]["toBy"] == "token:bootstrap" && listed["items"][2]["claim"] == "c2",
         "{listed}"
@@ -279,7 +280,10 @@ async fn dropped_events_are_reported_by_the_archive_the_history_and_a_metric() -
     let since = operator.json("history --claim c1")?["historySince"].take();
     let since = since.as_str().context("a date")?;
     ensure!(*since > *operator.holders[2].1);
-    let lost = format!("lookup {ADDRESS} --at {}", operator.holders[1].1);
+    let lost = format!(
+        "lookup {REALLOCATED_ADDRESS} --at {}",
+        operator.holders[1].1
+    );
     for text in [
         operator.run_expecting_success("history --claim c1")?,
         operator.run_expecting_success("audit --limit 1")?,
@@ -345,7 +349,10 @@ async fn archive_continues_after_restore_and_rejects_other_clusters() -> Result<
     for _ in 0..2 {
         let _restored = operator.restore("backup").await?;
         sleep(ALLOCATION_TIME_MARGIN).await;
-        let disputed = format!("lookup {ADDRESS} --at {} --archive a", current_timestamp());
+        let disputed = format!(
+            "lookup {REALLOCATED_ADDRESS} --at {} --archive a",
+            current_timestamp()
+        );
         for directory in ["a", "early"] {
             ensure!(
                 operator
@@ -357,7 +364,7 @@ async fn archive_continues_after_restore_and_rejects_other_clusters() -> Result<
         ensure!(operator.archive_records()?.starts_with(&records));
         operator.check_holders(&operator.holders, " --archive a")?;
         operator.run_expecting_exit_code(4, &disputed)?;
-        let listed = operator.json(&format!("history {ADDRESS} --archive early"))?;
+        let listed = operator.json(&format!("history {REALLOCATED_ADDRESS} --archive early"))?;
         ensure!(
             listed["items"][0]["fromRevision"].is_u64(),
             "the events before the backup are there: {listed}"
@@ -365,7 +372,7 @@ async fn archive_continues_after_restore_and_rejects_other_clusters() -> Result<
         operator.run_expecting_exit_code(
             4,
             &format!(
-                "lookup {ADDRESS} --at {} --archive early",
+                "lookup {REALLOCATED_ADDRESS} --at {} --archive early",
                 operator.holders[1].1
             ),
         )?;

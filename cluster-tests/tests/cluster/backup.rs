@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use cluster_tests::access::{ADMIN_TOKEN, secured};
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary};
@@ -18,21 +18,23 @@ use tempfile::TempDir;
 
 const BACKUP_URL_PATH: &str = "/v1/cluster/backup?consistency=linearizable";
 
-fn ipamd(arguments: &[&str]) -> Result<Output> {
-    let output = Command::new(binary::ipamd()?).args(arguments).output()?;
+fn run_ipamd(arguments: &[&str]) -> Result<Output> {
+    let output = Command::new(binary::ipamd_path()?)
+        .args(arguments)
+        .output()?;
     Ok(output)
 }
 
 /// Runs `ipamd`, which must succeed, and returns its stdout.
 fn ipamd_ok(arguments: &[&str]) -> Result<String> {
-    let output = ipamd(arguments)?;
+    let output = run_ipamd(arguments)?;
     ensure!(output.status.success(), "{arguments:?}: {output:?}");
     Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Runs `ipamd`, which must fail, and returns its stderr.
 fn ipamd_fails(arguments: &[&str]) -> Result<String> {
-    let output = ipamd(arguments)?;
+    let output = run_ipamd(arguments)?;
     let message = String::from_utf8(output.stderr)?;
     ensure!(output.status.code() == Some(1), "{arguments:?}: {message}");
     Ok(message)
@@ -113,7 +115,7 @@ async fn restored_cluster_has_same_claims_and_reuses_no_generation() -> Result<(
     ])?;
     ensure!(output.contains("All pools (1) are closed"), "{output}");
     other.start_all()?;
-    other.ready_all().await?;
+    other.wait_all_ready().await?;
     for id in other.ids() {
         ensure!(
             read_state_and_history(&mut other.connection(id)).await? == before,
@@ -156,7 +158,7 @@ async fn restored_cluster_has_same_claims_and_reuses_no_generation() -> Result<(
         "--data-dir",
         path_as_str(&wrong)?,
     ])?;
-    let output = third.command(2)?.output()?;
+    let output = third.serve_command(2)?.output()?;
     let message = String::from_utf8(output.stderr)?;
     ensure!(
         message.contains("restore it into the directory of node 1"),
@@ -227,7 +229,7 @@ async fn cluster_can_be_restored_from_one_surviving_data_directory() -> Result<(
         path_as_str(&target)?,
     ])?;
     new.start_all()?;
-    new.ready_all().await?;
+    new.wait_all_ready().await?;
     // A follower may lack the last entry, which the others' disks had.
     let found = tenant.claims(&mut new.connection(2)).await?;
     for (name, held) in &claims {
@@ -235,13 +237,13 @@ async fn cluster_can_be_restored_from_one_surviving_data_directory() -> Result<(
     }
     // The backup left the old directory usable.
     cluster.start_all()?;
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_cluster_keeps_access_control_and_accepts_new_bootstrap_token() -> Result<()> {
-    let (cluster, folder) = secured(1, &[]).await?;
+    let (cluster, folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     let file = folder.path().join("backup");
     download_backup(&mut admin, &file).await?;
@@ -265,7 +267,7 @@ async fn restored_cluster_keeps_access_control_and_accepts_new_bootstrap_token()
         let output = ipamd_ok(&arguments)?;
         ensure!(output.contains("1 tokens were dropped") != keep, "{output}");
         other.start_all()?;
-        other.ready_all().await?;
+        other.wait_all_ready().await?;
         for (token, is_valid) in [(ADMIN_TOKEN, keep), (another, !keep)] {
             let mut connection = other.connection(1).with_token(token);
             let status = connection.get("/v1/tokens").await?.status;

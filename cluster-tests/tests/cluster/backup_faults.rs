@@ -20,13 +20,13 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Starts `ipamctl cluster backup` into `directory/out`.
 fn spawn_backup_command(node: SocketAddr, timeout: &str, directory: &Path) -> Result<Process> {
     fs::create_dir_all(directory.join("out"))?;
-    let mut command = Command::new(binary::ipamctl()?);
+    let mut command = Command::new(binary::ipamctl_path()?);
     command.args(["--endpoint", &format!("http://{node}")]);
     command.args(["--timeout", timeout, "cluster", "backup"]);
     Process::start(command.arg(directory.join("out")), &directory.join("log"))
 }
 
-fn files(directory: &Path) -> Vec<PathBuf> {
+fn list_directory(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path()).collect()
 }
@@ -43,19 +43,19 @@ async fn a_backup_from_a_dead_or_hung_node_fails_and_leaves_no_file() -> Result<
     let directory = TempDir::with_prefix("ipam-backup-")?;
     let out = directory.path().join("out");
     let (ports, listener) = (PortBlock::reserve()?, TcpListener::bind("127.0.0.1:0")?);
-    let (dead, hung) = (ports.http(1), listener.local_addr()?);
+    let (dead, hung) = (ports.http_address(1), listener.local_addr()?);
     for node in [dead, hung] {
         let mut process = spawn_backup_command(node, "1", directory.path())?;
         let status = process.wait_for_exit(WAIT_TIMEOUT).await?;
-        ensure!(status.code() == Some(8), "{}", process.printed());
-        ensure!(files(&out).is_empty());
+        ensure!(status.code() == Some(8), "{}", process.output());
+        ensure!(list_directory(&out).is_empty());
     }
     let mut process = spawn_backup_command(hung, "600", directory.path())?;
     wait::until("the file exists", WAIT_TIMEOUT, || async {
-        files(&out).pop()
+        list_directory(&out).pop()
     })
     .await?;
-    ensure!(!process.stop(WAIT_TIMEOUT).await?.success() && files(&out).is_empty());
+    ensure!(!process.stop(WAIT_TIMEOUT).await?.success() && list_directory(&out).is_empty());
     Ok(())
 }
 
@@ -68,10 +68,10 @@ async fn backup_succeeds_when_node_cannot_write_snapshots() -> Result<()> {
     let directory = TempDir::with_prefix("ipam-backup-")?;
     let mut process = spawn_backup_command(cluster.address(1), "15", directory.path())?;
     let status = process.wait_for_exit(WAIT_TIMEOUT).await?;
-    ensure!(status.success(), "{}", process.printed());
+    ensure!(status.success(), "{}", process.output());
 
-    let file = files(&directory.path().join("out")).pop();
-    let mut verify = Command::new(binary::ipamd()?);
+    let file = list_directory(&directory.path().join("out")).pop();
+    let mut verify = Command::new(binary::ipamd_path()?);
     // The container image sets this variable.
     verify.env("IPAMD_DATA_DIR", cluster.data_dir(1));
     verify
@@ -89,7 +89,7 @@ fn restore_of_compressed_backup_reports_the_compression_format() -> Result<()> {
     for format in ["gzip", "xz"] {
         let original = fs::File::open(ReleasedData("0.2.0").file("ipamd.backup"))?;
         fs::write(&file, Command::new(format).stdin(original).output()?.stdout)?;
-        let mut restore = Command::new(binary::ipamd()?);
+        let mut restore = Command::new(binary::ipamd_path()?);
         restore.args(["restore", "--from"]).arg(&file);
         let error = expect_ipamd_error(restore.arg("--data-dir").arg(&data))?;
         ensure!(
@@ -106,12 +106,14 @@ fn verify_names_a_damaged_snapshot_and_leaves_it_in_place() -> Result<()> {
     let directory = TempDir::with_prefix("ipam-backup-")?;
     ReleasedData("0.2.0").unpack("one", directory.path())?;
     let data = directory.path().join("node-1");
-    let snapshot = files(&data.join("snapshots")).pop().context("a snapshot")?;
+    let snapshot = list_directory(&data.join("snapshots"))
+        .pop()
+        .context("a snapshot")?;
     let mut bytes = fs::read(&snapshot)?;
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&snapshot, bytes)?;
-    let mut verify = Command::new(binary::ipamd()?);
+    let mut verify = Command::new(binary::ipamd_path()?);
     let error = expect_ipamd_error(verify.args(["verify", "--data-dir"]).arg(&data))?;
     ensure!(error.contains(&*snapshot.to_string_lossy()), "{error}");
     ensure!(snapshot.exists());

@@ -16,7 +16,7 @@ async fn startup_error_names_port_in_use() -> Result<()> {
     let cluster = TestCluster::unstarted(1, &[], None)?;
     for address in [cluster.address(1), cluster.peer_address(1)] {
         let _taken = TcpListener::bind(address)?;
-        fails_to_start(&mut cluster.command(1)?, &[&address.to_string()]).await?;
+        expect_startup_failure(&mut cluster.serve_command(1)?, &[&address.to_string()]).await?;
     }
     Ok(())
 }
@@ -27,7 +27,7 @@ async fn startup_error_names_unwritable_data_directory() -> Result<()> {
     // A file in place of the directory fails even for root.
     std::fs::write(cluster.data_dir(1), "not a directory")?;
     let path = cluster.data_dir(1).display().to_string();
-    fails_to_start(&mut cluster.command(1)?, &[&path]).await
+    expect_startup_failure(&mut cluster.serve_command(1)?, &[&path]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,14 +40,14 @@ async fn data_directory_of_another_node_is_rejected() -> Result<()> {
     );
     std::fs::remove_dir_all(&two)?;
     std::fs::rename(&one, &two)?;
-    fails_to_start(&mut cluster.command(2)?, &["node 1", "node 2"]).await
+    expect_startup_failure(&mut cluster.serve_command(2)?, &["node 1", "node 2"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_directory_in_use_by_another_process_is_rejected() -> Result<()> {
     let cluster = TestCluster::single_node().await?;
-    let other = TestPorts::free()?;
-    let command = cluster.command(1)?;
+    let other = TestPorts::reserve()?;
+    let command = cluster.serve_command(1)?;
     // The same directory, other ports.
     let arguments: Vec<_> = command.get_args().map(ToOwned::to_owned).collect();
     let mut second = Command::new(command.get_program());
@@ -61,8 +61,8 @@ async fn data_directory_in_use_by_another_process_is_rejected() -> Result<()> {
             _ => second.arg(argument),
         };
     }
-    fails_to_start(&mut second, &[&cluster.data_dir(1).display().to_string()]).await?;
-    cluster.ready(1).await
+    expect_startup_failure(&mut second, &[&cluster.data_dir(1).display().to_string()]).await?;
+    cluster.wait_ready(1).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,7 +77,7 @@ async fn data_directory_with_unknown_format_is_rejected_unchanged() -> Result<()
     let other = format!("{body}checksum {:08x}\n", crc32c::crc32c(body.as_bytes()));
     ensure!(other != text, "the file names its format: {text}");
     std::fs::write(&identity, &other)?;
-    fails_to_start(&mut cluster.command(1)?, &["format 99"]).await?;
+    expect_startup_failure(&mut cluster.serve_command(1)?, &["format 99"]).await?;
     ensure!(
         std::fs::read_to_string(&identity)? == other,
         "nothing was written over it"
@@ -85,7 +85,7 @@ async fn data_directory_with_unknown_format_is_rejected_unchanged() -> Result<()
 
     std::fs::write(&identity, &text)?;
     cluster.start_all()?;
-    cluster.ready_all().await
+    cluster.wait_all_ready().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,8 +107,8 @@ async fn corrupt_wal_record_prevents_startup() -> Result<()> {
 
     cluster.start(2)?;
     cluster.start(3)?;
-    cluster.ready(2).await?;
-    let text = fails_to_start(&mut cluster.command(1)?, &[]).await;
+    cluster.wait_ready(2).await?;
+    let text = expect_startup_failure(&mut cluster.serve_command(1)?, &[]).await;
     text.context("a log with a changed byte is not served")
 }
 
@@ -140,7 +140,7 @@ fn flip_bits_in_log_files(folder: &Path, needle: &[u8]) -> Result<usize> {
 struct TestPorts(std::cell::RefCell<Vec<TcpListener>>);
 
 impl TestPorts {
-    fn free() -> Result<Self> {
+    fn reserve() -> Result<Self> {
         let listeners: std::io::Result<Vec<_>> =
             (0..2).map(|_| TcpListener::bind("127.0.0.1:0")).collect();
         Ok(Self(std::cell::RefCell::new(listeners?)))
@@ -152,14 +152,14 @@ impl TestPorts {
     }
 }
 
-async fn fails_to_start(command: &mut Command, named: &[&str]) -> Result<()> {
+async fn expect_startup_failure(command: &mut Command, named: &[&str]) -> Result<()> {
     let log = tempfile::NamedTempFile::new()?;
     let mut process = Process::start(command, log.path())?;
     let status = process
         .wait_for_exit(WAIT_TIMEOUT)
         .await
-        .with_context(|| process.printed())?;
-    let printed = process.printed();
+        .with_context(|| process.output())?;
+    let printed = process.output();
     ensure!(status.code() == Some(1), "{status}: {printed}");
     for part in named {
         ensure!(printed.contains(part), "{part:?} is not in: {printed}");

@@ -10,8 +10,8 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, Certificates, secured};
-use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::access::{ADMIN_TOKEN, Certificates, start_secured_cluster};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::http::Connection;
 use cluster_tests::process::Process;
 use cluster_tests::tenant::Tenant;
@@ -19,7 +19,7 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::json;
 
 /// The minimum number of claims during a certificate rotation.
-const CLAIMS_MIN: u32 = 30;
+const ROTATION_CLAIMS_MIN: u32 = 30;
 
 /// Starts a node with these environment variables.
 fn start_node_with_env(
@@ -27,7 +27,7 @@ fn start_node_with_env(
     id: u64,
     variables: &[(&str, &Path)],
 ) -> Result<Process> {
-    let mut command = cluster.command(id)?;
+    let mut command = cluster.serve_command(id)?;
     command.envs(variables.iter().copied());
     Process::start(&mut command, &cluster.data_dir(id).with_extension("log"))
 }
@@ -44,7 +44,7 @@ fn send_raw_bytes(port: SocketAddr, message: &[u8]) -> Result<Vec<u8>> {
 }
 
 /// The number of failed peer handshakes at a node.
-fn handshakes_failed(http: SocketAddr) -> Result<u64> {
+fn failed_handshake_count(http: SocketAddr) -> Result<u64> {
     let metrics = send_raw_bytes(
         http,
         b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n",
@@ -55,8 +55,8 @@ fn handshakes_failed(http: SocketAddr) -> Result<u64> {
     Ok(value.map_or(Ok(0), str::parse)?)
 }
 
-async fn stays_unready(cluster: &TestCluster, id: u64) -> Result<()> {
-    let ready = cluster.ready_within(id, Duration::from_secs(1)).await;
+async fn check_stays_unready(cluster: &TestCluster, id: u64) -> Result<()> {
+    let ready = cluster.wait_ready_within(id, Duration::from_secs(1)).await;
     ensure!(ready.is_err(), "node {id} was accepted");
     Ok(())
 }
@@ -72,7 +72,7 @@ async fn peer_needs_trusted_certificate_for_its_host_name() -> Result<()> {
         |id, folder: &Path| start_node_with_env(&cluster, id, &[("IPAMD_PEER_CERT", folder)]);
     let mut nodes = [with(1, &ours)?, with(2, &ours)?, with(3, &ours)?];
     for id in cluster.ids() {
-        cluster.ready(id).await?;
+        cluster.wait_ready(id).await?;
     }
 
     let response = send_raw_bytes(cluster.peer_address(1), b"\0\0\0\x10a hello without TLS")?;
@@ -83,30 +83,30 @@ async fn peer_needs_trusted_certificate_for_its_host_name() -> Result<()> {
 
     nodes[2].kill()?;
     nodes[2] = with(3, &theirs)?;
-    wait::until("a handshake fails", READY_WITHIN, || async {
-        handshakes_failed(cluster.address(1))
+    wait::until("a handshake fails", READY_TIMEOUT, || async {
+        failed_handshake_count(cluster.address(1))
             .ok()
             .filter(|failed| *failed > 0)
     })
     .await?;
-    stays_unready(&cluster, 3).await?;
+    check_stays_unready(&cluster, 3).await?;
 
     nodes[2].kill()?;
     nodes[2] = with(3, &elsewhere)?;
-    wait::until("a name is refused", READY_WITHIN, || async {
-        let message = |node: &Process| node.printed().contains("does not name the host");
+    wait::until("a name is refused", READY_TIMEOUT, || async {
+        let message = |node: &Process| node.output().contains("does not name the host");
         nodes[..2].iter().any(message).then_some(())
     })
     .await?;
-    stays_unready(&cluster, 3).await?;
+    check_stays_unready(&cluster, 3).await?;
 
     nodes[2].kill()?;
     nodes[2] = with(3, &ours)?;
-    cluster.ready(3).await
+    cluster.wait_ready(3).await
 }
 
-fn ipamctl(cluster: &TestCluster, id: u64, ca: &Path, arguments: &[&str]) -> Result<Output> {
-    let mut command = Command::new(binary::ipamctl()?);
+fn run_ipamctl(cluster: &TestCluster, id: u64, ca: &Path, arguments: &[&str]) -> Result<Output> {
+    let mut command = Command::new(binary::ipamctl_path()?);
     command
         .env(
             "IPAMCTL_ENDPOINTS",
@@ -132,11 +132,11 @@ async fn certificates_rotate_without_failing_claims() -> Result<()> {
     }
     let ca = certificates.ca("ours");
     let run_ok = |id, arguments: &[&str]| {
-        let output = ipamctl(&cluster, id, &ca, arguments)?;
+        let output = run_ipamctl(&cluster, id, &ca, arguments)?;
         ensure!(output.status.success(), "{arguments:?}: {output:?}");
         Ok(())
     };
-    wait::until("the cluster is formed", READY_WITHIN, || async {
+    wait::until("the cluster is formed", READY_TIMEOUT, || async {
         run_ok(1, &["tenant", "create", "acme"]).ok()
     })
     .await?;
@@ -152,7 +152,7 @@ async fn certificates_rotate_without_failing_claims() -> Result<()> {
         "{response}"
     );
     let other = certificates.ca("theirs");
-    let output = ipamctl(&cluster, 1, &other, &["--timeout", "2", "pool", "list"])?;
+    let output = run_ipamctl(&cluster, 1, &other, &["--timeout", "2", "pool", "list"])?;
     let message = String::from_utf8_lossy(&output.stderr);
     ensure!(
         !output.status.success() && message.contains("certificate"),
@@ -162,9 +162,8 @@ async fn certificates_rotate_without_failing_claims() -> Result<()> {
     certificates.node("ours", "any", "127.0.0.1")?;
     let mut claimed = 0;
     // A node logs one reload for each port.
-    let has_reloaded =
-        |node: &Process| node.printed().matches("certificates reloaded").count() >= 2;
-    while claimed < CLAIMS_MIN || !nodes.iter().all(has_reloaded) {
+    let has_reloaded = |node: &Process| node.output().matches("certificates reloaded").count() >= 2;
+    while claimed < ROTATION_CLAIMS_MIN || !nodes.iter().all(has_reloaded) {
         let id = u64::from(claimed % 3 + 1);
         run_ok(
             id,
@@ -176,14 +175,14 @@ async fn certificates_rotate_without_failing_claims() -> Result<()> {
 
     // A node that starts now has only the new certificate.
     let mut stopped = nodes.remove(1);
-    let status = stopped.stop(READY_WITHIN).await?;
-    ensure!(status.success(), "{}", stopped.printed());
+    let status = stopped.stop(READY_TIMEOUT).await?;
+    ensure!(status.success(), "{}", stopped.output());
     nodes.push(start_node_with_env(&cluster, 2, &variables)?);
-    wait::until("node 2 is back", READY_WITHIN, || async {
+    wait::until("node 2 is back", READY_TIMEOUT, || async {
         run_ok(2, &["claim", "create", "last", "--pool", "pods"]).ok()
     })
     .await
-    .with_context(|| nodes[2].printed())
+    .with_context(|| nodes[2].output())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -196,7 +195,7 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
         nodes.push(start_node_with_env(&cluster, id, &[])?);
     }
     for id in cluster.ids() {
-        cluster.ready(id).await?;
+        cluster.wait_ready(id).await?;
     }
     let mut connection = cluster.connection(1);
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/16"], "defaultPrefixLength": 32 });
@@ -207,9 +206,9 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
     let (stop, mut stopped) = tokio::sync::oneshot::channel::<()>();
     let claiming = tokio::spawn(async move {
         let mut claims = 0;
-        while claims < CLAIMS_MIN || stopped.try_recv().is_err() {
+        while claims < ROTATION_CLAIMS_MIN || stopped.try_recv().is_err() {
             let claim = json!({ "name": format!("c{claims}"), "pool": "p" });
-            let claimed = wait::until("a claim is answered", READY_WITHIN, || async {
+            let claimed = wait::until("a claim is answered", READY_TIMEOUT, || async {
                 for address in &addresses {
                     let mut connection = Connection::new(*address);
                     // A stopping node answers 503, and a starting node does not answer.
@@ -231,11 +230,11 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
     let secure = [("IPAMD_TLS_CERT", &*ours), ("IPAMD_PEER_CERT", &*ours)];
     for id in cluster.ids() {
         let index = usize::try_from(id - 1)?;
-        let status = nodes[index].stop(READY_WITHIN).await?;
-        ensure!(status.success(), "{}", nodes[index].printed());
+        let status = nodes[index].stop(READY_TIMEOUT).await?;
+        ensure!(status.success(), "{}", nodes[index].output());
         let variables = [secure[0], secure[1], ("IPAMD_ALLOW_PLAIN", both)];
         nodes[index] = start_node_with_env(&cluster, id, &variables)?;
-        cluster.ready(id).await?;
+        cluster.wait_ready(id).await?;
     }
     stop.send(()).ok();
     claiming.await??;
@@ -243,10 +242,10 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
     let ca = certificates.ca("ours");
     for id in cluster.ids() {
         let index = usize::try_from(id - 1)?;
-        nodes[index].stop(READY_WITHIN).await?;
+        nodes[index].stop(READY_TIMEOUT).await?;
         nodes[index] = start_node_with_env(&cluster, id, &secure)?;
-        wait::until("the node serves https", READY_WITHIN, || async {
-            let output = ipamctl(&cluster, id, &ca, &["claim", "show", "c0"]).ok()?;
+        wait::until("the node serves https", READY_TIMEOUT, || async {
+            let output = run_ipamctl(&cluster, id, &ca, &["claim", "show", "c0"]).ok()?;
             output.status.success().then_some(())
         })
         .await?;
@@ -259,7 +258,7 @@ async fn plaintext_cluster_migrates_to_tls_without_failing_claims() -> Result<()
         response.starts_with(b"HTTP/1.1 400"),
         "HTTP is refused again"
     );
-    expect_one_refusal_logged(|| nodes[1].printed(), "it does not use TLS").await
+    expect_one_refusal_logged(|| nodes[1].output(), "it does not use TLS").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -270,7 +269,7 @@ async fn client_is_authenticated_by_certificate_name() -> Result<()> {
     let ca = certificates.ca("ours");
     let clients = ca.to_str().context("a path")?;
     let flags = ["--tls-cert", ours, "--client-ca", clients, "--allow-plain"];
-    let (cluster, _folder) = secured(1, &flags).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &flags).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     admin
         .post("/v1/tenants", &json!({ "name": "acme" }))
@@ -285,7 +284,7 @@ async fn client_is_authenticated_by_certificate_name() -> Result<()> {
     ] {
         let certificate = certificates.client(of, name)?;
         let certificate = certificate.to_str().context("a path")?;
-        let output = ipamctl(
+        let output = run_ipamctl(
             &cluster,
             1,
             &ca,
@@ -322,14 +321,16 @@ async fn a_failed_handshake_is_explained_by_ipamctl_and_logged_once() -> Result<
             "--tls-cert",
         ),
     ] {
-        let cluster = TestCluster::unstarted(1, flags, None)?.started().await?;
+        let cluster = TestCluster::unstarted(1, flags, None)?
+            .start_and_wait()
+            .await?;
         let ca = certificates.ca(trusted);
         for _ in 0..2 {
-            let output = ipamctl(&cluster, 1, &ca, &["--timeout", "1", "whoami"])?;
+            let output = run_ipamctl(&cluster, 1, &ca, &["--timeout", "1", "whoami"])?;
             let response = String::from_utf8_lossy(&output.stderr);
             ensure!(response.contains(hint), "{response}");
         }
-        expect_one_refusal_logged(|| cluster.printed(1), reason).await?;
+        expect_one_refusal_logged(|| cluster.node_output(1), reason).await?;
     }
     Ok(())
 }
@@ -337,7 +338,7 @@ async fn a_failed_handshake_is_explained_by_ipamctl_and_logged_once() -> Result<
 /// The log has one line about a refused connection, with this reason.
 async fn expect_one_refusal_logged(log: impl Fn() -> String, reason: &str) -> Result<()> {
     const REFUSED_CONNECTION_LOG: &str = "a client's connection was refused";
-    let logged = wait::until(REFUSED_CONNECTION_LOG, READY_WITHIN, || async {
+    let logged = wait::until(REFUSED_CONNECTION_LOG, READY_TIMEOUT, || async {
         Some(log()).filter(|log| log.contains(REFUSED_CONNECTION_LOG))
     });
     let log = logged.await?;

@@ -53,30 +53,30 @@ async fn corrupt_byte_on_disk_is_detected_at_startup() -> Result<()> {
     log.push((PathBuf::from("identity"), 20));
     for (path, offset) in log {
         let location = format!("byte {offset} of {}", path.display());
-        change_byte(&home.join(&path), offset)?;
-        let found = try_start(&mut cluster)
+        flip_bit_in_file(&home.join(&path), offset)?;
+        let found = start_damaged_node(&mut cluster)
             .await
             .with_context(|| location.clone())?;
         ensure!(found == StartOutcome::Refused, "{location}: {found:?}");
         // Undo only this byte: a refused directory is unchanged, and rolling back a member's disk would violate Raft.
-        change_byte(&home.join(&path), offset)?;
+        flip_bit_in_file(&home.join(&path), offset)?;
     }
     for (path, offset) in applied {
         let location = format!("byte {offset} of {}", path.display());
-        change_byte(&home.join(&path), offset)?;
-        let found = try_start(&mut cluster)
+        flip_bit_in_file(&home.join(&path), offset)?;
+        let found = start_damaged_node(&mut cluster)
             .await
             .with_context(|| location.clone())?;
         ensure!(found == StartOutcome::Rebuilt, "{location}: {found:?}");
     }
 
     // Without the corruption, the node starts.
-    let before = cluster.printed(DAMAGED_NODE_ID).len();
+    let before = cluster.node_output(DAMAGED_NODE_ID).len();
     cluster.start(DAMAGED_NODE_ID)?;
-    cluster.ready(DAMAGED_NODE_ID).await?;
-    let printed = cluster.printed(DAMAGED_NODE_ID);
+    cluster.wait_ready(DAMAGED_NODE_ID).await?;
+    let printed = cluster.node_output(DAMAGED_NODE_ID);
     ensure!(!printed[before..].contains("ERROR"), "{printed}");
-    digests_are_equal(&cluster).await
+    check_digests_match(&cluster).await
 }
 
 fn claim_name(number: usize) -> String {
@@ -84,8 +84,8 @@ fn claim_name(number: usize) -> String {
 }
 
 /// Starts the node and waits for the outcome. If it becomes ready, stops it gracefully.
-async fn try_start(cluster: &mut TestCluster) -> Result<StartOutcome> {
-    let before = cluster.printed(DAMAGED_NODE_ID).len();
+async fn start_damaged_node(cluster: &mut TestCluster) -> Result<StartOutcome> {
+    let before = cluster.node_output(DAMAGED_NODE_ID).len();
     cluster.start(DAMAGED_NODE_ID)?;
     let address = cluster.address(DAMAGED_NODE_ID);
     let mut process = cluster.take_process(DAMAGED_NODE_ID)?;
@@ -100,7 +100,7 @@ async fn try_start(cluster: &mut TestCluster) -> Result<StartOutcome> {
         (reply.status == 200).then_some(false)
     })
     .await?;
-    let printed = process.printed().split_off(before);
+    let printed = process.output().split_off(before);
     if ended {
         let status = process.wait_for_exit(WAIT_TIMEOUT).await?;
         ensure!(status.code() == Some(1), "{status}: {printed}");
@@ -114,13 +114,13 @@ async fn try_start(cluster: &mut TestCluster) -> Result<StartOutcome> {
         printed.contains("moved aside"),
         "nothing was found: {printed}"
     );
-    digests_are_equal(cluster).await?;
+    check_digests_match(cluster).await?;
     let status = process.stop(WAIT_TIMEOUT).await?;
     ensure!(status.success(), "{status}");
     Ok(StartOutcome::Rebuilt)
 }
 
-async fn digests_are_equal(cluster: &TestCluster) -> Result<()> {
+async fn check_digests_match(cluster: &TestCluster) -> Result<()> {
     let one = cluster.digest(1, None).await?;
     let other = cluster
         .digest(DAMAGED_NODE_ID, one["revision"].as_u64())
@@ -133,7 +133,7 @@ async fn digests_are_equal(cluster: &TestCluster) -> Result<()> {
 /// The files under a directory that contain these bytes, each with the first offset.
 fn find_files_containing(folder: &Path, bytes: &[u8]) -> Result<Vec<(PathBuf, usize)>> {
     let mut found = Vec::new();
-    for path in files(folder)? {
+    for path in list_files_recursively(folder)? {
         let content = fs::read(folder.join(&path))?;
         let first = memchr::memmem::find(&content, bytes);
         found.extend(first.map(|offset| (path, offset)));
@@ -141,7 +141,7 @@ fn find_files_containing(folder: &Path, bytes: &[u8]) -> Result<Vec<(PathBuf, us
     Ok(found)
 }
 
-fn change_byte(path: &Path, offset: usize) -> Result<()> {
+fn flip_bit_in_file(path: &Path, offset: usize) -> Result<()> {
     let mut content = fs::read(path)?;
     *content.get_mut(offset).context("the byte is there")? ^= 1;
     fs::write(path, content)?;
@@ -149,7 +149,7 @@ fn change_byte(path: &Path, offset: usize) -> Result<()> {
 }
 
 /// All files below a folder, by their paths inside it.
-fn files(folder: &Path) -> Result<Vec<PathBuf>> {
+fn list_files_recursively(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut folders = vec![PathBuf::new()];
     while let Some(inside) = folders.pop() {

@@ -39,7 +39,7 @@ async fn start_cluster_with_claim(flags: &[&str]) -> Result<(TestCluster, Tenant
 }
 
 /// Waits until a node reports damage, and checks that only the other nodes serve requests.
-async fn expect_damage(cluster: &TestCluster, tenant: &Tenant, id: u64) -> Result<()> {
+async fn expect_node_damaged(cluster: &TestCluster, tenant: &Tenant, id: u64) -> Result<()> {
     let found = wait::until("the damage is found", WAIT_TIMEOUT, || async {
         let health = cluster.connection(id).get("/readyz").await.ok()?;
         let reasons = health.json()["reasons"].to_string();
@@ -84,7 +84,7 @@ async fn rebuild_node_state(
         (asked.ok()?.expect(200).ok()?["done"] == true).then_some(())
     })
     .await?;
-    cluster.ready(id).await?;
+    cluster.wait_ready(id).await?;
     let mut connection = cluster.connection(id);
     let path = tenant.path(&format!("claims/{CORRUPTED_CLAIM_NAME}"));
     let claim = connection.get(&path).await?.expect(200)?;
@@ -101,7 +101,7 @@ async fn node_with_corrupt_record_in_memory_stops_serving() -> Result<()> {
     let process = cluster.process_id(leader).context("it runs")?;
     let changed = overwrite_process_memory(process, CORRUPTED_CLAIM_NAME, "changed-by-fate")?;
     ensure!(changed > 0, "the record was found in memory");
-    expect_damage(&cluster, &tenant, leader).await?;
+    expect_node_damaged(&cluster, &tenant, leader).await?;
     rebuild_node_state(&cluster, &tenant, leader, &block).await
 }
 
@@ -122,9 +122,9 @@ async fn diverged_state_on_disk_is_detected_at_startup() -> Result<()> {
     )
     .await?;
     cluster.stop(id).await?;
-    claim_release_on_disk(cluster.data_dir(id), id).await?;
+    release_claim_in_checkpoint(cluster.data_dir(id), id).await?;
     cluster.start(id)?;
-    expect_damage(&cluster, &tenant, id).await?;
+    expect_node_damaged(&cluster, &tenant, id).await?;
     rebuild_node_state(&cluster, &tenant, id, &block).await
 }
 
@@ -164,7 +164,7 @@ fn overwrite_process_memory(process: u32, text: &str, other: &str) -> Result<usi
 }
 
 /// Releases the claim in a stopped node's checkpoint, without a log entry.
-async fn claim_release_on_disk(dir: &Path, node: u64) -> Result<()> {
+async fn release_claim_in_checkpoint(dir: &Path, node: u64) -> Result<()> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let Store {
         log,

@@ -31,7 +31,7 @@ const EXPECTED_EXAMPLE_COMMANDS: [(&str, bool, &str); 9] = [
 
 #[test]
 fn example_commands_printed_by_dev_secure_work() -> Result<()> {
-    let mut dev = Command::new(binary::ipamd()?);
+    let mut dev = Command::new(binary::ipamd_path()?);
     dev.args(["dev", "--secure", "--nodes", "1", "--listen", "127.0.0.1:0"]);
     let mut dev = KillOnDrop(dev.stdout(Stdio::piped()).spawn()?);
     let printed = dev.0.stdout.take().context("what it prints")?;
@@ -52,7 +52,7 @@ fn example_commands_printed_by_dev_secure_work() -> Result<()> {
         first.starts_with("export ") && commands.len() == EXPECTED_EXAMPLE_COMMANDS.len(),
         "{commands:?}"
     );
-    let ipamctl = binary::ipamctl()?;
+    let ipamctl = binary::ipamctl_path()?;
     let run = |command: &str| -> Result<Output> {
         let command = command.replacen("ipamctl", &ipamctl.display().to_string(), 1);
         let script = format!("{first}; {command}");

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::load::{ClientLoad, Job, JobResult};
+use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
 use cluster_tests::tenant::Tenant;
 use serde_json::json;
 
@@ -26,7 +26,8 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     let load = tokio::spawn({
         let finished = finished.clone();
         async move {
-            let worked = churn(&clients, cluster_tests::size(1, 4)).await;
+            let worked =
+                run_claim_release_rounds(&clients, cluster_tests::quick_or_full(1, 4)).await;
             finished.store(true, Ordering::Release);
             worked
         }
@@ -45,17 +46,17 @@ async fn the_digest_of_a_revision_is_equal_on_all_nodes_under_load() -> Result<(
     Ok(())
 }
 
-async fn churn(clients: &ClientLoad, rounds: usize) -> Result<()> {
+async fn run_claim_release_rounds(clients: &ClientLoad, rounds: usize) -> Result<()> {
     for round in 0..rounds {
-        let claims: Vec<Job> = (0..1_000)
-            .map(|number| Job::Claim(format!("r{round}-{number}")))
+        let claims: Vec<ClientJob> = (0..1_000)
+            .map(|number| ClientJob::Claim(format!("r{round}-{number}")))
             .collect();
-        let releases: Vec<Job> = clients
+        let releases: Vec<ClientJob> = clients
             .run_jobs(&claims)
             .await?
             .into_iter()
             .filter_map(|done| match done {
-                JobResult::Allocated(name, held) => Some(Job::Release(name, held)),
+                JobResult::Allocated(name, held) => Some(ClientJob::Release(name, held)),
                 JobResult::Released(_) | JobResult::Exhausted(_) => None,
             })
             .collect();

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::terminal::{Terminal, same_contents};
+use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
 use serde_json::json;
 
 /// A name, and the commands that make the tenant.
@@ -43,23 +43,28 @@ const EXPORT_CASES: &[(&str, &str)] = &[
 ];
 const LAN_SETUP_COMMANDS: &str = "tenant create t; pool create lan --cidr 10.0.0.0/24";
 
-async fn start_single_node() -> Result<(TestCluster, Terminal)> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
-    let terminal = Terminal::new(&cluster)?;
+async fn start_single_node() -> Result<(TestCluster, IpamctlTerminal)> {
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
+    let terminal = IpamctlTerminal::new(&cluster)?;
     Ok((cluster, terminal))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copy_equals_original_and_own_list_applies_unchanged() -> Result<()> {
+async fn export_round_trips_and_applying_pool_list_changes_nothing() -> Result<()> {
     let (cluster, terminal) = start_single_node().await?;
     for (tenant, commands) in EXPORT_CASES {
-        terminal.ok(tenant, &format!("tenant create {tenant}; {commands}"))?;
+        terminal.run_ok(tenant, &format!("tenant create {tenant}; {commands}"))?;
         for format in ["csv", "json"] {
-            terminal.copy(tenant, format).await.context(*tenant)?;
+            terminal
+                .check_export_round_trip(tenant, format)
+                .await
+                .context(*tenant)?;
         }
-        let before = terminal.contents(tenant).await?;
-        terminal.ok(tenant, "pool list -o yaml > list.yaml; apply -f list.yaml")?;
-        same_contents(&before, &terminal.contents(tenant).await?)?;
+        let before = terminal.tenant_contents(tenant).await?;
+        terminal.run_ok(tenant, "pool list -o yaml > list.yaml; apply -f list.yaml")?;
+        check_same_contents(&before, &terminal.tenant_contents(tenant).await?)?;
         // Each pool is created by one command.
         let pools = cluster
             .connection(1)
@@ -79,33 +84,33 @@ async fn copy_equals_original_and_own_list_applies_unchanged() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn guest_imports_its_claims_after_shared_pool_was_merged() -> Result<()> {
+async fn tenant_reimports_its_claims_after_owner_merges_shared_pool() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    terminal.ok("t", "tenant create t; tenant create guest; pool create a --cidr 10.0.0.0/28; pool create b --cidr 10.0.1.0/28 --share-with guest")?;
-    terminal.ok("guest", "claim create h --pool t/b")?;
-    terminal.ok("t", "pool merge a b --yes")?;
-    terminal.copy("t", "csv").await?;
-    let before = terminal.contents("guest").await?;
-    terminal.ok(
+    terminal.run_ok("t", "tenant create t; tenant create guest; pool create a --cidr 10.0.0.0/28; pool create b --cidr 10.0.1.0/28 --share-with guest")?;
+    terminal.run_ok("guest", "claim create h --pool t/b")?;
+    terminal.run_ok("t", "pool merge a b --yes")?;
+    terminal.check_export_round_trip("t", "csv").await?;
+    let before = terminal.tenant_contents("guest").await?;
+    terminal.run_ok(
         "guest",
         "export claims > claims.csv; claim release h --yes; import claims.csv",
     )?;
-    same_contents(&before, &terminal.contents("guest").await?)
+    check_same_contents(&before, &terminal.tenant_contents("guest").await?)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_row_is_reserved_until_it_is_corrected() -> Result<()> {
+async fn import_reserves_address_of_rejected_row_until_row_is_fixed() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    terminal.ok("t", LAN_SETUP_COMMANDS)?;
+    terminal.run_ok("t", LAN_SETUP_COMMANDS)?;
     terminal.write("rows.csv", "name,cidr,pool,labels\na,10.0.0.0,lan,\na,10.0.0.1,lan,\nc,10.0.0.2,typo,\nd,10.0.0.3,lan,x=1;x=2\n")?;
     ensure!(terminal.run("t", "import rows.csv")?.code != 0);
-    let next = terminal.ok("t", "claim create next --pool lan --dry-run")?;
+    let next = terminal.run_ok("t", "claim create next --pool lan --dry-run")?;
     ensure!(next.contains("10.0.0.4"), "{next}");
     terminal.write(
         "rows.csv",
         "name,cidr,pool\nb,10.0.0.1,lan\nc,10.0.0.2,lan\nd,10.0.0.3,lan\n",
     )?;
-    let claims = terminal.ok("t", "import rows.csv; claim list -o name")?;
+    let claims = terminal.run_ok("t", "import rows.csv; claim list -o name")?;
     assert_eq!(
         claims.split_whitespace().collect::<Vec<_>>(),
         ["a", "b", "c", "d"]
@@ -116,22 +121,22 @@ async fn refused_row_is_reserved_until_it_is_corrected() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_block_in_export_stops_import_before_any_change() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    let claims = terminal.ok("t", &format!("{LAN_SETUP_COMMANDS}; claim create a --pool lan; claim create b --pool lan; export pools > pools.csv; export claims"))?;
+    let claims = terminal.run_ok("t", &format!("{LAN_SETUP_COMMANDS}; claim create a --pool lan; claim create b --pool lan; export pools > pools.csv; export claims"))?;
     terminal.write("claims.csv", &claims.replace("10.0.0.1/32", "10.0.0.l/32"))?;
-    terminal.ok("copy", "tenant create copy")?;
+    terminal.run_ok("copy", "tenant create copy")?;
     let stopped = terminal.run("copy", "import pools.csv claims.csv")?;
     ensure!(
         stopped.code != 0 && stopped.stderr.contains("line 3"),
         "{stopped:?}"
     );
-    ensure!(terminal.contents("copy").await?.is_empty());
+    ensure!(terminal.tenant_contents("copy").await?.is_empty());
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn typo_in_export_leaves_no_address_free() -> Result<()> {
+async fn import_keeps_address_unavailable_if_its_row_names_wrong_pool() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    let claims = terminal.ok("t", &format!("{LAN_SETUP_COMMANDS}; pool create red --space red --cidr 10.0.0.0/25; pool create far --cidr 10.7.0.0/24;
+    let claims = terminal.run_ok("t", &format!("{LAN_SETUP_COMMANDS}; pool create red --space red --cidr 10.0.0.0/25; pool create far --cidr 10.7.0.0/24;
         claim create a --pool lan; claim create b --pool red; export pools > pools.csv; export claims"))?;
     for (number, typo) in [
         "b,rde,",
@@ -146,7 +151,7 @@ async fn typo_in_export_leaves_no_address_free() -> Result<()> {
     {
         let tenant = format!("copy{number}");
         terminal.write("claims.csv", &claims.replace("b,red,", typo))?;
-        terminal.ok(&tenant, &format!("tenant create {tenant}"))?;
+        terminal.run_ok(&tenant, &format!("tenant create {tenant}"))?;
         ensure!(
             terminal.run(&tenant, "import pools.csv claims.csv")?.code != 0,
             "{typo}"
@@ -165,7 +170,7 @@ async fn typo_in_export_leaves_no_address_free() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn console_csv_is_imported_with_its_states() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    terminal.ok("t", &format!("{LAN_SETUP_COMMANDS} --gateway first"))?;
+    terminal.run_ok("t", &format!("{LAN_SETUP_COMMANDS} --gateway first"))?;
     terminal.write("console.csv", "\u{feff}cidr,name,state,owner,description,labels,allocatedAt,expiresAt,reclaimAt,generation
 10.0.0.1/32,,Reserved,,gateway,,2026-01-01T00:00:00.000Z,,,1
 10.0.0.2/32,web,In use,,,\"a=1,b=2\",2026-01-01T00:00:00.000Z,,,2
@@ -173,10 +178,10 @@ async fn console_csv_is_imported_with_its_states() -> Result<()> {
 10.0.0.4/32,edge,Reserved,,,,2026-01-01T00:00:00.000Z,,,4
 ")?;
     assert_eq!(
-        terminal.ok("t", "import console.csv; claim list -o name")?,
+        terminal.run_ok("t", "import console.csv; claim list -o name")?,
         "edge\nweb\n"
     );
-    let next = terminal.ok("t", "claim create next --pool lan")?;
+    let next = terminal.run_ok("t", "claim create next --pool lan")?;
     ensure!(next.contains("10.0.0.5"), "{next}");
     Ok(())
 }
@@ -184,7 +189,7 @@ async fn console_csv_is_imported_with_its_states() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_keeps_leases_and_lets_clients_repeat_their_claims() -> Result<()> {
     let (lost, mut terminal) = start_single_node().await?;
-    terminal.ok("t", &format!("{LAN_SETUP_COMMANDS} --class web; class create web --family IPv4; claim create leased --pool lan; cluster backup backup;
+    terminal.run_ok("t", &format!("{LAN_SETUP_COMMANDS} --class web; class create web --family IPv4; claim create leased --pool lan; cluster backup backup;
         claim release leased --yes; claim create leased --pool lan --ttl 3600; export claims > leased.csv"))?;
     let requests = [
         json!({ "name": "of-class", "class": "web" }),
@@ -202,9 +207,9 @@ async fn recovery_keeps_leases_and_lets_clients_repeat_their_claims() -> Result<
         rows.push(format!("{name},{block},").replace("128/28", "128/27"));
     }
     terminal.write("in-use.csv", &rows.join("\n"))?;
-    let restored = terminal.restored("backup").await?;
+    let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
-    terminal.ok(
+    terminal.run_ok(
         "t",
         "cluster recover leased.csv in-use.csv; claim renew leased",
     )?;
@@ -219,9 +224,9 @@ async fn recovery_keeps_leases_and_lets_clients_repeat_their_claims() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_block_claim_repeats_after_its_block_was_merged() -> Result<()> {
+async fn node_block_claim_stays_idempotent_after_pool_merge() -> Result<()> {
     let (cluster, terminal) = start_single_node().await?;
-    terminal.ok(
+    terminal.run_ok(
         "t",
         "tenant create t; pool create pods --cidr 10.0.0.0/29; pool split pods --length 30",
     )?;
@@ -240,7 +245,7 @@ async fn node_block_claim_repeats_after_its_block_was_merged() -> Result<()> {
                 .to_owned(),
         );
     }
-    terminal.ok(
+    terminal.run_ok(
         "t",
         &format!(
             "pool merge pods-1 pods-2 --yes; pool merge {} --yes",
@@ -258,18 +263,18 @@ async fn node_block_claim_repeats_after_its_block_was_merged() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_leaves_pools_with_other_tenants_blocks_closed() -> Result<()> {
     let (_lost, mut terminal) = start_single_node().await?;
-    terminal.ok("t", &format!("{LAN_SETUP_COMMANDS}; tenant create guest; pool create wide --cidr 10.2.0.0/25; cluster backup backup;
+    terminal.run_ok("t", &format!("{LAN_SETUP_COMMANDS}; tenant create guest; pool create wide --cidr 10.2.0.0/25; cluster backup backup;
         pool create new --cidr 10.1.0.0/24 --share-with guest; pool resize wide --length 24"))?;
     for pool in ["lan", "new", "wide"] {
-        terminal.ok(
+        terminal.run_ok(
             "t",
             &format!("pool edit {pool} --share-with guest; claim create {pool} --pool {pool}"),
         )?;
-        terminal.ok("guest", &format!("claim create {pool} --pool t/{pool}"))?;
+        terminal.run_ok("guest", &format!("claim create {pool} --pool t/{pool}"))?;
     }
-    terminal.ok("t", "pool edit lan --share-with-nobody")?;
+    terminal.run_ok("t", "pool edit lan --share-with-nobody")?;
     let files = terminal.export("t", "csv")?;
-    let restored = terminal.restored("backup").await?;
+    let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
     ensure!(
         terminal
@@ -291,21 +296,21 @@ async fn recovery_leaves_pools_with_other_tenants_blocks_closed() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn child_pool_with_unknown_parent_leaves_no_address_free() -> Result<()> {
+async fn import_reserves_cidr_of_child_pool_with_unknown_parent() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    let pools = terminal.ok("t", "tenant create t; tenant create copy; pool create top --space red --cidr 10.0.0.0/24;
+    let pools = terminal.run_ok("t", "tenant create t; tenant create copy; pool create top --space red --cidr 10.0.0.0/24;
         pool create kid --parent top --cidr 10.0.0.0/28; claim create k --pool kid; export claims > claims.csv; export pools")?;
     terminal.write("pools.csv", &pools.replace(",top,", ",tpo,"))?;
     ensure!(terminal.run("copy", "import pools.csv claims.csv")?.code != 0);
-    let claimed = terminal.ok("copy", "claim create new --pool top")?;
+    let claimed = terminal.run_ok("copy", "claim create new --pool top")?;
     ensure!(claimed.contains("10.0.0.16/32"), "{claimed}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn child_pool_with_list_of_one_cidr_equals_its_export() -> Result<()> {
+async fn child_pool_created_with_cidrs_list_reimports_without_conflict() -> Result<()> {
     let (cluster, terminal) = start_single_node().await?;
-    terminal.ok("t", LAN_SETUP_COMMANDS)?;
+    terminal.run_ok("t", LAN_SETUP_COMMANDS)?;
     let kid = json!({ "name": "kid", "parent": "lan", "cidrs": ["10.0.0.64/26"] });
     let created = cluster
         .connection(1)
@@ -313,6 +318,6 @@ async fn child_pool_with_list_of_one_cidr_equals_its_export() -> Result<()> {
         .await?;
     created.expect(201)?;
     terminal
-        .ok("t", "export pools > pools.csv; import pools.csv")
+        .run_ok("t", "export pools > pools.csv; import pools.csv")
         .map(drop)
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::ledger::Ledger;
-use cluster_tests::load::{ClientLoad, Job, JobResult};
+use cluster_tests::ledger::ClaimLedger;
+use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
 use cluster_tests::tenant::Tenant;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -16,7 +16,8 @@ const CLIENT_COUNT: usize = 64;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Result<()> {
-    let (cidr, addresses) = cluster_tests::size(("10.128.0.0/23", 512), ("10.128.0.0/20", 4_096));
+    let (cidr, addresses) =
+        cluster_tests::quick_or_full(("10.128.0.0/23", 512), ("10.128.0.0/20", 4_096));
     let mut cluster = TestCluster::three_nodes().await?;
     let mut connection = cluster.connection(1);
     let tenant = Tenant::create(&mut connection, "sharing").await?;
@@ -33,11 +34,11 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         tenant: tenant.clone(),
         pool: "p".to_owned(),
     };
-    let mut ledger = Ledger::default();
+    let mut ledger = ClaimLedger::default();
 
     // Fill the pool.
-    let first: Vec<Job> = (0..addresses)
-        .map(|number| Job::Claim(format!("first-{number}")))
+    let first: Vec<ClientJob> = (0..addresses)
+        .map(|number| ClientJob::Claim(format!("first-{number}")))
         .collect();
     record_job_results(&mut ledger, clients.run_jobs(&first).await?);
     let blocks: BTreeSet<&str> = ledger
@@ -82,17 +83,20 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
         problem["free"] == "1" && problem["largestFreePrefixLength"] == 32,
         "{problem}"
     );
-    record_job_results(&mut ledger, clients.run_jobs(&[Job::Claim(name)]).await?);
+    record_job_results(
+        &mut ledger,
+        clients.run_jobs(&[ClientJob::Claim(name)]).await?,
+    );
     ledger.check(&tenant.claims(&mut connection).await?)?;
 
     // Release a random half and refill the pool, killing the leader during both.
     let seed = rand::random();
     let mut held: Vec<_> = ledger.held.clone().into_iter().collect();
     held.shuffle(&mut StdRng::seed_from_u64(seed));
-    let releases: Vec<Job> = held
+    let releases: Vec<ClientJob> = held
         .into_iter()
         .take(addresses / 2)
-        .map(|(name, held)| Job::Release(name, held))
+        .map(|(name, held)| ClientJob::Release(name, held))
         .collect();
     let worker = tokio::spawn({
         let clients = clients.clone();
@@ -107,10 +111,10 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
             .with_context(|| format!("releases, seed {seed}"))?,
     );
     cluster.start(leader)?;
-    cluster.ready(leader).await?;
+    cluster.wait_ready(leader).await?;
 
-    let second: Vec<Job> = (0..addresses / 2)
-        .map(|number| Job::Claim(format!("second-{number}")))
+    let second: Vec<ClientJob> = (0..addresses / 2)
+        .map(|number| ClientJob::Claim(format!("second-{number}")))
         .collect();
     let worker = tokio::spawn({
         let (clients, second) = (clients.clone(), second.clone());
@@ -120,22 +124,22 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     cluster.kill(leader)?;
     cluster.start(leader)?;
     record_job_results(&mut ledger, worker.await?.context("refill")?);
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     ensure!(
         ledger.held.len() == addresses,
         "{} are held",
         ledger.held.len()
     );
-    check_on_every_node(&cluster, &tenant, &ledger).await?;
+    check_ledger_on_all_nodes(&cluster, &tenant, &ledger).await?;
 
     // Repeated claims over new connections return the same blocks.
-    let again: Vec<Job> = ledger
+    let again: Vec<ClientJob> = ledger
         .held
         .keys()
         .rev()
-        .map(|name| Job::Claim(name.clone()))
+        .map(|name| ClientJob::Claim(name.clone()))
         .collect();
-    let mut repeated = Ledger::default();
+    let mut repeated = ClaimLedger::default();
     record_job_results(&mut repeated, clients.run_jobs(&again).await?);
     ensure!(
         repeated.held == ledger.held,
@@ -145,8 +149,8 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     // Restart all nodes at once.
     cluster.kill_all()?;
     cluster.start_all()?;
-    cluster.ready_all().await?;
-    check_on_every_node(&cluster, &tenant, &ledger).await?;
+    cluster.wait_all_ready().await?;
+    check_ledger_on_all_nodes(&cluster, &tenant, &ledger).await?;
     let reply = tenant
         .claim(
             &mut cluster.connection(2),
@@ -157,7 +161,7 @@ async fn exhausting_pool_during_leader_kills_allocates_no_block_twice() -> Resul
     Ok(())
 }
 
-fn record_job_results(ledger: &mut Ledger, done: Vec<JobResult>) {
+fn record_job_results(ledger: &mut ClaimLedger, done: Vec<JobResult>) {
     for end in done {
         match end {
             JobResult::Allocated(name, held) => {
@@ -170,10 +174,10 @@ fn record_job_results(ledger: &mut Ledger, done: Vec<JobResult>) {
     }
 }
 
-async fn check_on_every_node(
+async fn check_ledger_on_all_nodes(
     cluster: &TestCluster,
     tenant: &Tenant,
-    ledger: &Ledger,
+    ledger: &ClaimLedger,
 ) -> Result<()> {
     let mut seen: Option<BTreeMap<_, _>> = None;
     for id in cluster.ids() {

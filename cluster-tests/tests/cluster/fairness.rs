@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::http::Connection;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -22,9 +22,9 @@ async fn create_tenant_tokens(cluster: &TestCluster) -> Result<[String; 3]> {
     }
     let user = |tenant| json!([{ "role": "user", "tenant": tenant }]);
     Ok([
-        token(&mut admin, "loud", user("acme")).await?,
-        token(&mut admin, "quiet", user("acme")).await?,
-        token(&mut admin, "other", user("other")).await?,
+        create_token(&mut admin, "loud", user("acme")).await?,
+        create_token(&mut admin, "quiet", user("acme")).await?,
+        create_token(&mut admin, "other", user("other")).await?,
     ])
 }
 
@@ -33,7 +33,7 @@ fn connect(cluster: &TestCluster, token: &str) -> Connection {
 }
 
 /// Claims in `acme` whose bodies never arrive. Each occupies a request slot until it is dropped.
-async fn stalled_requests(
+async fn open_stalled_requests(
     cluster: &TestCluster,
     token: &str,
     count: usize,
@@ -56,9 +56,9 @@ async fn stalled_requests(
 
 #[tokio::test]
 async fn flooding_token_gets_429_while_other_tokens_are_served() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let [loud, quiet, other] = create_tenant_tokens(&cluster).await?;
-    let _stalled = stalled_requests(&cluster, &loud, 8).await?;
+    let _stalled = open_stalled_requests(&cluster, &loud, 8).await?;
     // A claim that is served finds no pool.
     let claim = async |token| {
         let claim = json!({ "name": "c", "pool": "none" });
@@ -80,12 +80,12 @@ async fn flooding_token_gets_429_while_other_tokens_are_served() -> Result<()> {
 
 #[tokio::test]
 async fn second_tenant_gets_next_request_slot_on_saturated_node() -> Result<()> {
-    let (cluster, _folder) = secured(1, &["--requests-in-flight-max", "16"]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &["--requests-in-flight-max", "16"]).await?;
     let [loud, _, other] = create_tenant_tokens(&cluster).await?;
     // An unauthenticated client gets no share, so the tenant may use all slots.
     let mut outsider = cluster.connection(1);
     outsider.get("/v1/tenants/other/pools").await?.expect(401)?;
-    let stalled = stalled_requests(&cluster, &loud, 16).await?;
+    let stalled = open_stalled_requests(&cluster, &loud, 16).await?;
     outsider.get(POOLS_URL_PATH).await?.expect(401)?;
     let mut other = connect(&cluster, &other);
     let (reply, ()) = tokio::join!(other.get("/v1/tenants/other/pools"), async {
@@ -99,7 +99,7 @@ async fn second_tenant_gets_next_request_slot_on_saturated_node() -> Result<()> 
 #[tokio::test]
 async fn one_token_or_unauthorized_clients_cannot_exhaust_tenant_rate_limit() -> Result<()> {
     let rates = ["--tenant-rate-max", "30", "--token-rate-max", "10"];
-    let (cluster, _folder) = secured(1, &rates).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &rates).await?;
     let [loud, quiet, other] = create_tenant_tokens(&cluster).await?;
     for (token, refusal) in [(&*loud, 429), (&*other, 404), ("ipam_unknown", 401)] {
         let mut flooding = connect(&cluster, token);

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::terminal::Terminal;
+use cluster_tests::terminal::IpamctlTerminal;
 use serde_json::{Value, json};
 
 /// A name, the commands, and the pool that must reserve an address as a gateway or a former gateway.
@@ -80,14 +80,21 @@ const GATEWAY_CASES: &[(&str, &str, &str, &str, &str)] = &[
 ];
 const ROUTED_SPLIT_COMMANDS: &str = "pool create site --cidr 10.0.0.0/16; pool create lan --parent site --cidr 10.0.0.0/24 --gateway first; claim create h --pool lan --cidr 10.0.0.200; pool split lan --length 25 --routed; pool delete lan-1 --yes";
 
-async fn start_single_node() -> Result<(TestCluster, Terminal)> {
-    let cluster = TestCluster::unstarted(1, &[], None)?.started().await?;
-    let terminal = Terminal::new(&cluster)?;
+async fn start_single_node() -> Result<(TestCluster, IpamctlTerminal)> {
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
+    let terminal = IpamctlTerminal::new(&cluster)?;
     Ok((cluster, terminal))
 }
 
 /// The exit code of a claim for exactly this address.
-fn try_claim_address(terminal: &Terminal, tenant: &str, pool: &str, address: &str) -> Result<i32> {
+fn try_claim_address(
+    terminal: &IpamctlTerminal,
+    tenant: &str,
+    pool: &str,
+    address: &str,
+) -> Result<i32> {
     Ok(terminal
         .run(
             tenant,
@@ -97,11 +104,11 @@ fn try_claim_address(terminal: &Terminal, tenant: &str, pool: &str, address: &st
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gateway_is_reserved_in_pool_that_contains_it_and_in_its_copy() -> Result<()> {
+async fn gateway_is_reserved_in_containing_pool_and_after_export_and_import() -> Result<()> {
     let (cluster, terminal) = start_single_node().await?;
     for (tenant, commands, pool, address, kind) in GATEWAY_CASES {
-        terminal.ok(tenant, &format!("tenant create {tenant}; {commands}"))?;
-        terminal.copy(tenant, "csv").await?;
+        terminal.run_ok(tenant, &format!("tenant create {tenant}; {commands}"))?;
+        terminal.check_export_round_trip(tenant, "csv").await?;
         for tenant in [tenant.to_string(), format!("{tenant}-csv")] {
             let path = format!("/v1/tenants/{tenant}/allocations?pool={pool}&contains={address}");
             let reserved = &cluster.connection(1).get(&path).await?.expect(200)?["items"][0];
@@ -116,13 +123,13 @@ async fn gateway_is_reserved_in_pool_that_contains_it_and_in_its_copy() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn former_gateway_is_freed_by_operator_or_with_last_host() -> Result<()> {
+async fn former_gateway_is_freed_by_pool_edit_or_release_of_last_host_claim() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
     for (tenant, command) in [
         ("edit", "pool edit lan-2 --exclude-nothing"),
         ("release", "claim release h --yes"),
     ] {
-        terminal.ok(
+        terminal.run_ok(
             tenant,
             &format!("tenant create {tenant}; {ROUTED_SPLIT_COMMANDS}; {command}"),
         )?;
@@ -135,42 +142,42 @@ async fn former_gateway_is_freed_by_operator_or_with_last_host() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn held_gateway_is_out_of_policy_until_released() -> Result<()> {
+async fn claim_on_gateway_address_is_out_of_policy_and_reserved_on_release() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
     let pools = "tenant create t; pool create lo --cidr 10.0.0.0/25; claim create router --pool lo --cidr 10.0.0.1;
         pool create hi --cidr 10.0.0.128/25 --subnet 10.0.0.0/24 --gateway 10.0.0.1; pool show lo -o json";
-    let pool: Value = serde_json::from_str(&terminal.ok("t", pools)?)?;
+    let pool: Value = serde_json::from_str(&terminal.run_ok("t", pools)?)?;
     assert_eq!(pool["status"]["outOfPolicy"], 1);
-    terminal.copy("t", "json").await?;
-    terminal.ok("t", "claim release router --yes")?;
+    terminal.check_export_round_trip("t", "json").await?;
+    terminal.run_ok("t", "claim release router --yes")?;
     assert_eq!(try_claim_address(&terminal, "t", "lo", "10.0.0.1")?, 5);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gateway_reserves_nothing_in_pool_that_tenant_may_not_use() -> Result<()> {
+async fn gateway_is_not_reserved_in_private_pool_of_another_tenant() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    terminal.ok("a", "tenant create a; tenant create b; pool create private --cidr 10.0.0.0/25;
+    terminal.run_ok("a", "tenant create a; tenant create b; pool create private --cidr 10.0.0.0/25;
         pool create shared --cidr 10.0.0.128/25 --share-with b; pool create own --parent shared --cidr 10.0.0.224/27")?;
-    terminal.ok("b", "pool create guest --parent a/shared --cidr 10.0.0.192/27 --subnet 10.0.0.0/24 --gateway 10.0.0.9")?;
+    terminal.run_ok("b", "pool create guest --parent a/shared --cidr 10.0.0.192/27 --subnet 10.0.0.0/24 --gateway 10.0.0.9")?;
     assert_eq!(try_claim_address(&terminal, "a", "private", "10.0.0.9")?, 0);
     let refused = terminal.run("b", "pool edit guest --gateway 10.0.0.230")?;
     ensure!(
         refused.stderr.contains("lies in a pool of another tenant"),
         "{refused:?}"
     );
-    terminal.ok("b", "pool edit guest --gateway 10.0.0.130")?;
+    terminal.run_ok("b", "pool edit guest --gateway 10.0.0.130")?;
     assert_eq!(
         try_claim_address(&terminal, "a", "shared", "10.0.0.130")?,
         5
     );
-    terminal.copy("a", "csv").await
+    terminal.check_export_round_trip("a", "csv").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pool_with_gateway_skips_unusable_addresses() -> Result<()> {
     let (cluster, terminal) = start_single_node().await?;
-    terminal.ok("t", "tenant create t")?;
+    terminal.run_ok("t", "tenant create t")?;
     let mut connection = cluster.connection(1);
     for (name, cidr, all, expected, skipped) in [
         (
@@ -233,8 +240,8 @@ async fn pool_with_gateway_skips_unusable_addresses() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovered_pool_stays_closed_until_its_gateway_is_known() -> Result<()> {
     let (_lost, mut terminal) = start_single_node().await?;
-    terminal.ok("t", "tenant create t; cluster backup backup")?;
-    let restored = terminal.restored("backup").await?;
+    terminal.run_ok("t", "tenant create t; cluster backup backup")?;
+    let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
     terminal.write("claims.csv", "name,cidr,pool\nh,10.0.0.2,lan\n")?;
     terminal.write("pools.csv", "name,cidrs,parent\nlan,10.0.0.0/24,\n")?;
@@ -251,7 +258,7 @@ async fn recovered_pool_stays_closed_until_its_gateway_is_known() -> Result<()> 
         "pools.csv",
         "name,cidrs,parent,gateway\nlan,10.0.0.0/24,,first\n",
     )?;
-    let next = terminal.ok(
+    let next = terminal.run_ok(
         "t",
         "cluster recover pools.csv claims.csv; claim create next --pool lan",
     )?;
@@ -260,17 +267,17 @@ async fn recovered_pool_stays_closed_until_its_gateway_is_known() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gateway_of_guest_stays_reserved_when_sharing_ends() -> Result<()> {
+async fn gateway_of_other_tenants_child_pool_stays_reserved_after_unsharing() -> Result<()> {
     let (_cluster, terminal) = start_single_node().await?;
-    terminal.ok(
+    terminal.run_ok(
         "t",
         "tenant create t; tenant create guest; pool create p --cidr 10.0.0.0/24 --share-with guest",
     )?;
-    terminal.ok(
+    terminal.run_ok(
         "guest",
         "pool create kid --parent t/p --cidr 10.0.0.16/28 --subnet 10.0.0.0/24 --gateway 10.0.0.1",
     )?;
-    terminal.ok("t", "pool edit p --share-with-nobody")?;
+    terminal.run_ok("t", "pool edit p --share-with-nobody")?;
     assert_eq!(try_claim_address(&terminal, "t", "p", "10.0.0.1")?, 5);
     ensure!(
         terminal

@@ -47,7 +47,7 @@ async fn release_cluster_subnet(
 
 /// A time without its seconds. The end of a grace period is shown as wall time, which does not advance in step with the
 /// log clock.
-fn to_the_minute(time: &Value) -> Option<&str> {
+fn truncate_to_minute(time: &Value) -> Option<&str> {
     time.as_str()?.get(..16)
 }
 
@@ -94,8 +94,8 @@ async fn released_subnet_is_reserved_for_its_holder_until_grace_period_ends() ->
     let path = tenant.path("claims/cluster-1?consistency=linearizable");
     let gone = three.get(&path).await?.expect(404)?;
     ensure!(
-        to_the_minute(&gone["ended"]["status"]["reclaimAt"])
-            == to_the_minute(&left["status"]["reclaimAt"]),
+        truncate_to_minute(&gone["ended"]["status"]["reclaimAt"])
+            == truncate_to_minute(&left["status"]["reclaimAt"]),
         "{gone}"
     );
     let path = tenant.path("allocations?phase=Released&consistency=linearizable");
@@ -162,7 +162,7 @@ async fn released_subnet_is_reserved_for_its_holder_until_grace_period_ends() ->
     // Every node reports the advanced clock, even after a restart.
     cluster.kill(2)?;
     cluster.start(2)?;
-    cluster.ready(2).await?;
+    cluster.wait_ready(2).await?;
     for id in cluster.ids() {
         let shown = cluster.status(id).await?;
         ensure!(

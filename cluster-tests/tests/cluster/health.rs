@@ -8,7 +8,7 @@ use cluster_tests::{TestCluster, binary};
 
 /// Runs `ipamd health`, and returns its output and whether it succeeded.
 fn run_health_command(variables: &[(&str, &str)], arguments: &[&str]) -> Result<(String, bool)> {
-    let mut command = Command::new(binary::ipamd()?);
+    let mut command = Command::new(binary::ipamd_path()?);
     command
         .arg("health")
         .args(arguments)
@@ -31,7 +31,7 @@ async fn health_command_finds_node_from_environment_or_config_file() -> Result<(
         let listen = format!("0.0.0.0:{}", cluster.address(1).port());
         let mut variables = vec![("IPAMD_LISTEN", listen.as_str())];
         variables.extend(secure.then_some(("IPAMD_TLS_CERT", folder)));
-        cluster_tests::wait::until("it lives", cluster_tests::cluster::READY_WITHIN, || {
+        cluster_tests::wait::until("it lives", cluster_tests::cluster::READY_TIMEOUT, || {
             let is_live =
                 run_health_command(&variables, &["--live"]).is_ok_and(|(_, is_healthy)| is_healthy);
             async move { is_live.then_some(()) }
@@ -53,7 +53,7 @@ async fn health_command_finds_node_from_environment_or_config_file() -> Result<(
         };
         std::fs::write(file.path(), format!("listen = \"{listen}\"\n{certificate}"))?;
         let variables = [("IPAMD_CONFIG", file.path().to_str().context("a path")?)];
-        cluster_tests::wait::until("it is ready", cluster_tests::cluster::READY_WITHIN, || {
+        cluster_tests::wait::until("it is ready", cluster_tests::cluster::READY_TIMEOUT, || {
             let ready = run_health_command(&variables, &[])
                 .is_ok_and(|result| result == ("ok\n".to_owned(), true));
             async move { ready.then_some(()) }

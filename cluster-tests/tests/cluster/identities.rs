@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured};
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::requirements::{Requirement, require};
 use raft_store::env::{Env, RealEnv};
 use serde_json::{Value, json};
@@ -145,7 +145,7 @@ async fn service_account_is_authenticated_by_jwt() -> Result<()> {
     let address = start_mock_issuer(Arc::clone(&keys)).await?;
 
     let named = format!("{address},audience=ipamd");
-    let (cluster, _first) = secured(1, &["--jwt-issuer", &named]).await?;
+    let (cluster, _first) = start_secured_cluster(1, &["--jwt-issuer", &named]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     admin
         .post("/v1/tenants", &json!({ "name": "acme" }))

@@ -9,13 +9,13 @@ use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
-fn ipamctl(cluster: &TestCluster, home: &Path) -> Result<Command> {
+fn ipamctl_command(cluster: &TestCluster, home: &Path) -> Result<Command> {
     let endpoints: Vec<String> = cluster
         .addresses()
         .iter()
         .map(|address| format!("http://{address}"))
         .collect();
-    let mut command = Command::new(binary::ipamctl()?);
+    let mut command = Command::new(binary::ipamctl_path()?);
     command
         .env("IPAMCTL_ENDPOINTS", endpoints.join(","))
         .env("IPAMCTL_TENANT", "moved")
@@ -48,7 +48,7 @@ fn generate_claims_csv(count: u32) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_survives_leader_failure_and_round_trips_through_export() -> Result<()> {
-    let count = cluster_tests::size(3_000, 20_000);
+    let count = cluster_tests::quick_or_full(3_000, 20_000);
     let mut cluster = TestCluster::three_nodes().await?;
     let home = tempfile::tempdir()?;
     let (leader, _) = cluster.leader().await?;
@@ -66,7 +66,7 @@ async fn import_survives_leader_failure_and_round_trips_through_export() -> Resu
     }
     std::fs::write(home.path().join("rows.csv"), generate_claims_csv(count)?)?;
 
-    let mut import = ipamctl(&cluster, home.path())?;
+    let mut import = ipamctl_command(&cluster, home.path())?;
     import.args(["import", "rows.csv", "-o", "json"]);
     let import = import
         .stdout(Stdio::piped())
@@ -75,7 +75,7 @@ async fn import_survives_leader_failure_and_round_trips_through_export() -> Resu
     let claims = tenant.path("claims?limit=1");
     wait::until(
         "the first rows are there",
-        cluster_tests::cluster::READY_WITHIN,
+        cluster_tests::cluster::READY_TIMEOUT,
         || {
             let (mut connection, claims) = (cluster.connection(other), claims.clone());
             async move {
@@ -98,7 +98,7 @@ async fn import_survives_leader_failure_and_round_trips_through_export() -> Resu
         "{message}"
     );
 
-    let again = ipamctl(&cluster, home.path())?
+    let again = ipamctl_command(&cluster, home.path())?
         .args(["import", "rows.csv", "-o", "json"])
         .output()?;
     let second = parse_import_counts(&again)?;
@@ -109,12 +109,12 @@ async fn import_survives_leader_failure_and_round_trips_through_export() -> Resu
 
     // Importing an export changes nothing, in either format.
     for format in ["csv", "json"] {
-        let exported = ipamctl(&cluster, home.path())?
+        let exported = ipamctl_command(&cluster, home.path())?
             .args(["export", "claims", "--format", format])
             .output()?;
         ensure!(exported.status.success());
         std::fs::write(home.path().join("exported"), &exported.stdout)?;
-        let back = ipamctl(&cluster, home.path())?
+        let back = ipamctl_command(&cluster, home.path())?
             .args(["import", "exported", "-o", "json"])
             .output()?;
         let back = parse_import_counts(&back)?;
@@ -123,11 +123,11 @@ async fn import_survives_leader_failure_and_round_trips_through_export() -> Resu
             "{format}: {back}"
         );
     }
-    let pools = ipamctl(&cluster, home.path())?
+    let pools = ipamctl_command(&cluster, home.path())?
         .args(["export", "pools", "--format", "json"])
         .output()?;
     std::fs::write(home.path().join("pools.json"), &pools.stdout)?;
-    let applied = ipamctl(&cluster, home.path())?
+    let applied = ipamctl_command(&cluster, home.path())?
         .args(["apply", "-f", "pools.json", "-o", "json"])
         .output()?;
     let applied: Value = serde_json::from_slice(&applied.stdout)?;

@@ -4,19 +4,19 @@ use std::fs;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::tenant::Tenant;
-use cluster_tests::terminal::{CommandOutput, Terminal};
+use cluster_tests::terminal::{CommandOutput, IpamctlTerminal};
 use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// These commands must have examples.
-const DAILY_COMMANDS: &str = "pool create,pool list,pool show,pool edit,pool free,claim create,claim list,claim show,claim edit,\
+const COMMANDS_NEEDING_EXAMPLES: &str = "pool create,pool list,pool show,pool edit,pool free,claim create,claim list,claim show,claim edit,\
     claim release,lookup,search,history,apply,import,export,token create";
 
 /// The files that the examples read.
-const FILES: [(&str, &str); 2] = [
+const EXAMPLE_INPUT_FILES: [(&str, &str); 2] = [
     (
         "network.yaml",
         "kind: Pool\nname: lab\ncidrs: [10.9.0.0/16]\n",
@@ -26,9 +26,9 @@ const FILES: [(&str, &str); 2] = [
 
 #[tokio::test]
 async fn every_example_in_the_help_works() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
-    let found = examples_below(&[])?;
-    for command in DAILY_COMMANDS.split(',') {
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
+    let found = collect_help_examples(&[])?;
+    for command in COMMANDS_NEEDING_EXAMPLES.split(',') {
         ensure!(
             found.iter().any(|(name, _)| name == command),
             "{command} has no examples"
@@ -52,8 +52,8 @@ async fn every_example_in_the_help_works() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_cidr_selects_a_pool_only_if_no_other_can_be_meant() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+async fn claim_create_infers_pool_from_cidr_only_if_unambiguous() -> Result<()> {
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let admin = Shell::new(&cluster, "acme", ADMIN_TOKEN)?;
     let done = admin.run(
         "ipamctl tenant create acme; ipamctl tenant create net
@@ -66,7 +66,7 @@ async fn a_cidr_selects_a_pool_only_if_no_other_can_be_meant() -> Result<()> {
     )?;
     ensure!(done.code == 0, "{done:?}");
     let roles = json!([{ "role": "user", "tenant": "acme" }]);
-    let secret = token(
+    let secret = create_token(
         &mut cluster.connection(1).with_token(ADMIN_TOKEN),
         "user",
         roles,
@@ -127,11 +127,11 @@ async fn a_cidr_selects_a_pool_only_if_no_other_can_be_meant() -> Result<()> {
 }
 
 #[tokio::test]
-async fn short_values_and_selectors_have_their_effect() -> Result<()> {
+async fn ipamctl_accepts_shorthand_flag_values_and_edits_by_label_selector() -> Result<()> {
     let cluster = TestCluster::single_node().await?;
     create_example_tenant(&cluster, "acme").await?;
-    let terminal = Terminal::new(&cluster)?;
-    let shown = terminal.ok(
+    let terminal = IpamctlTerminal::new(&cluster)?;
+    let shown = terminal.run_ok(
         "acme",
         "claim create a --pool campus --length /26 --ttl 1h30m -o json",
     )?;
@@ -145,21 +145,21 @@ async fn short_values_and_selectors_have_their_effect() -> Result<()> {
     let note = "--allocated-before 2020-12-01 means 2020-12-01T00:00:00.000Z\n";
     assert_eq!((old.stdout.as_str(), old.stderr.as_str()), ("", note));
     assert_eq!(
-        terminal.ok("acme", "lookup 10.0.1.10 --at now -o name")?,
+        terminal.run_ok("acme", "lookup 10.0.1.10 --at now -o name")?,
         "claim web-1\n"
     );
     assert_eq!(
         terminal
-            .ok("acme", "lookup 10.0.1.10 --at yesterday -o name")?
+            .run_ok("acme", "lookup 10.0.1.10 --at yesterday -o name")?
             .trim(),
         ""
     );
 
     for (flag, expected) in [("--dry-run", ""), ("--yes", "web-1\nweb-2\n")] {
         let edit = format!("claim edit -l app=web --label env=prod -o name {flag}");
-        assert_eq!(terminal.ok("acme", &edit)?, "web-1\nweb-2\n");
+        assert_eq!(terminal.run_ok("acme", &edit)?, "web-1\nweb-2\n");
         assert_eq!(
-            terminal.ok("acme", "claim list -l env=prod -o name")?,
+            terminal.run_ok("acme", "claim list -l env=prod -o name")?,
             expected
         );
     }
@@ -167,8 +167,8 @@ async fn short_values_and_selectors_have_their_effect() -> Result<()> {
 }
 
 /// The name and the examples of each command that has any, read from `-h`.
-fn examples_below(path: &[&str]) -> Result<Vec<(String, Vec<String>)>> {
-    let output = Command::new(binary::ipamctl()?)
+fn collect_help_examples(path: &[&str]) -> Result<Vec<(String, Vec<String>)>> {
+    let output = Command::new(binary::ipamctl_path()?)
         .args(path)
         .arg("-h")
         .output()?;
@@ -184,7 +184,7 @@ fn examples_below(path: &[&str]) -> Result<Vec<(String, Vec<String>)>> {
         } else if section.starts_with("Commands:") {
             let names = lines.filter_map(|line| line.split(' ').next());
             for name in names.filter(|name| *name != "help") {
-                found.extend(examples_below(&[path, &[name]].concat())?);
+                found.extend(collect_help_examples(&[path, &[name]].concat())?);
             }
         }
     }
@@ -217,7 +217,7 @@ struct Shell {
 impl Shell {
     fn new(cluster: &TestCluster, tenant: &str, token: &str) -> Result<Self> {
         let home = TempDir::with_prefix("ipam-help-")?;
-        for (file, text) in FILES.into_iter().chain([("token", token)]) {
+        for (file, text) in EXAMPLE_INPUT_FILES.into_iter().chain([("token", token)]) {
             fs::write(home.path().join(file), text)?;
         }
         let endpoint = format!("http://{}", cluster.address(1));
@@ -231,7 +231,7 @@ impl Shell {
     fn run(&self, script: &str) -> Result<CommandOutput> {
         let output = Command::new("/bin/sh")
             .args(["-ec", &format!("ipamctl() {{ \"$0\" \"$@\"; }}\n{script}")])
-            .arg(binary::ipamctl()?.canonicalize()?)
+            .arg(binary::ipamctl_path()?.canonicalize()?)
             .env_clear()
             .env("IPAMCTL_ENDPOINTS", &self.endpoint)
             .env("IPAMCTL_TENANT", &self.tenant)

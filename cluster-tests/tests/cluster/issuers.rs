@@ -7,8 +7,8 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured};
-use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::http::Reply;
 use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 
 use crate::identities::{JWT_SUBJECT, JwtSigningKey};
 
-const DISCOVERY: &str = "/.well-known/openid-configuration";
+const OIDC_DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 const IPAMD_BEARER_TOKEN: &str = "the-token-of-ipamd";
 
 #[derive(Clone)]
@@ -75,7 +75,7 @@ impl MockServer {
         let name = format!("{}{path}", self.url);
         let document = json!({ "issuer": name, "jwks_uri": jwks_uri });
         self.put(
-            &format!("{path}{DISCOVERY}"),
+            &format!("{path}{OIDC_DISCOVERY_PATH}"),
             MockResponse::Public(document),
         );
         name
@@ -135,7 +135,7 @@ async fn whoami(cluster: &TestCluster, token: &str) -> Result<Reply> {
 }
 
 async fn wait_for_warning(cluster: &TestCluster, issuer: &str, cause: &str) -> Result<()> {
-    wait::until(cause, READY_WITHIN, || async {
+    wait::until(cause, READY_TIMEOUT, || async {
         let health = cluster.connection(1).get("/readyz").await.ok()?.json();
         let mut warnings = health["warnings"]
             .as_array()?
@@ -146,7 +146,7 @@ async fn wait_for_warning(cluster: &TestCluster, issuer: &str, cause: &str) -> R
             .then_some(())
     })
     .await
-    .with_context(|| cluster.printed(1))
+    .with_context(|| cluster.node_output(1))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -156,7 +156,7 @@ async fn issuer_keys_survive_restart_and_missing_keys_cause_503() -> Result<()> 
     let server = MockServer::start().await?;
     let issuer = server.add_issuer("", &format!("{}/keys", server.url));
     let flag = format!("{issuer},audience=ipamd");
-    let (mut cluster, _first) = secured(1, &["--jwt-issuer", &flag]).await?;
+    let (mut cluster, _first) = start_secured_cluster(1, &["--jwt-issuer", &flag]).await?;
     create_issuer_binding(&cluster, "pods", &issuer, ["subject", JWT_SUBJECT]).await?;
     let token = key.service_account_token(&issuer, &json!({}))?;
 
@@ -171,7 +171,7 @@ async fn issuer_keys_survive_restart_and_missing_keys_cause_503() -> Result<()> 
     ensure!(metrics.contains(&down), "{metrics}");
 
     server.put("/keys", MockResponse::Public(set));
-    wait::until("the keys are fetched", READY_WITHIN, || async {
+    wait::until("the keys are fetched", READY_TIMEOUT, || async {
         whoami(&cluster, &token).await.ok()?.expect(200).ok()
     })
     .await?;
@@ -179,7 +179,7 @@ async fn issuer_keys_survive_restart_and_missing_keys_cause_503() -> Result<()> 
     server.state().pages.clear();
     cluster.kill(1)?;
     cluster.start(1)?;
-    cluster.ready(1).await?;
+    cluster.wait_ready(1).await?;
     whoami(&cluster, &token).await?.expect(200)?;
     // Another node may have fetched this key before the issuer went away.
     let newer = JwtSigningKey::new(directory.path(), "newer")?
@@ -207,7 +207,7 @@ async fn oidc_discovery_is_validated_and_sends_token_only_to_configured_hosts() 
     other.put("/openid/v1/jwks", MockResponse::Private(set));
     let foreign = json!({ "issuer": "https://else.invalid", "jwks_uri": at(&other, "/public") });
     own.put(
-        &format!("/foreign{DISCOVERY}"),
+        &format!("/foreign{OIDC_DISCOVERY_PATH}"),
         MockResponse::Public(foreign),
     );
 
@@ -264,7 +264,7 @@ async fn oidc_discovery_is_validated_and_sends_token_only_to_configured_hosts() 
         .map(|(issuer, options, _)| format!("--jwt-issuer={issuer},audience=ipamd,{options}"));
     let flags: Vec<String> = flags.collect();
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-    let (cluster, _first) = secured(1, &flags).await?;
+    let (cluster, _first) = start_secured_cluster(1, &flags).await?;
     for (number, (issuer, _, cause)) in cases.iter().enumerate() {
         create_issuer_binding(
             &cluster,
@@ -294,7 +294,7 @@ async fn jwt_groups_are_read_from_nested_claims_and_long_lists() -> Result<()> {
         "idp,audience=ipamd,keys={},groups=realm_access.roles",
         keys.display()
     );
-    let (cluster, _first) = secured(1, &["--jwt-issuer", &flag]).await?;
+    let (cluster, _first) = start_secured_cluster(1, &["--jwt-issuer", &flag]).await?;
     create_issuer_binding(&cluster, "staff", "idp", ["group", "network"]).await?;
     let after = |count: u32| -> Vec<String> {
         let others = (0..count).map(|number| format!("g{number}"));
@@ -329,14 +329,14 @@ async fn jwt_groups_are_read_from_nested_claims_and_long_lists() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs openssl"]
-async fn subject_claim_is_that_of_the_entry_with_the_tokens_audience() -> Result<()> {
+async fn jwt_audience_selects_which_claim_is_used_as_subject() -> Result<()> {
     let (key, set, directory) = create_key_and_token_file()?;
     let file = directory.path().join("keys.json");
     fs::write(&file, set.to_string())?;
     let scripts = format!("idp,audience=scripts,keys={}", file.display());
     let console = format!("idp,audience=console,subject=email,keys={}", file.display());
     let flags = ["--jwt-issuer", &scripts, "--jwt-issuer", &console];
-    let (cluster, _folder) = secured(1, &flags).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &flags).await?;
     create_issuer_binding(&cluster, "jo", "idp", ["subject", "jo@example.com"]).await?;
     for (audience, email, is_verified, status, expected) in [
         ("console", json!("jo@example.com"), true, 200, "subject:jo@"),
@@ -360,9 +360,10 @@ async fn subject_claim_is_that_of_the_entry_with_the_tokens_audience() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_binding_for_an_unknown_issuer_gets_a_warning() -> Result<()> {
-    let (cluster, first) = secured(1, &["--jwt-issuer", "known,audience=a,keys=none"]).await?;
+    let (cluster, first) =
+        start_secured_cluster(1, &["--jwt-issuer", "known,audience=a,keys=none"]).await?;
     for (issuer, is_warned) in [("known", false), ("misspelt", true)] {
-        let output = Command::new(binary::ipamctl()?)
+        let output = Command::new(binary::ipamctl_path()?)
             .env(
                 "IPAMCTL_ENDPOINTS",
                 format!("http://{}", cluster.address(1)),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::http::Connection;
-use cluster_tests::ledger::Ledger;
-use cluster_tests::load::{ClientLoad, Job, JobResult};
+use cluster_tests::ledger::ClaimLedger;
+use cluster_tests::load::{ClientJob, ClientLoad, JobResult};
 use cluster_tests::steady_load::SteadyLoad;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
@@ -36,11 +36,11 @@ async fn wiped_member_is_rejected_and_replaced_under_load() -> Result<()> {
             pool: "p".to_owned(),
         };
         async move {
-            let mut ledger = Ledger::default();
+            let mut ledger = ClaimLedger::default();
             let mut round = 0;
             while !stop.load(Ordering::Acquire) {
-                let jobs: Vec<Job> = (0..20)
-                    .map(|number| Job::Claim(format!("r{round}-{number}")))
+                let jobs: Vec<ClientJob> = (0..20)
+                    .map(|number| ClientJob::Claim(format!("r{round}-{number}")))
                     .collect();
                 for done in clients.run_jobs(&jobs).await? {
                     if let JobResult::Allocated(name, held) = done {
@@ -56,7 +56,7 @@ async fn wiped_member_is_rejected_and_replaced_under_load() -> Result<()> {
     cluster.kill(lost)?;
     cluster.wipe(lost)?;
     cluster.start(lost)?;
-    let reason = wait_until_refused(&cluster, lost).await?;
+    let reason = wait_until_rejected_by_peers(&cluster, lost).await?;
     let remedy = format!("`ipamctl cluster replace {lost}`");
     ensure!(
         reason.contains(&remedy),
@@ -69,9 +69,9 @@ async fn wiped_member_is_rejected_and_replaced_under_load() -> Result<()> {
         .delete(&format!("/v1/cluster/members/{lost}"))
         .await?
         .expect(200)?;
-    cluster.add(leader, lost).await?;
+    cluster.add_learner(leader, lost).await?;
     cluster.promote(leader, lost).await?;
-    cluster.ready(lost).await?;
+    cluster.wait_ready(lost).await?;
 
     stop.store(true, Ordering::Release);
     let ledger = load.await??;
@@ -112,7 +112,7 @@ async fn two_wiped_members_do_not_form_a_new_empty_cluster() -> Result<()> {
     }
     cluster.start_all()?;
     for id in &wiped {
-        wait_until_refused(&cluster, *id).await?;
+        wait_until_rejected_by_peers(&cluster, *id).await?;
     }
     let status = cluster.status(survivor).await?;
     ensure!(status["clusterId"] == before, "the old cluster: {status}");
@@ -145,7 +145,7 @@ async fn two_wiped_members_do_not_form_a_new_empty_cluster() -> Result<()> {
 
 /// Runs `ipamctl cluster …` against a node, and returns its stderr.
 async fn run_ipamctl_cluster(cluster: &TestCluster, id: u64, arguments: &str) -> Result<String> {
-    let mut command = tokio::process::Command::new(binary::ipamctl()?);
+    let mut command = tokio::process::Command::new(binary::ipamctl_path()?);
     command
         .args([
             "--endpoint",
@@ -164,7 +164,7 @@ async fn cluster_grows_from_one_node_to_five_with_cluster_add() -> Result<()> {
     let mut cluster = TestCluster::unstarted(5, &[], None)?;
     cluster.bootstrap_with(1);
     cluster.start(1)?;
-    cluster.ready(1).await?;
+    cluster.wait_ready(1).await?;
     let pool = json!({ "name": "p", "cidrs": ["10.96.0.0/16"] });
     Tenant::with_pool(&mut cluster.connection(1), "members", &pool).await?;
     let steady = SteadyLoad::begin(&[cluster.address(1)], "members", "p", 50)?;
@@ -177,7 +177,7 @@ async fn cluster_grows_from_one_node_to_five_with_cluster_add() -> Result<()> {
             message.contains(&format!("member {id} is a voter")),
             "{message}"
         );
-        cluster.ready(id).await?;
+        cluster.wait_ready(id).await?;
     }
     for id in [4, 2] {
         let message = run_ipamctl_cluster(&cluster, 1, &format!("transfer {id}")).await?;
@@ -190,7 +190,7 @@ async fn cluster_grows_from_one_node_to_five_with_cluster_add() -> Result<()> {
     cluster.start(2)?;
     let message = run_ipamctl_cluster(&cluster, 1, "replace 2 --yes --wait 30").await?;
     ensure!(message.contains("member 2 is a voter"), "{message}");
-    cluster.ready(2).await?;
+    cluster.wait_ready(2).await?;
     steady.end().await?;
     Ok(())
 }
@@ -216,12 +216,12 @@ async fn timed_out_member_replacement_prints_command_to_finish_it() -> Result<()
     ensure!(replaced.as_ref().is_err_and(is_named), "{replaced:?}");
     cluster.start(lost)?;
     run_ipamctl_cluster(&cluster, leader, &format!("{rest} --wait 30")).await?;
-    cluster.ready(lost).await?;
+    cluster.wait_ready(lost).await?;
     Ok(())
 }
 
 /// Waits until a node reports that its peers refuse it, and returns the reason.
-async fn wait_until_refused(cluster: &TestCluster, id: u64) -> Result<String> {
+async fn wait_until_rejected_by_peers(cluster: &TestCluster, id: u64) -> Result<String> {
     let address = cluster.address(id);
     wait::until(
         "the node says that it is refused",

@@ -28,7 +28,7 @@ async fn smallest_voter_sets_memory_limit_even_while_it_is_down() -> Result<()> 
         memory_limit_env_wrapper(128),
         memory_limit_env_wrapper(1_024),
     ];
-    let mut full = LimitedCluster::start(limits, ClaimSize::Large).await?;
+    let mut full = MemoryLimitedCluster::start(limits, ClaimSize::Large).await?;
     let warning = full.fill_until_warned().await?;
     ensure!(warning.contains("node 2"), "{warning}");
     full.fill(6).await?;
@@ -38,29 +38,30 @@ async fn smallest_voter_sets_memory_limit_even_while_it_is_down() -> Result<()> 
     for lost in [leader, 2] {
         full.cluster.kill(lost)?;
         full.cluster.leader().await?;
-        full.refuses_a_claim(if lost == 1 { 3 } else { 1 }).await?;
+        full.expect_claim_refused(if lost == 1 { 3 } else { 1 })
+            .await?;
         full.cluster.start(lost)?;
-        full.cluster.ready_within(lost, WAIT_TIMEOUT).await?;
+        full.cluster.wait_ready_within(lost, WAIT_TIMEOUT).await?;
     }
     full.release_all().await?;
 
     // The released claims are now history, which must be trimmed.
     full.fill(6).await?;
     full.wait_for_warning(1, "history is trimmed").await?;
-    let history = metric(&full.cluster, 1, "ipam_memory_history_bytes").await?;
+    let history = read_node_metric(&full.cluster, 1, "ipam_memory_history_bytes").await?;
     ensure!(history < 1_048_576.0, "{history} bytes of history");
 
     full.cluster.kill(2)?;
     full.cluster
         .set_launcher(2, memory_limit_env_wrapper(1_024));
     full.cluster.start(2)?;
-    full.accepts_a_claim("with-more-memory").await
+    full.wait_until_claim_accepted("with-more-memory").await
 }
 
 #[tokio::test]
 #[ignore = "takes half a minute"]
 async fn nodes_limited_to_256_mib_survive_large_claims() -> Result<()> {
-    fill_restart_drain(prlimit_wrapper("data", 256), ClaimSize::Large, 6).await
+    check_fill_restart_release(prlimit_wrapper("data", 256), ClaimSize::Large, 6).await
 }
 
 #[tokio::test]
@@ -70,7 +71,9 @@ async fn with_0_2_0_node_enforces_memory_limit_locally_until_upgrade() -> Result
     let mut cluster = TestCluster::unstarted(3, &[], None)?;
     cluster.set_launcher(1, memory_limit_env_wrapper(128));
     cluster.set_binary(3, Some(released.ipamd()));
-    let mut full = LimitedCluster::from_cluster(cluster.started().await?, ClaimSize::Large).await?;
+    let mut full =
+        MemoryLimitedCluster::from_cluster(cluster.start_and_wait().await?, ClaimSize::Large)
+            .await?;
     full.fill(1).await?;
     let warning = full.wait_for_warning(1, "memory alarm").await?;
     ensure!(warning.contains("cluster upgrade"), "{warning}");
@@ -80,7 +83,7 @@ async fn with_0_2_0_node_enforces_memory_limit_locally_until_upgrade() -> Result
     full.cluster.kill(3)?;
     full.cluster.set_binary(3, None);
     full.cluster.start(3)?;
-    full.cluster.ready_all().await?;
+    full.cluster.wait_all_ready().await?;
     wait::until("the cluster is upgraded", WAIT_TIMEOUT, || async {
         let mut connection = full.cluster.connection(1);
         let reply = connection.send(hyper::Method::POST, "/v1/cluster/upgrade", None);
@@ -88,22 +91,22 @@ async fn with_0_2_0_node_enforces_memory_limit_locally_until_upgrade() -> Result
     })
     .await?;
     full.wait_for_warning(3, "memory alarm").await?;
-    full.refuses_a_claim(3).await
+    full.expect_claim_refused(3).await
 }
 
 #[tokio::test]
 #[ignore = "takes minutes"]
 async fn at_full_size_nodes_with_384_mib_survive_large_and_small_claims() -> Result<()> {
-    fill_restart_drain(prlimit_wrapper("data", 384), ClaimSize::Large, 48).await?;
-    fill_restart_drain(prlimit_wrapper("data", 384), ClaimSize::Small, 48).await?;
-    fill_restart_drain(prlimit_wrapper("as", 384), ClaimSize::Large, 48).await
+    check_fill_restart_release(prlimit_wrapper("data", 384), ClaimSize::Large, 48).await?;
+    check_fill_restart_release(prlimit_wrapper("data", 384), ClaimSize::Small, 48).await?;
+    check_fill_restart_release(prlimit_wrapper("as", 384), ClaimSize::Large, 48).await
 }
 
 #[tokio::test]
 #[ignore = "takes minutes"]
-async fn at_full_size_a_full_follower_installs_a_snapshot() -> Result<()> {
+async fn at_full_size_follower_at_memory_limit_installs_snapshot() -> Result<()> {
     let limits = [256; 3].map(|mib| prlimit_wrapper("data", mib));
-    let mut full = LimitedCluster::start(limits, ClaimSize::Large).await?;
+    let mut full = MemoryLimitedCluster::start(limits, ClaimSize::Large).await?;
     full.fill(6).await?;
     full.cluster.stop(3).await?;
     full.cluster.leader().await?;
@@ -114,8 +117,8 @@ async fn at_full_size_a_full_follower_installs_a_snapshot() -> Result<()> {
         post_with_retry(&mut connection, &full.tenant.path("batch"), &batch).await?;
     }
     full.cluster.start(3)?;
-    full.cluster.ready_within(3, WAIT_TIMEOUT).await?;
-    let log = full.cluster.printed(3);
+    full.cluster.wait_ready_within(3, WAIT_TIMEOUT).await?;
+    let log = full.cluster.node_output(3);
     ensure!(log.contains("a received snapshot is installed"), "{log}");
     full.cluster.require_same_digest().await?;
     full.release_all().await
@@ -125,9 +128,9 @@ async fn at_full_size_a_full_follower_installs_a_snapshot() -> Result<()> {
 #[ignore = "takes minutes"]
 async fn at_full_size_1_gib_holds_a_million_claims() -> Result<()> {
     let limits = [1_024; 3].map(|mib| prlimit_wrapper("data", mib));
-    let full = LimitedCluster::start(limits, ClaimSize::Small).await?;
+    let full = MemoryLimitedCluster::start(limits, ClaimSize::Small).await?;
     full.fill(12).await?;
-    let held = metric(&full.cluster, 1, "ipam_memory_state_bytes").await? / 256.0;
+    let held = read_node_metric(&full.cluster, 1, "ipam_memory_state_bytes").await? / 256.0;
     ensure!(held > 1_250_000.0, "a million claims cause a warning");
     full.print_memory_usage();
     Ok(())
@@ -137,8 +140,9 @@ async fn at_full_size_1_gib_holds_a_million_claims() -> Result<()> {
 #[ignore = "takes minutes"]
 async fn at_full_size_history_stays_within_its_memory_limit() -> Result<()> {
     let full =
-        LimitedCluster::start([2_048; 3].map(memory_limit_env_wrapper), ClaimSize::Small).await?;
-    let before = metric(&full.cluster, 1, "ipam_memory_resident_bytes").await?;
+        MemoryLimitedCluster::start([2_048; 3].map(memory_limit_env_wrapper), ClaimSize::Small)
+            .await?;
+    let before = read_node_metric(&full.cluster, 1, "ipam_memory_resident_bytes").await?;
     let mut connection = full.connection(1);
     for first in (0..450_000).step_by(1_000) {
         for batch in [
@@ -150,7 +154,7 @@ async fn at_full_size_history_stays_within_its_memory_limit() -> Result<()> {
             reply.expect(200)?;
         }
     }
-    let grown = metric(&full.cluster, 1, "ipam_memory_resident_bytes").await? - before;
+    let grown = read_node_metric(&full.cluster, 1, "ipam_memory_resident_bytes").await? - before;
     print_uncaptured(&format!("history: the node grew by {grown:.0} bytes"));
     // 128 MiB of history, and the caches and buffers that docs/reference/memory.md lists.
     ensure!(grown < f64::from(288 << 20), "grew by {grown} bytes");
@@ -158,15 +162,20 @@ async fn at_full_size_history_stays_within_its_memory_limit() -> Result<()> {
 }
 
 /// Fills three nodes, restarts them all at once, and empties them.
-async fn fill_restart_drain(limit: Vec<String>, claims: ClaimSize, connections: u64) -> Result<()> {
-    let mut full = LimitedCluster::start([limit.clone(), limit.clone(), limit], claims).await?;
+async fn check_fill_restart_release(
+    limit: Vec<String>,
+    claims: ClaimSize,
+    connections: u64,
+) -> Result<()> {
+    let mut full =
+        MemoryLimitedCluster::start([limit.clone(), limit.clone(), limit], claims).await?;
     full.fill(connections).await?;
     full.check_alarm_state().await?;
     full.print_memory_usage();
     full.cluster.kill_all()?;
     full.cluster.start_all()?;
     for id in full.cluster.ids() {
-        full.cluster.ready_within(id, WAIT_TIMEOUT).await?;
+        full.cluster.wait_ready_within(id, WAIT_TIMEOUT).await?;
     }
     full.check_alarm_state().await?;
     full.release_all().await?;
@@ -238,14 +247,14 @@ async fn post_with_retry(connection: &mut Connection, path: &str, body: &Value) 
     }
 }
 
-async fn metric(cluster: &TestCluster, id: u64, name: &str) -> Result<f64> {
+async fn read_node_metric(cluster: &TestCluster, id: u64, name: &str) -> Result<f64> {
     let reply = cluster.connection(id).get("/metrics").await?;
     let mut lines = std::str::from_utf8(&reply.body)?.lines();
     let value = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     Ok(value.with_context(|| name.to_owned())?.parse()?)
 }
 
-struct LimitedCluster {
+struct MemoryLimitedCluster {
     cluster: TestCluster,
     tenant: Tenant,
     claims: ClaimSize,
@@ -253,7 +262,7 @@ struct LimitedCluster {
     next: Arc<AtomicU64>,
 }
 
-impl LimitedCluster {
+impl MemoryLimitedCluster {
     async fn start(limits: [Vec<String>; 3], claims: ClaimSize) -> Result<Self> {
         // The log has a line for each claim.
         let flags = ["--log-filter", "info,openraft=off,node::logging=off"];
@@ -261,7 +270,7 @@ impl LimitedCluster {
         for (id, limit) in (1..).zip(limits) {
             cluster.set_launcher(id, limit);
         }
-        Self::from_cluster(cluster.started().await?, claims).await
+        Self::from_cluster(cluster.start_and_wait().await?, claims).await
     }
 
     async fn from_cluster(cluster: TestCluster, claims: ClaimSize) -> Result<Self> {
@@ -295,7 +304,7 @@ impl LimitedCluster {
             reply.expect(200)?;
         }
         let warning = self.wait_for_warning(1, "nearly full").await?;
-        let ratio = metric(&self.cluster, 1, "ipam_memory_utilization_ratio").await?;
+        let ratio = read_node_metric(&self.cluster, 1, "ipam_memory_utilization_ratio").await?;
         ensure!((0.8..1.0).contains(&ratio), "{ratio}");
         Ok(warning)
     }
@@ -303,7 +312,7 @@ impl LimitedCluster {
     async fn wait_for_limit_below(&self, bytes: u64) -> Result<()> {
         let bytes = f64::from(u32::try_from(bytes)?);
         wait::until("the limit is known", WAIT_TIMEOUT, || async {
-            let limit = metric(&self.cluster, 1, "ipam_memory_state_limit_bytes").await;
+            let limit = read_node_metric(&self.cluster, 1, "ipam_memory_state_limit_bytes").await;
             (limit.ok()? < bytes).then_some(())
         })
         .await
@@ -345,9 +354,9 @@ impl LimitedCluster {
 
     async fn check_alarm_state(&self) -> Result<()> {
         for id in self.cluster.ids() {
-            self.refuses_a_claim(id).await?;
+            self.expect_claim_refused(id).await?;
             self.wait_for_warning(id, "memory alarm").await?;
-            ensure!(metric(&self.cluster, id, "ipam_memory_alarm").await? > 0.0);
+            ensure!(read_node_metric(&self.cluster, id, "ipam_memory_alarm").await? > 0.0);
             let repeated = self.claim(id, &self.claims.claim_body(0)).await?;
             repeated.expect(200)?;
             let mut connection = self.connection(id);
@@ -359,7 +368,7 @@ impl LimitedCluster {
         Ok(())
     }
 
-    async fn refuses_a_claim(&self, id: u64) -> Result<()> {
+    async fn expect_claim_refused(&self, id: u64) -> Result<()> {
         let reply = self
             .claim(id, &json!({"name": "more", "pool": "p"}))
             .await?;
@@ -368,7 +377,7 @@ impl LimitedCluster {
         Ok(())
     }
 
-    async fn accepts_a_claim(&self, name: &str) -> Result<()> {
+    async fn wait_until_claim_accepted(&self, name: &str) -> Result<()> {
         let claim = json!({"name": name, "pool": "p"});
         wait::until("a claim succeeds", WAIT_TIMEOUT, || async {
             (self.claim(1, &claim).await.ok()?.status < 300).then_some(())
@@ -392,10 +401,10 @@ impl LimitedCluster {
             Ok(())
         };
         tokio::try_join!(release(1), release(2), release(3)).with_context(|| self.logs())?;
-        self.accepts_a_claim("after-releases").await?;
+        self.wait_until_claim_accepted("after-releases").await?;
         for id in self.cluster.ids() {
             wait::until("the alarm has ended", WAIT_TIMEOUT, || async {
-                let alarm = metric(&self.cluster, id, "ipam_memory_alarm").await;
+                let alarm = read_node_metric(&self.cluster, id, "ipam_memory_alarm").await;
                 (alarm.ok()? < 1.0).then_some(())
             })
             .await
@@ -441,7 +450,7 @@ impl LimitedCluster {
 
     fn logs(&self) -> String {
         let tails = self.cluster.ids().into_iter().map(|id| {
-            let log = self.cluster.printed(id);
+            let log = self.cluster.node_output(id);
             let lines: Vec<_> = log.lines().collect();
             lines[lines.len().saturating_sub(8)..].join("\n")
         });

@@ -20,20 +20,20 @@ use tempfile::TempDir;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-fn ipamctl(cluster: &TestCluster, id: u64, line: &str) -> Result<Output> {
-    let mut command = Command::new(binary::ipamctl()?);
+fn run_ipamctl(cluster: &TestCluster, id: u64, line: &str) -> Result<Output> {
+    let mut command = Command::new(binary::ipamctl_path()?);
     command.args(["--endpoint", &format!("http://{}", cluster.address(id))]);
     Ok(command.args(line.split(' ')).output()?)
 }
 
 /// Waits until `cluster status` at a node contains all of these texts and not `absent`.
-async fn wait_for_status(
+async fn wait_for_status_text(
     cluster: &TestCluster,
     id: u64,
     texts: &[&str],
     absent: &str,
 ) -> Result<()> {
-    let status = || String::from_utf8(ipamctl(cluster, id, "cluster status").ok()?.stdout).ok();
+    let status = || String::from_utf8(run_ipamctl(cluster, id, "cluster status").ok()?.stdout).ok();
     wait::until(
         &format!("node {id} says {texts:?}"),
         WAIT_TIMEOUT,
@@ -54,7 +54,7 @@ fn start_node_with_env(
     name: &str,
     value: &Path,
 ) -> Result<Process> {
-    let mut command = cluster.command(id)?;
+    let mut command = cluster.serve_command(id)?;
     command.env(name, value);
     Process::start(&mut command, &cluster.data_dir(id).with_extension("log"))
 }
@@ -64,7 +64,12 @@ async fn tenant_with_pool(cluster: &TestCluster) -> Result<Tenant> {
     Tenant::with_pool(&mut cluster.connection(1), "acme", &pool).await
 }
 
-async fn claim(cluster: &TestCluster, tenant: &Tenant, id: u64, name: &str) -> Result<()> {
+async fn claim_with_retry(
+    cluster: &TestCluster,
+    tenant: &Tenant,
+    id: u64,
+    name: &str,
+) -> Result<()> {
     let claim = json!({ "name": name, "pool": "p" });
     wait::until(&format!("{name} is claimed"), WAIT_TIMEOUT, || async {
         let reply = tenant.claim(&mut cluster.connection(id), &claim).await;
@@ -96,9 +101,9 @@ async fn cluster_restarts_with_new_peer_addresses() -> Result<()> {
     // All new, and then each at the previous address of another member.
     for (name, order) in [("new", [1, 2, 3]), ("swapped", [2, 3, 1])] {
         cluster.kill_all()?;
-        cluster.set_peer_addresses(&order.map(|id| ports.peer(id)));
+        cluster.set_peer_addresses(&order.map(|id| ports.peer_address(id)));
         cluster.start_all()?;
-        claim(&cluster, &tenant, 2, name).await?;
+        claim_with_retry(&cluster, &tenant, 2, name).await?;
         wait_for_member_addresses(&cluster).await?;
     }
     ensure!(tenant.claims(&mut cluster.connection(3)).await?.len() == 2);
@@ -114,19 +119,19 @@ async fn member_changes_peer_address_while_others_keep_old_flags() -> Result<()>
     cluster.set_peer_addresses(&[
         cluster.peer_address(1),
         cluster.peer_address(2),
-        ports.peer(3),
+        ports.peer_address(3),
     ]);
     cluster.start(3)?;
     wait_for_member_addresses(&cluster).await?;
     // Node 2 still runs with the old address of node 3, and needs that node for a majority.
     cluster.kill(1)?;
-    claim(&cluster, &tenant, 2, "a").await
+    claim_with_retry(&cluster, &tenant, 2, "a").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_node_shuts_down_without_waiting_for_peers() -> Result<()> {
     let mut cluster = TestCluster::unstarted(3, &["--stop-wait-ms", "3600000"], None)?
-        .started()
+        .start_and_wait()
         .await?;
     let (leader, _) = cluster.leader().await?;
     let removed = cluster.follower().await?;
@@ -170,14 +175,14 @@ async fn status_after_quorum_loss_links_to_recovery_guide() -> Result<()> {
     }
     is_leader(&cluster, 0).await?;
     let recipe = "\"A majority has lost its disks\" in docs/guides/backup.md";
-    wait_for_status(&cluster, leader, &[recipe], "cluster replace").await?;
+    wait_for_status_text(&cluster, leader, &[recipe], "cluster replace").await?;
 
     for id in &lost {
         cluster.start(*id)?;
     }
     let texts = [recipe, "empty or replaced data directories"];
-    wait_for_status(&cluster, leader, &texts, "cluster replace").await?;
-    wait_for_status(&cluster, lost[0], &texts, "cluster replace").await
+    wait_for_status_text(&cluster, leader, &texts, "cluster replace").await?;
+    wait_for_status_text(&cluster, lost[0], &texts, "cluster replace").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -191,16 +196,16 @@ async fn status_reports_peer_tls_mismatch_on_both_sides() -> Result<()> {
         "no connection to node 3: the peer requires TLS",
         "--allow-plain",
     ];
-    wait_for_status(&cluster, 1, &plain, "cluster replace").await?;
+    wait_for_status_text(&cluster, 1, &plain, "cluster replace").await?;
     let secured = ["no connection to node 1: the peer does not speak TLS"];
-    wait_for_status(&cluster, 3, &secured, "lost its disks").await
+    wait_for_status_text(&cluster, 3, &secured, "lost its disks").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<()> {
     let mut cluster = TestCluster::three_nodes().await?;
     let tenant = tenant_with_pool(&cluster).await?;
-    claim(&cluster, &tenant, 1, "before").await?;
+    claim_with_retry(&cluster, &tenant, 1, "before").await?;
     cluster.require_same_digest().await?;
 
     // Node 3 is down, and an image of node 2's disk is taken.
@@ -216,7 +221,7 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
     );
     cluster.start(2)?;
     for number in 0..20 {
-        claim(&cluster, &tenant, 1, &format!("lost-{number}")).await?;
+        claim_with_retry(&cluster, &tenant, 1, &format!("lost-{number}")).await?;
     }
     cluster.stop(1).await?;
     cluster.kill(2)?;
@@ -224,10 +229,10 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
     std::fs::rename(&image, cluster.data_dir(2))?;
     cluster.start(2)?;
     cluster.start(3)?;
-    claim(&cluster, &tenant, 2, "after").await?;
+    claim_with_retry(&cluster, &tenant, 2, "after").await?;
     // Their term must pass that of node 1, or it would win the next election.
     for _ in 0..4 {
-        ipamctl(&cluster, 2, "cluster transfer")?;
+        run_ipamctl(&cluster, 2, "cluster transfer")?;
     }
 
     let texts = [
@@ -237,19 +242,19 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
     for _restart in 0..2 {
         cluster.kill(1).ok();
         cluster.start(1)?;
-        wait_for_status(&cluster, 2, &texts, "damaged").await?;
+        wait_for_status_text(&cluster, 2, &texts, "damaged").await?;
     }
     let read = cluster.connection(1).get(&tenant.path("claims")).await?;
     read.expect(503)?;
 
-    let rebuilt = ipamctl(&cluster, 2, "cluster rebuild 1")?;
+    let rebuilt = run_ipamctl(&cluster, 2, "cluster rebuild 1")?;
     ensure!(rebuilt.status.success(), "{rebuilt:?}");
-    cluster.ready(1).await?;
-    claim(&cluster, &tenant, 1, "rebuilt").await?;
+    cluster.wait_ready(1).await?;
+    claim_with_retry(&cluster, &tenant, 1, "rebuilt").await?;
     cluster.require_same_digest().await?;
     cluster.kill(1)?;
     cluster.start(1)?;
-    cluster.ready(1).await?;
+    cluster.wait_ready(1).await?;
     ensure!(tenant.claims(&mut cluster.connection(1)).await?.len() == 3);
 
     let files = std::fs::read_dir(cluster.data_dir(1))?.flatten();
@@ -270,7 +275,7 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
 #[tokio::test]
 async fn adding_a_member_whose_name_does_not_resolve_names_the_cause() -> Result<()> {
     let cluster = TestCluster::single_node().await?;
-    let mut command = Command::new(binary::ipamctl()?);
+    let mut command = Command::new(binary::ipamctl_path()?);
     command.args(["--endpoint", &format!("http://{}", cluster.address(1))]);
     // The empty label makes the lookup fail without a DNS query.
     command.args([
@@ -284,7 +289,7 @@ async fn adding_a_member_whose_name_does_not_resolve_names_the_cause() -> Result
     ]);
     let mut process = Process::start(&mut command, &cluster.data_dir(1).with_extension("ctl"))?;
     let status = process.wait_for_exit(WAIT_TIMEOUT).await?;
-    let printed = process.printed();
+    let printed = process.output();
     ensure!(
         !status.success() && printed.contains("the host name does not resolve"),
         "{printed}"
@@ -305,20 +310,20 @@ async fn cluster_upgrade_asks_for_confirmation_only_on_a_terminal() -> Result<()
         let home = TempDir::with_prefix("ipam-upgrade-")?;
         ReleasedData("0.1.0").unpack("one", home.path())?;
         let cluster = TestCluster::unstarted(1, &[], Some(&[home.path().to_owned()]))?;
-        let cluster = cluster.started().await?;
+        let cluster = cluster.start_and_wait().await?;
         let output = if let Some(typed) = typed {
             let input = home.path().join("input");
             std::fs::write(&input, typed + "\n")?;
             let mut script = Command::new("script");
             script.args(["-qec", "\"$IPAMCTL\" cluster upgrade", "/dev/null"]);
-            script.env("IPAMCTL", binary::ipamctl()?);
+            script.env("IPAMCTL", binary::ipamctl_path()?);
             script.env(
                 "IPAMCTL_ENDPOINTS",
                 format!("http://{}", cluster.address(1)),
             );
             script.stdin(std::fs::File::open(input)?).output()?
         } else {
-            ipamctl(&cluster, 1, "cluster upgrade")?
+            run_ipamctl(&cluster, 1, "cluster upgrade")?
         };
         ensure!(output.status.success() == (version == newest), "{output:?}");
         ensure!(
@@ -351,11 +356,11 @@ fn config_file_error_names_unicode_lookalike_character() -> Result<()> {
         std::fs::write(&file, format!("# a\u{a0}comment\r\n{text}\r\n"))?;
         for (binary, words) in [
             (
-                binary::ipamd()?,
+                binary::ipamd_path()?,
                 ["serve", "--config", &*file.to_string_lossy()].as_slice(),
             ),
-            (binary::ipamctl()?, &["tenant", "list"]),
-            (binary::ipamctl()?, &["config", "list"]),
+            (binary::ipamctl_path()?, &["tenant", "list"]),
+            (binary::ipamctl_path()?, &["config", "list"]),
         ] {
             let mut command = Command::new(binary);
             let output = command
@@ -376,15 +381,15 @@ fn config_file_error_names_unicode_lookalike_character() -> Result<()> {
 #[tokio::test]
 async fn an_empty_environment_variable_counts_as_unset() -> Result<()> {
     let cluster = TestCluster::unstarted(1, &[], None)?;
-    let help = Command::new(binary::ipamd()?)
+    let help = Command::new(binary::ipamd_path()?)
         .args(["serve", "--help"])
         .output()?;
     let help = String::from_utf8(help.stdout)?;
     let words = help.split([' ', '=']);
     let names: Vec<&str> = words.filter(|word| word.starts_with("IPAMD_")).collect();
     ensure!(names.contains(&"IPAMD_REPLICAS"), "{help}");
-    let mut command = cluster.command(1)?;
+    let mut command = cluster.serve_command(1)?;
     command.envs(names.iter().map(|name| (name, "")));
     let node = Process::start(&mut command, &cluster.data_dir(1).with_extension("log"))?;
-    cluster.ready(1).await.with_context(|| node.printed())
+    cluster.wait_ready(1).await.with_context(|| node.output())
 }

@@ -24,7 +24,7 @@ const PLAN_CHANGE_COMMANDS: [&str; 8] = [
     "pool move a --space red",
 ];
 
-fn ipamctl(program: &Path, cluster: &TestCluster, line: &str) -> Result<String> {
+fn ipamctl_ok(program: &Path, cluster: &TestCluster, line: &str) -> Result<String> {
     let output = ipamctl_output(program, cluster, line)?;
     ensure!(output.status.success(), "ipamctl {line}: {output:?}");
     Ok(String::from_utf8(output.stdout)?)
@@ -47,7 +47,7 @@ fn ipamctl_output(program: &Path, cluster: &TestCluster, line: &str) -> Result<O
 
 fn run_plan_change(cluster: &TestCluster, line: &str, (pool, space): (&str, &str)) -> Result<()> {
     let line = line.replace("POOL", pool).replace("SPACE", space);
-    ipamctl(&binary::ipamctl()?, cluster, &line).map(drop)
+    ipamctl_ok(&binary::ipamctl_path()?, cluster, &line).map(drop)
 }
 
 /// Calls the plugin, and returns the pod's address without its mask.
@@ -73,7 +73,7 @@ fn call_cni_plugin(plugin: &Path, command: &str, pod: &str, config: &Value) -> R
 }
 
 /// Runs all changes under a CNI network with a named pool, and under one that creates the pool for its range.
-async fn check_clients_across_changes(old_ipamctl: &Path, plugin: &Path) -> Result<()> {
+async fn check_clients_across_plan_changes(old_ipamctl: &Path, plugin: &Path) -> Result<()> {
     for (source, target) in [
         (json!({ "pools": ["lan"] }), ("lan", "default")),
         (
@@ -83,7 +83,7 @@ async fn check_clients_across_changes(old_ipamctl: &Path, plugin: &Path) -> Resu
     ] {
         let cluster = TestCluster::single_node().await?;
         let state = tempfile::tempdir()?;
-        let run = |line: &str| ipamctl(old_ipamctl, &cluster, line);
+        let run = |line: &str| ipamctl_ok(old_ipamctl, &cluster, line);
         run("tenant create acme")?;
         let (pool, _) = target;
         if pool == "lan" {
@@ -134,14 +134,14 @@ async fn check_clients_across_changes(old_ipamctl: &Path, plugin: &Path) -> Resu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cni_and_cli_keep_working_after_each_address_plan_change() -> Result<()> {
-    check_clients_across_changes(&binary::ipamctl()?, &binary::ipam_cni()?).await
+    check_clients_across_plan_changes(&binary::ipamctl_path()?, &binary::ipam_cni_path()?).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binaries of 0.3.0 (.ci/released)"]
 async fn previous_release_clients_keep_working_after_each_address_plan_change() -> Result<()> {
     let released = ReleasedBinaries::find(PREVIOUS_VERSION)?;
-    check_clients_across_changes(&released.ipamctl(), &released.ipam_cni()).await
+    check_clients_across_plan_changes(&released.ipamctl(), &released.ipam_cni()).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -158,18 +158,18 @@ async fn backup_restores_changed_address_plan_with_pool_aliases() -> Result<()> 
     }
     let held = tenant.claim(&mut connection, &claim).await?.expect(200)?;
     let plan = tenant.pool(&mut connection, "a").await?;
-    let ctl = binary::ipamctl()?;
-    ipamctl(&ctl, &cluster, "claim create vm --pool a --owner former")?;
+    let ctl = binary::ipamctl_path()?;
+    ipamctl_ok(&ctl, &cluster, "claim create vm --pool a --owner former")?;
 
     let file = tempfile::NamedTempFile::new()?;
     let backup = connection.get("/v1/cluster/backup?consistency=linearizable");
     std::fs::write(&file, &backup.await?.body)?;
     let other = TestCluster::unstarted(1, &[], None)?;
-    let mut restore = Command::new(binary::ipamd()?);
+    let mut restore = Command::new(binary::ipamd_path()?);
     restore.args(["restore", "--from"]).arg(file.path());
     let output = restore.arg("--data-dir").arg(other.data_dir(1)).output()?;
     ensure!(output.status.success(), "{output:?}");
-    let other = other.started().await?;
+    let other = other.start_and_wait().await?;
     let mut connection = other.connection(1);
 
     let restored = tenant.pool(&mut connection, "a").await?;
@@ -192,7 +192,7 @@ async fn backup_restores_changed_address_plan_with_pool_aliases() -> Result<()> 
     }
     // A move that the backup lacks must be repeated before the recovery.
     run_plan_change(&cluster, "pool move site --space red", ("", ""))?;
-    std::fs::write(&file, ipamctl(&ctl, &cluster, "export pools")?)?;
+    std::fs::write(&file, ipamctl_ok(&ctl, &cluster, "export pools")?)?;
     let recover = format!("cluster recover {}", file.path().display());
     let refused = ipamctl_output(&ctl, &other, &recover)?;
     let message = String::from_utf8(refused.stdout)?;
@@ -201,20 +201,20 @@ async fn backup_restores_changed_address_plan_with_pool_aliases() -> Result<()> 
         "{message}"
     );
     run_plan_change(&other, "pool move site --space red", ("", ""))?;
-    ipamctl(&ctl, &other, &recover)?;
+    ipamctl_ok(&ctl, &other, &recover)?;
 
     // The export of a claim without an owner does not get the backup's.
-    ipamctl(&ctl, &cluster, "claim release vm --yes")?;
-    ipamctl(&ctl, &cluster, "claim create vm --pool a")?;
-    std::fs::write(&file, ipamctl(&ctl, &cluster, "export claims")?)?;
-    ipamctl(&ctl, &other, &recover)?;
-    ipamctl(&ctl, &other, "claim create vm --pool a")?;
+    ipamctl_ok(&ctl, &cluster, "claim release vm --yes")?;
+    ipamctl_ok(&ctl, &cluster, "claim create vm --pool a")?;
+    std::fs::write(&file, ipamctl_ok(&ctl, &cluster, "export claims")?)?;
+    ipamctl_ok(&ctl, &other, &recover)?;
+    ipamctl_ok(&ctl, &other, "claim create vm --pool a")?;
     Ok(())
 }
 
 #[tokio::test]
 async fn export_of_changed_address_plan_imports_into_same_and_new_cluster() -> Result<()> {
-    let (ctl, files) = (binary::ipamctl()?, tempfile::tempdir()?);
+    let (ctl, files) = (binary::ipamctl_path()?, tempfile::tempdir()?);
     let cluster = TestCluster::single_node().await?;
     let grown = "claim create wide --pool lan --cidr 10.1.0.16/30";
     for line in [
@@ -240,26 +240,26 @@ async fn export_of_changed_address_plan_imports_into_same_and_new_cluster() -> R
         grown,
         "claim grow wide --length 29",
     ] {
-        ipamctl(&ctl, &cluster, line)?;
+        ipamctl_ok(&ctl, &cluster, line)?;
     }
     for format in ["csv", "json"] {
         let other = TestCluster::single_node().await?;
-        ipamctl(&ctl, &other, "tenant create acme")?;
+        ipamctl_ok(&ctl, &other, "tenant create acme")?;
         for what in ["pools", "claims"] {
             let file = files.path().join(format!("{what}.{format}"));
             let export = format!("export {what} --format {format}");
-            std::fs::write(&file, ipamctl(&ctl, &cluster, &export)?)?;
+            std::fs::write(&file, ipamctl_ok(&ctl, &cluster, &export)?)?;
             for into in [&cluster, &other, &other] {
-                ipamctl(&ctl, into, &format!("import {}", file.display()))?;
+                ipamctl_ok(&ctl, into, &format!("import {}", file.display()))?;
             }
-            ipamctl(
+            ipamctl_ok(
                 &ctl,
                 &other,
                 &format!("import --dry-run {}", file.display()),
             )?;
         }
         ensure!(read_pool_networks(&cluster).await? == read_pool_networks(&other).await?);
-        ensure!(ipamctl(&ctl, &other, grown)?.contains("10.1.0.16/29"));
+        ensure!(ipamctl_ok(&ctl, &other, grown)?.contains("10.1.0.16/29"));
     }
     Ok(())
 }
@@ -275,10 +275,10 @@ async fn read_pool_networks(cluster: &TestCluster) -> Result<Vec<Value>> {
 
 #[tokio::test]
 async fn archive_lookup_finds_holder_across_address_plan_changes() -> Result<()> {
-    let (ctl, archive) = (binary::ipamctl()?, tempfile::tempdir()?);
+    let (ctl, archive) = (binary::ipamctl_path()?, tempfile::tempdir()?);
     let cluster = TestCluster::single_node().await?;
     let directory = archive.path().display();
-    ipamctl(&ctl, &cluster, "tenant create acme")?;
+    ipamctl_ok(&ctl, &cluster, "tenant create acme")?;
     let mut expected = Vec::new();
     // Each line, and the holder of 10.1.0.5 afterwards in the spaces `default` and `red`.
     for (line, holders) in [
@@ -295,8 +295,8 @@ async fn archive_lookup_finds_holder_across_address_plan_changes() -> Result<()>
         ("claim create c --pool new --cidr 10.1.0.5/32", "c b"),
         ("claim release b --yes", "c -"),
     ] {
-        ipamctl(&ctl, &cluster, line)?;
-        ipamctl(&ctl, &cluster, &format!("archive {directory}"))?;
+        ipamctl_ok(&ctl, &cluster, line)?;
+        ipamctl_ok(&ctl, &cluster, &format!("archive {directory}"))?;
         let pools = cluster.connection(1).get("/v1/tenants/acme/pools").await?;
         expected.push((line, pools.json()["revision"].clone(), holders));
     }

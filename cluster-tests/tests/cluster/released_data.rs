@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// Responses by path.
-type Responses = BTreeMap<String, Value>;
+type ResponsesByPath = BTreeMap<String, Value>;
 
 /// The first recorded value that is missing or different. Objects may have gained fields.
 fn first_json_difference(path: &str, recorded: &Value, now: &Value) -> Option<String> {
@@ -38,7 +38,7 @@ fn first_json_difference(path: &str, recorded: &Value, now: &Value) -> Option<St
 /// Compares a node's responses with the recorded ones, from a JSON pointer down.
 async fn compare_with_recorded(
     connection: &mut Connection,
-    recorded: &Responses,
+    recorded: &ResponsesByPath,
     pointer: &str,
 ) -> Result<()> {
     for (path, recorded) in recorded {
@@ -53,7 +53,7 @@ async fn compare_with_recorded(
 }
 
 /// The lists that neither an upgrade nor a restore changes.
-fn stable_list_responses(recorded: &Responses) -> Responses {
+fn stable_list_responses(recorded: &ResponsesByPath) -> ResponsesByPath {
     let names = ["tenants", "claims", "allocations", "history"];
     let paths = names.map(|name| format!("/v1/{name}?limit=1000"));
     paths
@@ -73,12 +73,12 @@ fn connect(cluster: &TestCluster, id: u64, tokens: &Value) -> Connection {
 async fn start_cluster_from_data(size: u64, home: &Path) -> Result<TestCluster> {
     let data_roots = vec![home.to_owned(); usize::try_from(size)?];
     let cluster = TestCluster::unstarted(size, &[], Some(&data_roots))?;
-    cluster.started().await
+    cluster.start_and_wait().await
 }
 
 async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
     for (name, size) in [("one", 1), ("three", 3)] {
-        let recorded: Responses = data.json(&format!("{name}.json"))?;
+        let recorded: ResponsesByPath = data.json(&format!("{name}.json"))?;
         let home = TempDir::with_prefix("ipam-released-")?;
         data.unpack(name, home.path())?;
         let cluster = start_cluster_from_data(size, home.path()).await?;
@@ -125,18 +125,19 @@ async fn data_of_0_3_0_gives_the_same_responses_and_digests() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backups_of_released_versions_are_restored_without_loss() -> Result<()> {
-    check_backup(ReleasedData("0.2.0"), 71).await?;
-    check_backup(ReleasedData("0.3.0"), 96).await
+    check_released_backup(ReleasedData("0.2.0"), 71).await?;
+    check_released_backup(ReleasedData("0.3.0"), 96).await
 }
 
-async fn check_backup(data: ReleasedData, revision: u64) -> Result<()> {
-    let (file, recorded): (_, Responses) = (data.file("ipamd.backup"), data.json("one.json")?);
+async fn check_released_backup(data: ReleasedData, revision: u64) -> Result<()> {
+    let (file, recorded): (_, ResponsesByPath) =
+        (data.file("ipamd.backup"), data.json("one.json")?);
     let env = raft_store::env::RealEnv::new();
     let backup = raft_store::backup::Backup::read(raft_store::env::Env::fs(&env).as_ref(), &file)?;
     ensure!(backup.state().revision() == revision && backup.state().verify().is_ok());
 
     let home = TempDir::with_prefix("ipam-released-")?;
-    let mut restore = Command::new(binary::ipamd()?);
+    let mut restore = Command::new(binary::ipamd_path()?);
     restore.args(["restore", "--keep-tokens", "--from"]);
     restore.arg(file).arg("--data-dir");
     let output = restore.arg(home.path().join("node-1")).output()?;

@@ -27,7 +27,7 @@ const CSV_EDGE_CASE_STRINGS: &[&str] = &[
     "true",
 ];
 
-fn pools() -> Vec<Value> {
+fn sample_pool_specs() -> Vec<Value> {
     vec![
         json!({
             "name": "site", "cidrs": ["10.0.0.0/16", "10.4.0.0/16"], "gateway": "first", "usableOnly": true,
@@ -46,7 +46,7 @@ fn pools() -> Vec<Value> {
     ]
 }
 
-fn claims() -> Vec<Value> {
+fn sample_claim_specs() -> Vec<Value> {
     let texts = CSV_EDGE_CASE_STRINGS.iter().enumerate().map(|(number, text)| {
         json!({
             "name": format!("text-{number}"), "pool": "site", "description": text,
@@ -64,15 +64,15 @@ fn claims() -> Vec<Value> {
     texts.chain(others).collect()
 }
 
-struct Fixture<'a> {
+struct RoundTripFixture<'a> {
     cluster: &'a TestCluster,
     home: &'a Path,
 }
 
-impl Fixture<'_> {
+impl RoundTripFixture<'_> {
     fn run(&self, tenant: &str, words: &[&str]) -> Result<String> {
         let address = self.cluster.addresses()[0];
-        let output = Command::new(binary::ipamctl()?)
+        let output = Command::new(binary::ipamctl_path()?)
             .args(words)
             .env("IPAMCTL_ENDPOINTS", format!("http://{address}"))
             .env("IPAMCTL_TENANT", tenant)
@@ -136,13 +136,13 @@ async fn tenant_round_trips_through_every_export_format() -> Result<()> {
     let home = tempfile::tempdir()?;
     let mut connection = cluster.connection(1);
     let tenant = Tenant::create(&mut connection, "from").await?;
-    for pool in pools() {
+    for pool in sample_pool_specs() {
         tenant.pool_create(&mut connection, &pool).await?;
     }
-    for claim in claims() {
+    for claim in sample_claim_specs() {
         tenant.claim(&mut connection, &claim).await?.expect(201)?;
     }
-    let fixture = Fixture {
+    let fixture = RoundTripFixture {
         cluster: &cluster,
         home: home.path(),
     };

@@ -46,11 +46,11 @@ async fn simultaneous_shutdowns_keep_quorum_while_one_node_hangs() -> Result<()>
     // Recover the hung node, as a liveness probe would.
     cluster.signal(hung, Signal::CONT)?;
     while !leaving.is_empty() {
-        let ended = next_exited(&mut leaving).await?;
+        let ended = wait_for_next_exit(&mut leaving).await?;
         let still = leaving.iter_mut().all(|(_, process)| process.is_running());
         ensure!(still, "one at a time");
         cluster.start(ended)?;
-        cluster.ready(ended).await?;
+        cluster.wait_ready(ended).await?;
     }
     let result = steady.end().await?;
     ensure!(result.ledger.held.len() > 100);
@@ -63,7 +63,7 @@ async fn simultaneous_shutdowns_keep_quorum_while_one_node_hangs() -> Result<()>
 }
 
 /// Waits until one of the processes exits, and removes it from the list.
-async fn next_exited(leaving: &mut Vec<(u64, Process)>) -> Result<u64> {
+async fn wait_for_next_exit(leaving: &mut Vec<(u64, Process)>) -> Result<u64> {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     while Instant::now() < deadline {
         let ended = leaving
@@ -85,7 +85,7 @@ async fn node_shuts_down_when_stop_wait_timeout_expires() -> Result<()> {
     cluster.kill(lost)?;
     sleep(Duration::from_secs(4)).await;
     cluster.stop(leader).await?;
-    let printed = cluster.printed(leader);
+    let printed = cluster.node_output(leader);
     ensure!(printed.contains("stopping anyway"), "{printed}");
     Ok(())
 }

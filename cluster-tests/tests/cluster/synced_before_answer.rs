@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::requirements::{Requirement, print_uncaptured, require};
-use cluster_tests::syscalls::{answered_at, durable_at, read};
+use cluster_tests::syscalls::{claim_response_sent_at, claim_synced_at, read_strace_files};
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
 use rustix::process::{Pid, Signal, kill_process};
@@ -30,13 +30,13 @@ async fn wal_is_synced_on_a_quorum_before_the_response() -> Result<()> {
     // Send the claim to the leader, and then to a follower, which forwards it.
     for via_leader in [true, false] {
         let folder = TempDir::new()?;
-        let tracers: Vec<Tracer> = cluster
+        let tracers: Vec<StraceProcess> = cluster
             .ids()
             .into_iter()
-            .map(|id| Tracer::attach(&cluster, id, folder.path()))
+            .map(|id| StraceProcess::attach(&cluster, id, folder.path()))
             .collect::<Result<_>>()?;
         for tracer in &tracers {
-            tracer.attached().await?;
+            tracer.wait_until_attached().await?;
         }
         let (leader, term) = cluster.leader().await?;
         let target = cluster
@@ -60,8 +60,8 @@ async fn wal_is_synced_on_a_quorum_before_the_response() -> Result<()> {
             tracer.detach().await?;
         }
 
-        let calls_of = |id: u64| read(folder.path(), &format!("node-{id}"));
-        let answered = answered_at(
+        let calls_of = |id: u64| read_strace_files(folder.path(), &format!("node-{id}"));
+        let answered = claim_response_sent_at(
             &calls_of(target)?,
             &cluster.address(target).to_string(),
             &name,
@@ -70,7 +70,7 @@ async fn wal_is_synced_on_a_quorum_before_the_response() -> Result<()> {
         let mut durable = Vec::new();
         for id in cluster.ids() {
             let directory = cluster.data_dir(id).display().to_string();
-            durable.push((id, durable_at(&calls_of(id)?, &directory, &name)));
+            durable.push((id, claim_synced_at(&calls_of(id)?, &directory, &name)));
         }
         let in_time: Vec<u64> = durable
             .iter()
@@ -97,12 +97,12 @@ async fn wal_is_synced_on_a_quorum_before_the_response() -> Result<()> {
 }
 
 /// An `strace` of all threads of one node; detached and ended when dropped.
-struct Tracer {
+struct StraceProcess {
     child: Child,
     log: std::path::PathBuf,
 }
 
-impl Tracer {
+impl StraceProcess {
     fn attach(cluster: &TestCluster, id: u64, folder: &Path) -> Result<Self> {
         let process = cluster.process_id(id).context("a running node")?;
         let log = folder.join(format!("strace-{id}.log"));
@@ -127,7 +127,7 @@ impl Tracer {
         Ok(Self { child, log })
     }
 
-    async fn attached(&self) -> Result<()> {
+    async fn wait_until_attached(&self) -> Result<()> {
         wait::until("strace has attached", WAIT_TIMEOUT, || async {
             let log = std::fs::read_to_string(&self.log).unwrap_or_default();
             log.contains("attached").then_some(())
@@ -146,7 +146,7 @@ impl Tracer {
     }
 }
 
-impl Drop for Tracer {
+impl Drop for StraceProcess {
     fn drop(&mut self) {
         drop(self.child.kill());
         drop(self.child.wait());

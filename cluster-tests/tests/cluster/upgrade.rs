@@ -11,7 +11,7 @@ use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
 use cluster_tests::requirements::print_uncaptured;
 use cluster_tests::steady_load::{LoadResult, SteadyLoad};
 use cluster_tests::tenant::Tenant;
-use cluster_tests::terminal::Terminal;
+use cluster_tests::terminal::IpamctlTerminal;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::{NamedTempFile, TempDir};
@@ -65,10 +65,10 @@ async fn upgrade_reserves_free_gateways_and_keeps_held_ones() -> Result<()> {
     for id in cluster.ids() {
         cluster.set_binary(id, Some(ReleasedBinaries::find("0.3.0")?.ipamd()));
     }
-    let mut cluster = cluster.started().await?;
-    let terminal = Terminal::new(&cluster)?;
+    let mut cluster = cluster.start_and_wait().await?;
+    let terminal = IpamctlTerminal::new(&cluster)?;
     let tenant = Tenant::create(&mut cluster.connection(1), "t").await?;
-    terminal.ok(
+    terminal.run_ok(
         "t",
         "pool create a --cidr 10.72.0.0/24 --subnet 10.64.0.0/12 --gateway 10.71.0.1;
         pool create b --cidr 10.73.0.0/24 --subnet 10.64.0.0/12 --gateway 10.71.0.2;
@@ -86,13 +86,13 @@ async fn upgrade_reserves_free_gateways_and_keeps_held_ones() -> Result<()> {
         SteadyLoad::begin_with_token(&cluster.addresses(), "t", "p", CLAIMS_PER_SECOND, None)?;
     replace_node_binaries(&mut cluster, &[1, 2, 3], None).await?;
     wait_for_versions(&cluster, [CURRENT_VERSION; 3]).await?;
-    terminal.ok("t", "cluster upgrade --yes")?;
+    terminal.run_ok("t", "cluster upgrade --yes")?;
     cluster.require_same_digest().await?;
     let ledger = load.end().await?.ledger;
 
-    let pool: Value = serde_json::from_str(&terminal.ok("t", "pool show p -o json")?)?;
+    let pool: Value = serde_json::from_str(&terminal.run_ok("t", "pool show p -o json")?)?;
     ensure!(pool["status"]["outOfPolicy"] == 1, "{pool}");
-    terminal.ok("t", "claim release router --yes")?;
+    terminal.run_ok("t", "claim release router --yes")?;
     ensure!(take("10.71.0.1")?.code == 5 && take("10.71.0.2")?.code == 5);
     ledger.check(&tenant.claims(&mut cluster.connection(1)).await?)
 }
@@ -109,7 +109,7 @@ async fn upgrade_under_load(
         cluster.set_binary(id, old.clone());
     }
     cluster.start_all()?;
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     if token.is_some() {
         for id in cluster.ids() {
             wait::until("access control is on", WAIT_TIMEOUT, || async {
@@ -164,7 +164,7 @@ async fn replace_node_binaries(
         cluster.stop(id).await?;
         cluster.set_binary(id, binary.clone());
         cluster.start(id)?;
-        cluster.ready(id).await?;
+        cluster.wait_ready(id).await?;
     }
     cluster.require_same_digest().await.map(drop)
 }
@@ -200,7 +200,7 @@ fn cluster_status_output(
 
 async fn check_mixed_cluster(cluster: &TestCluster, old: &str, token: Option<&str>) -> Result<()> {
     wait_for_versions(cluster, [CURRENT_VERSION, old, old]).await?;
-    let shown = cluster_status_output(&binary::ipamctl()?, cluster, token)?;
+    let shown = cluster_status_output(&binary::ipamctl_path()?, cluster, token)?;
     for (id, version) in [("1 ", CURRENT_VERSION), ("2 ", old)] {
         let mut lines = shown.lines();
         ensure!(
@@ -235,7 +235,7 @@ async fn check_log_replay(cluster: &mut TestCluster) -> Result<()> {
         std::fs::remove_dir_all(cluster.data_dir(2).join(part))?;
     }
     cluster.start(2)?;
-    cluster.ready(2).await?;
+    cluster.wait_ready(2).await?;
     cluster.require_same_digest().await?;
 
     cluster.kill(3)?;
@@ -245,9 +245,9 @@ async fn check_log_replay(cluster: &mut TestCluster) -> Result<()> {
     let mut connection = cluster.connection(leader);
     let removed = connection.delete("/v1/cluster/members/3").await?;
     removed.expect(200)?;
-    cluster.add(leader, 3).await?;
+    cluster.add_learner(leader, 3).await?;
     cluster.promote(leader, 3).await?;
-    cluster.ready(3).await?;
+    cluster.wait_ready(3).await?;
     cluster.require_same_digest().await.map(drop)
 }
 
@@ -267,7 +267,7 @@ async fn check_downgrade_fails(cluster: &mut TestCluster, old: Option<PathBuf>) 
     ensure!(status.code() == Some(1), "{status}");
     ensure!(
         process
-            .printed()
+            .output()
             .contains("has format 6, but this program knows formats 2 to ")
     );
     Ok(())
@@ -275,7 +275,11 @@ async fn check_downgrade_fails(cluster: &mut TestCluster, old: Option<PathBuf>) 
 
 #[tokio::test]
 async fn every_binary_and_a_metric_show_the_version() -> Result<()> {
-    for binary in [binary::ipamd()?, binary::ipamctl()?, binary::ipam_cni()?] {
+    for binary in [
+        binary::ipamd_path()?,
+        binary::ipamctl_path()?,
+        binary::ipam_cni_path()?,
+    ] {
         let output = Command::new(&binary).arg("--version").output()?;
         let printed = String::from_utf8(output.stdout)?;
         ensure!(

@@ -66,7 +66,7 @@ impl FakeWallClock {
         for id in cluster.ids() {
             cluster.set_binary(id, Some(wrapped.clone()));
         }
-        cluster.started().await
+        cluster.start_and_wait().await
     }
 
     fn set(&self, offset_s: i64) -> Result<()> {
@@ -113,7 +113,7 @@ async fn wait_for_warning(cluster: &TestCluster, advice: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn history_timestamps_are_corrected_after_wall_clocks_ran_ahead() -> Result<()> {
     let clocks = FakeWallClock::new()?;
-    let cluster = clocks.start_cluster(3, &binary::ipamd()?).await?;
+    let cluster = clocks.start_cluster(3, &binary::ipamd_path()?).await?;
     let mut operator = ArchiveFixture::new(&cluster, None)?;
     operator.run_expecting_success("claim create leased --pool many --ttl 3600")?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
@@ -139,7 +139,7 @@ async fn history_timestamps_are_corrected_after_wall_clocks_ran_ahead() -> Resul
 async fn correct_time_command_fixes_cluster_formed_with_wrong_date() -> Result<()> {
     let clocks = FakeWallClock::new()?;
     clocks.set(YEAR_S)?;
-    let cluster = clocks.start_cluster(1, &binary::ipamd()?).await?;
+    let cluster = clocks.start_cluster(1, &binary::ipamd_path()?).await?;
     let mut operator = ArchiveFixture::new(&cluster, None)?;
     operator.reallocate(TIMESTAMP_TOLERANCE).await?;
     clocks.set(0)?;
@@ -182,7 +182,7 @@ async fn with_0_2_0_future_timestamps_are_corrected_by_upgrade_or_restore() -> R
     cluster.stop(1).await?;
     cluster.set_binary(1, None);
     cluster.start(1)?;
-    cluster.ready(1).await?;
+    cluster.wait_ready(1).await?;
     wait_for_warning(&cluster, "run `ipamctl cluster upgrade`").await?;
     operator.run_expecting_success("cluster upgrade")?;
     wait_for_claim_timestamps(&cluster, false).await?;

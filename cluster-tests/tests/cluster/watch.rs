@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::events::Events;
+use cluster_tests::events::WatchEventStream;
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
 use serde_json::{Value, json};
@@ -19,8 +19,8 @@ const WATCH_URL_PATH: &str = "/v1/tenants/watched/watch";
 /// Clients that write them.
 const WRITER_COUNT: usize = 8;
 /// The revisions of one round. Some claims are created, confirmed and released singly, and three in batches.
-const ROUND_REVISIONS: usize = 3 * SINGLE_CLAIMS + 1 + BATCH_SIZE + 1;
-const SINGLE_CLAIMS: usize = 8;
+const REVISIONS_PER_ROUND: usize = 3 * UNBATCHED_CLAIM_COUNT + 1 + BATCH_SIZE + 1;
+const UNBATCHED_CLAIM_COUNT: usize = 8;
 const BATCH_SIZE: usize = 3;
 /// The number of event ranges that are read in parallel.
 const PARALLEL_RANGE_COUNT: usize = 8;
@@ -31,7 +31,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The number of revisions, after each of which the watcher reconnects.
 fn revisions_min() -> usize {
-    cluster_tests::size(500, 10_000)
+    cluster_tests::quick_or_full(500, 10_000)
 }
 
 fn format_event_line(id: &str, data: &Value) -> String {
@@ -75,7 +75,7 @@ impl EventGenerator {
     }
 
     async fn run_claim_round(&mut self, name: &str) -> Result<()> {
-        for single in 0..SINGLE_CLAIMS {
+        for single in 0..UNBATCHED_CLAIM_COUNT {
             let name = format!("{name}-{single}");
             let claim = json!({ "name": name, "pool": "p" });
             let claim = self.post("claims", &claim).await?;
@@ -115,8 +115,8 @@ async fn write_and_collect_events(
     cluster: &TestCluster,
     tenant: &Tenant,
 ) -> Result<Vec<(String, String)>> {
-    let mut live = Events::open(cluster.address(1), WATCH_URL_PATH, None).await?;
-    let rounds = revisions_min().div_ceil(WRITER_COUNT * ROUND_REVISIONS);
+    let mut live = WatchEventStream::open(cluster.address(1), WATCH_URL_PATH, None).await?;
+    let rounds = revisions_min().div_ceil(WRITER_COUNT * REVISIONS_PER_ROUND);
     let mut writers = JoinSet::new();
     let addresses = cluster.addresses().into_iter().cycle();
     for (number, address) in addresses.take(WRITER_COUNT).enumerate() {
@@ -133,7 +133,7 @@ async fn write_and_collect_events(
             anyhow::Ok(())
         });
     }
-    let total = WRITER_COUNT * rounds * 3 * (SINGLE_CLAIMS + BATCH_SIZE);
+    let total = WRITER_COUNT * rounds * 3 * (UNBATCHED_CLAIM_COUNT + BATCH_SIZE);
     let mut seen = Vec::with_capacity(total);
     while seen.len() < total {
         let (id, data) = live.next().await?;
@@ -170,7 +170,7 @@ fn check_event_order(seen: &[(String, String)]) -> Result<()> {
 }
 
 /// Reads a range of events, reconnecting to the next node after each one.
-async fn resume_after_each(
+async fn watch_reconnecting_per_event(
     nodes: Vec<SocketAddr>,
     seen: Arc<Vec<(String, String)>>,
     range: std::ops::Range<usize>,
@@ -178,7 +178,7 @@ async fn resume_after_each(
     let mut last = seen[range.start].0.clone();
     for position in range.skip(1) {
         let node = nodes[position % nodes.len()];
-        let mut events = Events::open(node, WATCH_URL_PATH, Some(&last)).await?;
+        let mut events = WatchEventStream::open(node, WATCH_URL_PATH, Some(&last)).await?;
         let (id, data) = events.next().await?;
         let (actual, expected) = (format_event_line(&id, &data), &seen[position].1);
         ensure!(
@@ -202,7 +202,7 @@ async fn watch_resumed_after_each_event_delivers_every_event_once() -> Result<()
         let start = seen.len() * number / PARALLEL_RANGE_COUNT;
         let end = (seen.len() * (number + 1) / PARALLEL_RANGE_COUNT + 1).min(seen.len());
         let (nodes, seen) = (cluster.addresses(), Arc::clone(&seen));
-        ranges.spawn(resume_after_each(nodes, seen, start..end));
+        ranges.spawn(watch_reconnecting_per_event(nodes, seen, start..end));
     }
     while let Some(range) = ranges.join_next().await {
         range??;
@@ -218,8 +218,10 @@ async fn watch_resumes_after_leader_failure_and_on_restarted_node() -> Result<()
     let (lost, alive): (Vec<u64>, Vec<u64>) =
         cluster.ids().into_iter().partition(|id| *id == leader);
     let mut connection = cluster.connection(leader);
-    let mut on_leader = Events::open(cluster.address(lost[0]), WATCH_URL_PATH, None).await?;
-    let mut followed = Events::open(cluster.address(alive[0]), WATCH_URL_PATH, None).await?;
+    let mut on_leader =
+        WatchEventStream::open(cluster.address(lost[0]), WATCH_URL_PATH, None).await?;
+    let mut followed =
+        WatchEventStream::open(cluster.address(alive[0]), WATCH_URL_PATH, None).await?;
     let claim = json!({ "name": "before", "pool": "p" });
     tenant.claim(&mut connection, &claim).await?.expect(201)?;
     let (newest, before) = on_leader.next().await?;
@@ -238,14 +240,16 @@ async fn watch_resumes_after_leader_failure_and_on_restarted_node() -> Result<()
     let claim = json!({ "name": "after", "pool": "p" });
     writer.post("claims", &claim).await?;
     let (id, data) = followed.next().await?;
-    let mut moved = Events::open(cluster.address(alive[1]), WATCH_URL_PATH, Some(&newest)).await?;
+    let mut moved =
+        WatchEventStream::open(cluster.address(alive[1]), WATCH_URL_PATH, Some(&newest)).await?;
     let (same, again) = moved.next().await?;
     ensure!((&id, &data) == (&same, &again), "{data} and {again}");
     ensure!(data["object"]["name"] == "after", "{data}");
     // The restarted node sends the same event.
     cluster.start(leader)?;
-    cluster.ready(leader).await?;
-    let mut back = Events::open(cluster.address(leader), WATCH_URL_PATH, Some(&newest)).await?;
+    cluster.wait_ready(leader).await?;
+    let mut back =
+        WatchEventStream::open(cluster.address(leader), WATCH_URL_PATH, Some(&newest)).await?;
     ensure!(
         back.next().await? == (id, data),
         "the restarted node differs"

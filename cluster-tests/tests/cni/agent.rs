@@ -14,7 +14,7 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    ContainerInterface, SimulatedHost, call, call_ipam_cni, list_claim_containers,
+    ContainerInterface, SimulatedHost, call_cni_plugin, call_ipam_cni, list_claim_containers,
     list_container_addresses, run_migrate_command,
 };
 
@@ -46,7 +46,7 @@ impl AgentHost {
         if !container.namespace.exists() {
             symlink("/proc/self/ns/net", &container.namespace)?;
         }
-        call(&binary::ipam_cni()?, "ADD", &container, &self.config)?.success()?;
+        call_cni_plugin(&binary::ipam_cni_path()?, "ADD", &container, &self.config)?.success()?;
         Ok(())
     }
 
@@ -56,7 +56,7 @@ impl AgentHost {
     }
 
     fn start_agent(&self, grace: &str) -> Result<Process> {
-        let mut agent = Command::new(binary::ipam_cni()?);
+        let mut agent = Command::new(binary::ipam_cni_path()?);
         agent
             .args(["agent", "--every", "1s", "--grace", grace, "--state-dir"])
             .arg(self.host.state_dir())
@@ -117,7 +117,7 @@ async fn agent_releases_only_orphaned_addresses() -> Result<()> {
         },
     )
     .await
-    .with_context(|| agent.printed())?;
+    .with_context(|| agent.output())?;
 
     fs::write(one.token_path(), "ipam_2")?;
     let copy = one.host.state_dir().join("token");
@@ -135,7 +135,7 @@ async fn agent_releases_only_orphaned_addresses() -> Result<()> {
     // This agent sees no namespace at all, so it must free nothing.
     let mut blind = other.start_agent("0s")?;
     tokio::time::sleep(Duration::from_millis(2_500)).await;
-    ensure!(blind.is_running(), "{}", blind.printed());
+    ensure!(blind.is_running(), "{}", blind.output());
     ensure!(list_claim_containers(&mut connection).await? == ["elsewhere", "lives"]);
     ensure!(blind.stop(Duration::from_secs(5)).await?.success());
     ensure!(agent.stop(Duration::from_secs(5)).await?.success());
@@ -151,15 +151,15 @@ async fn agent_releases_old_pod_addresses_immediately_after_reboot() -> Result<(
     }
     // One pod is deleted while ipamd is down. Then a power loss removes all namespaces.
     cluster.kill_all()?;
-    call(
-        &binary::ipam_cni()?,
+    call_cni_plugin(
+        &binary::ipam_cni_path()?,
         "DEL",
         &machine.container("a"),
         &machine.config,
     )?
     .success()?;
     cluster.start_all()?;
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     machine.simulate_reboot()?;
     for container in ["a", "b", "c"] {
         machine.orphan_pod(container)?;
@@ -181,12 +181,12 @@ async fn agent_releases_old_pod_addresses_immediately_after_reboot() -> Result<(
         },
     )
     .await
-    .with_context(|| agent.printed())
+    .with_context(|| agent.output())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_gc_and_agent_free_a_migrated_claim_that_the_plugin_leaks() -> Result<()> {
+async fn with_0_2_0_claims_leaked_after_migration_are_freed_by_gc_and_agent() -> Result<()> {
     let released = ReleasedBinaries::find("0.2.0")?;
     let cluster = TestCluster::single_node().await?;
     let mut connection = cluster.connection(1);
@@ -194,7 +194,7 @@ async fn with_0_2_0_gc_and_agent_free_a_migrated_claim_that_the_plugin_leaks() -
     machine.config["ipam"]["network_name"] = json!("storage");
     let old = |command: &str, id: &str| {
         let container = machine.container(id);
-        call(&released.ipam_cni(), command, &container, &machine.config)?.success()
+        call_cni_plugin(&released.ipam_cni(), command, &container, &machine.config)?.success()
     };
     symlink("/proc/self/ns/net", machine.container("lives").namespace)?;
     for id in ["by-agent", "by-gc", "lives"] {
@@ -221,7 +221,7 @@ async fn with_0_2_0_gc_and_agent_free_a_migrated_claim_that_the_plugin_leaks() -
         .then_some(())
     })
     .await
-    .with_context(|| agent.printed())
+    .with_context(|| agent.output())
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn install_adds_plugin_to_existing_conflist() -> Result<()> {
     fs::write(at("net.d/10-podnet.conflist"), before.to_string())?;
     fs::write(at("new-token"), "ipam_1\n")?;
     let install = |into: &str| -> Result<std::process::Output> {
-        let mut install = Command::new(binary::ipam_cni()?);
+        let mut install = Command::new(binary::ipam_cni_path()?);
         install
             .args([
                 "install",
@@ -284,7 +284,7 @@ fn install_adds_plugin_to_existing_conflist() -> Result<()> {
     let installed = Command::new(at("bin/ipam-cni")).arg("--version").output()?;
     ensure!(installed.status.success());
     fs::write(at("net.d/12-other.conflist"), before.to_string())?;
-    let mut without = Command::new(binary::ipam_cni()?);
+    let mut without = Command::new(binary::ipam_cni_path()?);
     without.args(["install", "--into", "12-other.conflist"]);
     without.args([Path::new("--bin-dir"), &at("bin")]);
     without.args([Path::new("--conf-dir"), &at("net.d")]);

@@ -11,8 +11,8 @@ use cluster_tests::requirements::{Requirement, require};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    CNI_PLUGIN_DIR, ContainerInterface, PluginOutput, SimulatedHost, call, call_ipam_cni,
-    list_claim_containers, result_addresses,
+    CNI_PLUGIN_DIR, ContainerInterface, PluginOutput, SimulatedHost, call_cni_plugin,
+    call_ipam_cni, list_claim_containers, result_addresses,
 };
 use crate::netns::NetworkNamespace;
 
@@ -48,7 +48,7 @@ impl Pod {
 
     fn call(&self, command: &str, config: &Value) -> Result<PluginOutput> {
         let plugin = config["type"].as_str().context("a plugin")?;
-        call(
+        call_cni_plugin(
             &Path::new(CNI_PLUGIN_DIR).join(plugin),
             command,
             &self.container,

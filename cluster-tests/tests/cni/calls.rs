@@ -4,13 +4,13 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured};
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::harness::{
-    ContainerInterface, SimulatedHost, call, call_ipam_cni, list_claim_containers,
+    ContainerInterface, SimulatedHost, call_cni_plugin, call_ipam_cni, list_claim_containers,
     list_container_addresses, result_addresses, tenant_with_pools,
 };
 
@@ -98,12 +98,12 @@ async fn a_sticky_pod_keeps_its_address_on_any_host() -> Result<()> {
         container.args = format!(
             "K8S_POD_NAMESPACE=web;K8S_POD_NAME={pod};K8S_POD_INFRA_CONTAINER_ID=x;IgnoreUnknown=1"
         );
-        let program = binary::ipam_cni()?;
-        let answer = call(&program, "ADD", &container, &config)?.success()?;
+        let program = binary::ipam_cni_path()?;
+        let answer = call_cni_plugin(&program, "ADD", &container, &config)?.success()?;
         allocated.extend(result_addresses(&answer));
         // DEL must work without a record.
         fs::remove_dir_all(hosts[host].state_dir().join("networks"))?;
-        call(&program, "DEL", &container, &config)?.success()?;
+        call_cni_plugin(&program, "DEL", &container, &config)?.success()?;
     }
     ensure!(
         allocated == ["10.1.0.0", "10.1.0.1", "10.1.0.0", "10.1.0.1"],
@@ -222,7 +222,7 @@ async fn a_del_during_an_outage_is_completed_later() -> Result<()> {
     call_ipam_cni("STATUS", "", &indifferent)?.success()?;
 
     cluster.start_all()?;
-    cluster.ready_all().await?;
+    cluster.wait_all_ready().await?;
     call_ipam_cni("STATUS", "", &config)?.success()?;
     let mut connection = cluster.connection(1);
     ensure!(list_claim_containers(&mut connection).await? == ["a", "b"]);
@@ -266,7 +266,7 @@ async fn add_without_quorum_fails_in_time_with_a_hint() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_node_token_works_only_for_its_host() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     tenant_with_pools(&mut admin, &[]).await?;
     let role =

@@ -92,13 +92,13 @@ impl ContainerInterface {
 }
 
 /// Calls a plugin as a runtime does.
-pub(crate) fn call(
+pub(crate) fn call_cni_plugin(
     program: &Path,
     command: &str,
     container: &ContainerInterface,
     config: &Value,
 ) -> Result<PluginOutput> {
-    let own = binary::ipam_cni()?;
+    let own = binary::ipam_cni_path()?;
     let beside = own.parent().context("the folder of ipam-cni")?;
     let mut child = Command::new(program)
         .env("CNI_COMMAND", command)
@@ -135,8 +135,8 @@ pub(crate) fn call_ipam_cni(
     container: &str,
     config: &Value,
 ) -> Result<PluginOutput> {
-    call(
-        &binary::ipam_cni()?,
+    call_cni_plugin(
+        &binary::ipam_cni_path()?,
         command,
         &ContainerInterface::new(container),
         config,
@@ -209,7 +209,7 @@ pub(crate) fn run_migrate_command(host: &SimulatedHost, config: &Value) -> Resul
     let file = host.folder.path().join("net.conflist");
     let list = json!({ "cniVersion": "1.0.0", "name": config["name"], "plugins": [config] });
     std::fs::write(&file, list.to_string())?;
-    let output = Command::new(binary::ipam_cni()?)
+    let output = Command::new(binary::ipam_cni_path()?)
         .arg("migrate")
         .arg(file)
         .output()?;

@@ -10,7 +10,9 @@ use cluster_tests::TestCluster;
 use cluster_tests::requirements::{Requirement, require};
 use serde_json::{Value, json};
 
-use crate::harness::{CNI_PLUGIN_DIR, ContainerInterface, SimulatedHost, call, call_ipam_cni};
+use crate::harness::{
+    CNI_PLUGIN_DIR, ContainerInterface, SimulatedHost, call_cni_plugin, call_ipam_cni,
+};
 
 /// A case: a network's ranges, and calls on it. `a` adds container a, `-a` deletes it, `a=ADDRESS` asks for an address.
 struct HostLocalCase {
@@ -23,7 +25,7 @@ struct HostLocalCase {
     differs: Option<(&'static str, &'static str)>,
 }
 
-const fn case(
+const fn host_local_case(
     name: &'static str,
     ipam: fn() -> Value,
     calls: &'static str,
@@ -43,67 +45,67 @@ fn single_subnet_config(subnet: &str) -> Value {
 }
 
 const HOST_LOCAL_CASES: &[HostLocalCase] = &[
-    case(
+    host_local_case(
         "first address after the gateway",
         || single_subnet_config("10.0.0.0/29"),
         "a",
         "10.0.0.2/29",
     ),
-    case(
+    host_local_case(
         "the smallest subnet has one",
         || single_subnet_config("10.0.0.0/30"),
         "a b",
         "10.0.0.2/30 !",
     ),
-    case(
+    host_local_case(
         "the first of IPv6",
         || single_subnet_config("2001:db8:1::/64"),
         "a",
         "2001:db8:1::2/64",
     ),
-    case(
+    host_local_case(
         "all are given but the broadcast address",
         || single_subnet_config("192.168.1.0/29"),
         "a b c d e f",
         "192.168.1.2/29 192.168.1.3/29 192.168.1.4/29 192.168.1.5/29 192.168.1.6/29 !",
     ),
-    case(
+    host_local_case(
         "a freed address is reused last",
         || single_subnet_config("192.168.1.0/29"),
         "a -a b -b c d e f",
         "192.168.1.2/29 192.168.1.3/29 192.168.1.4/29 192.168.1.5/29 192.168.1.6/29 192.168.1.2/29",
     ),
-    case(
+    host_local_case(
         "the old form with bounds",
         || json!({ "subnet": "10.1.2.0/24", "rangeStart": "10.1.2.9", "rangeEnd": "10.1.2.10", "gateway": "10.1.2.30" }),
         "a b c",
         "10.1.2.9/24 10.1.2.10/24 !",
     ),
-    case(
+    host_local_case(
         "a gateway within the bounds is left out",
         || json!({ "subnet": "10.1.2.0/24", "rangeStart": "10.1.2.9", "rangeEnd": "10.1.2.11", "gateway": "10.1.2.10" }),
         "a b c",
         "10.1.2.9/24 10.1.2.11/24 !",
     ),
-    case(
+    host_local_case(
         "one address of each set",
         || json!({ "ranges": [[{ "subnet": "10.1.2.0/24" }], [{ "subnet": "2001:db8:1::/64" }]] }),
         "a b",
         "10.1.2.2/24,2001:db8:1::2/64 10.1.2.3/24,2001:db8:1::3/64",
     ),
-    case(
+    host_local_case(
         "a set continues in its next subnet",
         || json!({ "ranges": [[{ "subnet": "10.0.0.0/30" }, { "subnet": "10.0.1.0/30" }]] }),
         "a b c",
         "10.0.0.2/30 10.0.1.2/30 !",
     ),
-    case(
+    host_local_case(
         "an address that is asked for",
         || single_subnet_config("192.168.1.0/29"),
         "a=192.168.1.5 b=192.168.1.5 c=192.168.1.1 d=192.168.2.1",
         "192.168.1.5/29 ! ! !",
     ),
-    case(
+    host_local_case(
         "outside the bounds nothing can be asked for",
         || json!({ "subnet": "192.168.1.0/29", "rangeStart": "192.168.1.3", "rangeEnd": "192.168.1.4" }),
         "a=192.168.1.5 b=192.168.1.2 c=192.168.1.4",
@@ -114,7 +116,7 @@ const HOST_LOCAL_CASES: &[HostLocalCase] = &[
             "10.0.0.2/29 10.0.0.2/29",
             "a repeated ADD gets the same result, so that a runtime can retry",
         )),
-        ..case(
+        ..host_local_case(
             "a repeated ADD",
             || single_subnet_config("10.0.0.0/29"),
             "a a",
@@ -126,46 +128,46 @@ const HOST_LOCAL_CASES: &[HostLocalCase] = &[
             "10.0.0.2/29 10.0.0.3/29 10.0.0.2/29",
             "a subnet of a set is used up before the next one",
         )),
-        ..case(
+        ..host_local_case(
             "an address freed in the first of two subnets",
             || json!({ "ranges": [[{ "subnet": "10.0.0.0/29", "rangeEnd": "10.0.0.3" }, { "subnet": "10.0.1.0/29" }]] }),
             "a b -a c",
             "10.0.0.2/29 10.0.0.3/29 10.0.1.2/29",
         )
     },
-    case(
+    host_local_case(
         "host bits",
         || single_subnet_config("192.0.2.12/24"),
         "a",
         "!",
     ),
-    case(
+    host_local_case(
         "too small",
         || single_subnet_config("192.0.2.0/31"),
         "a",
         "!",
     ),
-    case("no ranges", || json!({}), "a", "!"),
-    case("an empty set", || json!({ "ranges": [[]] }), "a", "!"),
-    case(
+    host_local_case("no ranges", || json!({}), "a", "!"),
+    host_local_case("an empty set", || json!({ "ranges": [[]] }), "a", "!"),
+    host_local_case(
         "mixed families",
         || json!({ "ranges": [[{ "subnet": "10.0.0.0/24" }, { "subnet": "2001:db8::/64" }]] }),
         "a",
         "!",
     ),
-    case(
+    host_local_case(
         "overlap within a set",
         || json!({ "ranges": [[{ "subnet": "10.1.0.0/22" }, { "subnet": "10.1.2.0/24" }]] }),
         "a",
         "!",
     ),
-    case(
+    host_local_case(
         "overlap between sets",
         || json!({ "ranges": [[{ "subnet": "10.1.0.0/22" }], [{ "subnet": "10.1.2.0/24" }]] }),
         "a",
         "!",
     ),
-    case(
+    host_local_case(
         "neighbours do not overlap",
         || {
             json!({ "ranges": [
@@ -230,7 +232,7 @@ async fn ipam_cni_returns_same_results_as_host_local() -> Result<()> {
         theirs["ipam"]["dataDir"] = json!(host.folder.path().join("host-local"));
 
         let (expected, documents) = collect_plugin_results(case, |command, container| {
-            Ok(call(&host_local, command, container, &theirs)?.document)
+            Ok(call_cni_plugin(&host_local, command, container, &theirs)?.document)
         })?;
         ensure!(
             expected == case.host_local,
@@ -238,8 +240,8 @@ async fn ipam_cni_returns_same_results_as_host_local() -> Result<()> {
             case.name
         );
         let (got, own) = collect_plugin_results(case, |command, container| {
-            let own = cluster_tests::binary::ipam_cni()?;
-            Ok(call(&own, command, container, &config)?.document)
+            let own = cluster_tests::binary::ipam_cni_path()?;
+            Ok(call_cni_plugin(&own, command, container, &config)?.document)
         })?;
         let wanted = case.differs.map_or(case.host_local, |(wanted, _)| wanted);
         ensure!(got == wanted, "{}: {got}, not {wanted}", case.name);
@@ -274,7 +276,8 @@ async fn result_format_matches_host_local_for_every_cni_version() -> Result<()> 
         let own = call_ipam_cni("ADD", "a", &config)?.success()?;
         config["ipam"]["type"] = json!("host-local");
         config["ipam"]["dataDir"] = json!(host.folder.path().join("host-local"));
-        let theirs = call(&host_local, "ADD", &ContainerInterface::new("a"), &config)?.success()?;
+        let theirs = call_cni_plugin(&host_local, "ADD", &ContainerInterface::new("a"), &config)?
+            .success()?;
         ensure!(own == theirs, "{version}: {own:#}\nand not {theirs:#}");
     }
     let newest = call_ipam_cni("ADD", "a", &host.config("newest", &ranges))?.success()?;

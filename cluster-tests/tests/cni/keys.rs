@@ -6,13 +6,13 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::binary;
 use cluster_tests::released::ReleasedBinaries;
 use serde_json::{Value, json};
 
 use crate::harness::{
-    ContainerInterface, PluginOutput, SimulatedHost, call, call_ipam_cni, cni_add,
+    ContainerInterface, PluginOutput, SimulatedHost, call_cni_plugin, call_ipam_cni, cni_add,
     first_result_address, list_claim_containers, result_addresses, run_migrate_command,
     tenant_with_pools,
 };
@@ -22,11 +22,11 @@ fn call_as_sticky_pod(command: &str, container: &str, config: &Value) -> Result<
         args: "K8S_POD_NAMESPACE=ns;K8S_POD_NAME=db-0".to_owned(),
         ..ContainerInterface::new(container)
     };
-    call(&binary::ipam_cni()?, command, &container, config)
+    call_cni_plugin(&binary::ipam_cni_path()?, command, &container, config)
 }
 
 fn cni_add_with_binary(program: &Path, container: &str, config: &Value) -> Result<PluginOutput> {
-    call(program, "ADD", &ContainerInterface::new(container), config)
+    call_cni_plugin(program, "ADD", &ContainerInterface::new(container), config)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -99,7 +99,7 @@ async fn networks_with_same_network_name_share_an_address_space() -> Result<()> 
 #[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
 async fn with_0_2_0_a_network_keeps_its_space_until_it_is_migrated() -> Result<()> {
     let released = ReleasedBinaries::find("0.2.0")?;
-    let (old, new) = (released.ipam_cni(), binary::ipam_cni()?);
+    let (old, new) = (released.ipam_cni(), binary::ipam_cni_path()?);
     let cluster = TestCluster::single_node().await?;
     let mut connection = cluster.connection(1);
     let host = SimulatedHost::new(&cluster, "worker-1")?;
@@ -148,7 +148,7 @@ async fn with_0_2_0_a_network_keeps_its_space_until_it_is_migrated() -> Result<(
     check["prevResult"] = a1;
     call_ipam_cni("CHECK", "a1", &check)?.success()?;
     call_ipam_cni("DEL", "a1", &a)?.success()?;
-    call(&old, "DEL", &ContainerInterface::new("c1"), &c)?.success()?;
+    call_cni_plugin(&old, "DEL", &ContainerInterface::new("c1"), &c)?.success()?;
     ensure!(list_claim_containers(&mut connection).await? == ["", "a2", "a3", "b2"]);
 
     let sliced = host.config(
@@ -173,14 +173,14 @@ async fn with_0_2_0_a_network_keeps_its_space_until_it_is_migrated() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_range_grows_and_shrinks_while_pods_hold_addresses() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     tenant_with_pools(&mut admin, &[]).await?;
     let host = SimulatedHost::new(&cluster, "worker-1")?;
     let role =
         json!([{ "role": "node", "tenant": "default", "node": "worker-1", "makePools": true }]);
     let file = host.folder.path().join("token");
-    fs::write(&file, token(&mut admin, "worker-1", role).await?)?;
+    fs::write(&file, create_token(&mut admin, "worker-1", role).await?)?;
     let config = |range: &str| host.config("grow", &json!({ "range": range, "tokenFile": file }));
     let (small, wide) = (config("10.83.0.0/29"), config("10.83.0.0/28"));
     ensure!(cni_add("small", &small)? == "10.83.0.1/29");
@@ -246,7 +246,7 @@ async fn sticky_pod_gets_its_address_only_after_old_container_is_deleted() -> Re
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn addresses_can_be_requested_from_a_shared_pool() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     for (tenant, cidr) in [("default", "10.1.0.0/24"), ("infra", "fd00:1::/64")] {
         admin
@@ -280,7 +280,7 @@ async fn addresses_can_be_requested_from_a_shared_pool() -> Result<()> {
         ),
         ("c", &node, &["10.1.0.7"], ["fd00:1::", "10.1.0.7"]),
     ] {
-        fs::write(&file, token(&mut admin, name, json!([role])).await?)?;
+        fs::write(&file, create_token(&mut admin, name, json!([role])).await?)?;
         config["runtimeConfig"] = json!({ "ips": requested });
         for _ in 0..2 {
             let answer = call_ipam_cni("ADD", name, &config)?.success()?;

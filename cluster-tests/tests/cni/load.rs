@@ -77,7 +77,7 @@ async fn pod_churn_during_node_kills_leaks_and_duplicates_no_address() -> Result
         cluster.kill(id)?;
         tokio::time::sleep(Duration::from_millis(random.random_range(50..400))).await;
         cluster.start(id)?;
-        cluster.ready_all().await?;
+        cluster.wait_all_ready().await?;
         while let Some(done) = workers.try_join_next() {
             done??;
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::http::Connection;
 use cluster_tests::process::Process;
 use cluster_tests::released::ReleasedBinaries;
@@ -18,7 +18,7 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    ContainerInterface, PluginOutput, SimulatedHost, call, list_container_addresses,
+    ContainerInterface, PluginOutput, SimulatedHost, call_cni_plugin, list_container_addresses,
 };
 
 const WAIT_MAX: Duration = Duration::from_secs(90);
@@ -36,7 +36,7 @@ struct RecoveryFixture {
 
 impl RecoveryFixture {
     async fn new(hosts: usize, role: &str) -> Result<Self> {
-        let (cluster, folder) = secured(1, &[]).await?;
+        let (cluster, folder) = start_secured_cluster(1, &[]).await?;
         let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
         admin
             .post("/v1/tenants", &json!({ "name": "default" }))
@@ -58,7 +58,7 @@ impl RecoveryFixture {
             cluster,
             folder,
             hosts: Vec::new(),
-            plugin: binary::ipam_cni()?,
+            plugin: binary::ipam_cni_path()?,
             ledger: BTreeMap::new(),
         };
         for number in 0..hosts {
@@ -72,7 +72,7 @@ impl RecoveryFixture {
             };
             fs::write(
                 host.folder.path().join("token"),
-                token(&mut admin, &node, roles).await?,
+                create_token(&mut admin, &node, roles).await?,
             )?;
             fs::create_dir(host.folder.path().join("netns"))?;
             fs::create_dir(host.folder.path().join("results"))?;
@@ -117,7 +117,7 @@ impl RecoveryFixture {
                 pod.split('-').nth(1).unwrap_or(pod)
             ),
         };
-        call(&self.plugin, command, &container, config)
+        call_cni_plugin(&self.plugin, command, &container, config)
     }
 
     /// Starts a pod. Fails if a running pod has the address that it gets.
@@ -165,7 +165,7 @@ impl RecoveryFixture {
     }
 
     fn start_agent(&self, host: usize, grace: &str) -> Result<Process> {
-        let mut agent = Command::new(binary::ipam_cni()?);
+        let mut agent = Command::new(binary::ipam_cni_path()?);
         agent.args(["agent", "--every", "1s", "--grace", grace, "--state-dir"]);
         agent
             .arg(self.hosts[host].state_dir())
@@ -186,7 +186,7 @@ impl RecoveryFixture {
     /// Restores the backup; the node must be down.
     async fn restore(&mut self) -> Result<()> {
         self.cluster.wipe(1)?;
-        let mut restore = Command::new(binary::ipamd()?);
+        let mut restore = Command::new(binary::ipamd_path()?);
         restore
             .args(["restore", "--keep-tokens", "--from"])
             .arg(self.folder.path().join("backup"));
@@ -196,7 +196,7 @@ impl RecoveryFixture {
             .output()?;
         ensure!(output.status.success(), "{output:?}");
         self.cluster.start(1)?;
-        self.cluster.ready(1).await
+        self.cluster.wait_ready(1).await
     }
 
     async fn end_recovery(&self) -> Result<()> {
@@ -229,7 +229,7 @@ impl RecoveryFixture {
     }
 
     /// Waits until ipamd has exactly the ledger's pods and addresses.
-    async fn matches_ledger(&self) -> Result<()> {
+    async fn wait_until_ledger_matches(&self) -> Result<()> {
         let ledger = self.ledger.clone().into_iter();
         let ledger: Vec<_> = ledger
             .filter(|(pod, _)| !pod.starts_with("tenant"))
@@ -285,7 +285,7 @@ async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -
         .success()?;
     // Its namespace outlives the DEL.
     fixture.ledger.remove("named-pending");
-    fixture.plugin = binary::ipam_cni()?;
+    fixture.plugin = binary::ipam_cni_path()?;
 
     let each = 3 * networks.len() as u64;
     for _ in 0..2 {
@@ -307,11 +307,11 @@ async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -
         fixture
             .wait_for_host_reports("default", &[(each + 2, 0), (each, 0), (0, 0)])
             .await?;
-        fixture.matches_ledger().await?;
+        fixture.wait_until_ledger_matches().await?;
         fixture.cluster.kill_all()?;
     }
     fixture.cluster.start(1)?;
-    fixture.cluster.ready(1).await?;
+    fixture.cluster.wait_ready(1).await?;
     fixture.end_recovery().await?;
     for network in networks {
         for number in 0..3 {
@@ -320,7 +320,7 @@ async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -
         fixture.add(1, &format!("{network}-new"))?;
         fixture.delete(1, &format!("{network}-b0"))?;
     }
-    fixture.matches_ledger().await?;
+    fixture.wait_until_ledger_matches().await?;
     // The records have the generations of the restored cluster.
     let record = fs::read(
         fixture.hosts[1]
@@ -438,14 +438,14 @@ async fn sticky_and_imported_pods_and_new_pools_and_tenants_are_recovered() -> R
     fixture
         .wait_for_host_reports("default", &[(0, 0), (5, 0)])
         .await?;
-    fixture.matches_ledger().await?;
+    fixture.wait_until_ledger_matches().await?;
     fixture.call("CHECK", 1, "sticky-db-2", &check)?.success()?;
     fixture.end_recovery().await?;
     for pod in ["tenant-b", "fresh-b", "sticky-web-1"] {
         fixture.add(0, pod)?;
     }
     fixture.delete(1, "named-imported")?;
-    fixture.matches_ledger().await
+    fixture.wait_until_ledger_matches().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -474,11 +474,11 @@ async fn late_agent_recovers_free_addresses_and_reports_conflicts() -> Result<()
         conflict.contains(&taken) && conflict.contains("pod ns/taken"),
         "{conflict}"
     );
-    fixture.matches_ledger().await?;
+    fixture.wait_until_ledger_matches().await?;
     // Its DEL has a generation of the lost cluster, and must not release the other pod's address.
     fixture.delete(0, "named-taken")?;
     fixture.wait_for_host_reports("default", &[(2, 0)]).await?;
-    fixture.matches_ledger().await
+    fixture.wait_until_ledger_matches().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -489,7 +489,7 @@ async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restor
     }
     fixture.orphan_pod(0, "blocks-ends")?;
     fs::write(fixture.path(0, "admin"), ADMIN_TOKEN)?;
-    let release = Command::new(binary::ipamctl()?)
+    let release = Command::new(binary::ipamctl_path()?)
         .env("IPAMCTL_TOKEN_FILE", fixture.path(0, "admin"))
         .arg(format!("--endpoint=http://{}", fixture.cluster.address(1)))
         .args("--tenant default owner release worker-0 --prefix --yes".split(' '))
@@ -502,12 +502,12 @@ async fn agent_recovers_unknown_addresses_and_reports_conflicts_without_a_restor
     let _agent = fixture.start_agent(0, "120s")?;
     let status = fixture.wait_for_host_reports("default", &[(0, 1)]).await?;
     ensure!(status.to_string().contains("pod ns/twin"), "{status}");
-    fixture.matches_ledger().await?;
+    fixture.wait_until_ledger_matches().await?;
     let metrics = fixture.admin_connection().get("/metrics").await?;
     let metrics = String::from_utf8_lossy(&metrics.body);
     ensure!(metrics.contains("\nipam_pod_address_conflicts 1\n"));
 
     fixture.delete(0, "named-twin")?;
     fixture.wait_for_host_reports("default", &[]).await?;
-    fixture.matches_ledger().await
+    fixture.wait_until_ledger_matches().await
 }

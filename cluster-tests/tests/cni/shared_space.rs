@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use serde_json::{Value, json};
 
 use crate::harness::{
@@ -22,14 +22,17 @@ fn shared_network_config(host: &SimulatedHost, name: &str, gateway: &str) -> Val
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn no_pod_gets_the_gateway_of_another_network() -> Result<()> {
     for slice in ["", "/29"] {
-        let (cluster, _folder) = secured(1, &[]).await?;
+        let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
         let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
         tenant_with_pools(&mut admin, &[]).await?;
         let host = SimulatedHost::new(&cluster, "worker-1")?;
         let role =
             json!({ "role": "node", "tenant": "default", "node": "worker-1", "makePools": true });
         let file = host.folder.path().join("token");
-        fs::write(&file, token(&mut admin, "worker-1", json!([role])).await?)?;
+        fs::write(
+            &file,
+            create_token(&mut admin, "worker-1", json!([role])).await?,
+        )?;
         let gateways = [("a", "10.9.0.1"), ("b", "10.9.0.5"), ("c", "10.9.0.6")];
         let [a, b, c] = gateways.map(|(name, gateway)| {
             let mut config = shared_network_config(&host, name, gateway);
@@ -84,7 +87,7 @@ async fn add_fails_while_pod_of_another_network_has_the_gateway_address() -> Res
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn gateway_must_be_excluded_if_token_cannot_reserve_it() -> Result<()> {
-    let (cluster, _folder) = secured(1, &[]).await?;
+    let (cluster, _folder) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     let name = "cni.storage.10.9.0.0-29";
     let pool = json!({ "name": name, "space": "cni.storage", "cidrs": ["10.9.0.0/29"] });
@@ -92,7 +95,10 @@ async fn gateway_must_be_excluded_if_token_cannot_reserve_it() -> Result<()> {
     let host = SimulatedHost::new(&cluster, "worker-1")?;
     let role = json!({ "role": "node", "tenant": "default", "node": "worker-1", "pools": [name] });
     let file = host.folder.path().join("token");
-    fs::write(&file, token(&mut admin, "worker-1", json!([role])).await?)?;
+    fs::write(
+        &file,
+        create_token(&mut admin, "worker-1", json!([role])).await?,
+    )?;
     let mut config = shared_network_config(&host, "a", "10.9.0.1");
     config["ipam"]["tokenFile"] = json!(file);
     let (code, message) = call_ipam_cni("ADD", "a1", &config)?.expect_error()?;
@@ -111,7 +117,7 @@ async fn gateway_must_be_excluded_if_token_cannot_reserve_it() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn both_networks_warn_until_the_older_one_is_migrated() -> Result<()> {
+async fn cni_add_warns_in_shared_space_until_old_network_is_migrated() -> Result<()> {
     let cluster = TestCluster::single_node().await?;
     let host = SimulatedHost::new(&cluster, "worker-1")?;
     let own_space = host.config("old", &json!({ "range": "10.9.0.0/29" }));

@@ -1,6 +1,6 @@
 //! Checks the rules for the workspace's dependency graph, using `cargo metadata`.
 //!
-//! 1. A workspace crate depends only on the crates listed for it in [`MAY_DEPEND_ON`], and there are no cycles.
+//! 1. A workspace crate depends only on the crates listed for it in [`ALLOWED_DEPENDENCIES`], and there are no cycles.
 //! 2. Only the storage crate uses sled and bincode; openraft is confined to storage and the server, and axum to the
 //!    server.
 //! 3. The client library and the CLI do not depend on server code.
@@ -14,8 +14,8 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package, Package
 
 use crate::sources::workspace_root;
 
-/// The crates that each crate may depend on, directly or indirectly. Tests may also use [`TESTS_MAY_USE`].
-const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
+/// The crates that each crate may depend on, directly or indirectly. Tests may also use [`ALLOWED_DEV_DEPENDENCIES`].
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("ipam-allocator", &[]),
     ("ipam-heap", &[]),
     ("ipam-raft-store", &["ipam-allocator"]),
@@ -106,7 +106,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
 ];
 
 /// Further workspace crates that a crate's tests may use.
-const TESTS_MAY_USE: &[(&str, &[&str])] = &[("ipamd", &["ipam-client"])];
+const ALLOWED_DEV_DEPENDENCIES: &[(&str, &[&str])] = &[("ipamd", &["ipam-client"])];
 
 /// An external crate, and the workspace crates that may depend on it, even in tests.
 const ALLOWED_DEPENDENTS: &[(&str, &[&str])] = &[
@@ -141,7 +141,7 @@ const PINNED_CRATE_VERSIONS: &[(&str, &str)] = &[
 ];
 
 /// Unmaintained, and tolerated only below sled.
-const ONLY_THROUGH_SLED: &[&str] = &["fxhash", "instant"];
+const UNMAINTAINED_SLED_DEPENDENCIES: &[&str] = &["fxhash", "instant"];
 
 struct DependencyGraph {
     metadata: Metadata,
@@ -234,7 +234,7 @@ fn workspace_crates_have_only_allowed_dependencies() {
         .iter()
         .map(|package| package.name.as_str())
         .collect();
-    let known: BTreeSet<&str> = MAY_DEPEND_ON.iter().map(|(name, _)| *name).collect();
+    let known: BTreeSet<&str> = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name).collect();
     assert_eq!(names, known, "every crate of the workspace has its row");
 
     let mut wrong = Vec::new();
@@ -244,10 +244,10 @@ fn workspace_crates_have_only_allowed_dependencies() {
             .iter()
             .filter(|dependency| names.contains(dependency.name.as_str()))
         {
-            let shipped = allowed_crates_for(MAY_DEPEND_ON, &package.name)
+            let shipped = allowed_crates_for(ALLOWED_DEPENDENCIES, &package.name)
                 .contains(&dependency.name.as_str());
             let tested = dependency.kind == DependencyKind::Development
-                && allowed_crates_for(TESTS_MAY_USE, &package.name)
+                && allowed_crates_for(ALLOWED_DEV_DEPENDENCIES, &package.name)
                     .contains(&dependency.name.as_str());
             if !shipped && !tested {
                 wrong.push(format!(
@@ -263,9 +263,9 @@ fn workspace_crates_have_only_allowed_dependencies() {
 #[test]
 fn allowed_crate_dependencies_have_no_cycle() {
     // A row lists transitive dependencies, so the row of each crate in it must be a proper subset.
-    for (name, allowed) in MAY_DEPEND_ON {
+    for (name, allowed) in ALLOWED_DEPENDENCIES {
         for lower in *allowed {
-            let beneath = allowed_crates_for(MAY_DEPEND_ON, lower);
+            let beneath = allowed_crates_for(ALLOWED_DEPENDENCIES, lower);
             assert!(
                 beneath.len() < allowed.len() && beneath.iter().all(|each| allowed.contains(each)),
                 "{name} -> {lower} closes a cycle or hides a dependency"
@@ -382,7 +382,7 @@ fn unsound_and_unmaintained_dependencies_are_excluded() {
     }
     for package in graph.members() {
         let without_sled = graph.transitive_dependencies(&package.name, Some("sled"));
-        for name in ONLY_THROUGH_SLED {
+        for name in UNMAINTAINED_SLED_DEPENDENCIES {
             assert!(
                 !without_sled.contains(*name),
                 "{} reaches {name} other than through sled",

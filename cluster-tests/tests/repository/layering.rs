@@ -118,7 +118,8 @@ fn layers_import_only_from_lower_layers() {
 fn no_crate_has_an_import_cycle() {
     let mut found = Vec::new();
     for directory in crate_directories() {
-        let cycles = cycles(&imports::scan_crate_imports(&directory, ReExports::All)).into_iter();
+        let cycles = find_import_cycles(&imports::scan_crate_imports(&directory, ReExports::All))
+            .into_iter();
         found.extend(cycles.map(|cycle| format!("{}: {cycle}", directory.display())));
     }
     assert!(found.is_empty(), "import cycles: {found:#?}");
@@ -134,7 +135,7 @@ fn import_cycle_through_a_re_export_is_reported() {
             ("c", last),
         ];
         let modules = modules.map(|(module, text)| (module.to_owned(), text.to_owned()));
-        Vec::from_iter(cycles(&imports::scan_module_imports(
+        Vec::from_iter(find_import_cycles(&imports::scan_module_imports(
             &modules.into(),
             ReExports::All,
         )))
@@ -144,7 +145,7 @@ fn import_cycle_through_a_re_export_is_reported() {
 }
 
 /// The import cycles. A module may use what its ancestors define, so those imports do not count.
-fn cycles(imports: &Imports) -> BTreeSet<String> {
+fn find_import_cycles(imports: &Imports) -> BTreeSet<String> {
     let mut cycles = BTreeSet::new();
     for start in imports.keys() {
         let mut reached = BTreeSet::new();

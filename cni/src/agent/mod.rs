@@ -34,7 +34,7 @@ use self::namespaces::{NamespacePresence, VisibleNamespaceDirs};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The longest pause after a pass in which a recovery failed: new pods may be waiting for it.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+const RECOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// When each claim was first seen orphaned, by network, claim name and generation.
 type OrphanedSince = BTreeMap<(String, String, u64), Instant>;
@@ -115,7 +115,7 @@ async fn run_agent_pass(
     if is_recovered {
         arguments.every
     } else {
-        arguments.every.min(RETRY_INTERVAL)
+        arguments.every.min(RECOVERY_RETRY_INTERVAL)
     }
 }
 
@@ -129,7 +129,7 @@ struct LocalPods {
 
 /// Whether an attachment is still in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Liveness {
+enum AttachmentLiveness {
     /// It is running, or its state is unknown.
     Running,
     /// Its network namespace is gone.
@@ -144,18 +144,18 @@ impl LocalPods {
         network: &str,
         attachment: &Attachment,
         record: Option<&AttachmentRecord>,
-    ) -> Liveness {
+    ) -> AttachmentLiveness {
         let of = |cached: &&CachedAttachment| {
             cached.network == network && cached.attachment == *attachment
         };
         let cached = self.cached.iter().find(of);
         let cached = cached.map(|cached| self.namespaces.presence(Path::new(&cached.namespace)));
         if cached == Some(NamespacePresence::Present) {
-            return Liveness::Running;
+            return AttachmentLiveness::Running;
         }
         let seen = match record {
             Some(record) if !record.boot.is_empty() && record.boot != self.boot => {
-                return Liveness::PreviousBoot;
+                return AttachmentLiveness::PreviousBoot;
             }
             Some(record) => self.namespaces.presence(Path::new(&record.namespace)),
             // A claim without a record: the response to its ADD was lost, or its DEL did not release it.
@@ -165,9 +165,9 @@ impl LocalPods {
         if seen == NamespacePresence::Gone
             && cached.is_none_or(|cached| cached == NamespacePresence::Gone)
         {
-            Liveness::Gone
+            AttachmentLiveness::Gone
         } else {
-            Liveness::Running
+            AttachmentLiveness::Running
         }
     }
 }
@@ -192,14 +192,15 @@ async fn release_orphaned_claims(
         known.retain(|record| record.attachment() != attachment);
         let record = host.state.read_record(&attachment);
         let liveness = pods.liveness(&host.network, &attachment, record.as_ref());
-        if liveness == Liveness::Running {
+        if liveness == AttachmentLiveness::Running {
             continue;
         }
         let held = claim_record(claim);
         let key = (host.network.clone(), held.name.clone(), held.generation);
         let before = orphaned_since.get(&key).copied();
         seen.insert(key, before.unwrap_or(now));
-        if liveness == Liveness::PreviousBoot || before.is_some_and(|before| now - before >= grace)
+        if liveness == AttachmentLiveness::PreviousBoot
+            || before.is_some_and(|before| now - before >= grace)
         {
             left.push((attachment, held));
         }
@@ -207,7 +208,7 @@ async fn release_orphaned_claims(
     // These records have no claim any more: another client has released it.
     for record in known {
         let attachment = record.attachment();
-        if pods.liveness(&host.network, &attachment, Some(&record)) != Liveness::Running {
+        if pods.liveness(&host.network, &attachment, Some(&record)) != AttachmentLiveness::Running {
             host.state.remove_record(&attachment);
         }
     }

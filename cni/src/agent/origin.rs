@@ -89,7 +89,7 @@ pub(super) async fn build_recovery_claim(
             let name = PoolRef::from(pool.name.as_str());
             match subnet
                 .slice
-                .filter(|_| crate::range_pools::has_slices(pool))
+                .filter(|_| crate::range_pools::has_node_slices(pool))
             {
                 Some(length) => node_block_target(name, NodeBlock::whereabouts_slice(length)),
                 None => ClaimTarget::Pool(name),
@@ -182,7 +182,9 @@ pub(super) async fn origin_from_pool(
             range.unwrap_or_else(|| AddressOrigin::Pool(name.clone())),
         ));
     };
-    let range = show(parent).await?.filter(crate::range_pools::has_slices);
+    let range = show(parent)
+        .await?
+        .filter(crate::range_pools::has_node_slices);
     Ok(Some(
         match range.and_then(|pool| subnet_for_pool(host, &pool, address)) {
             Some(subnet) => AddressOrigin::Range(SubnetPoolSpec {

@@ -16,7 +16,7 @@ use api::views::{Claim, TenantRecovery};
 
 use super::cache::CachedAttachment;
 use super::namespaces::NamespacePresence;
-use super::{Liveness, LocalPods, REQUEST_TIMEOUT, origin};
+use super::{AttachmentLiveness, LocalPods, REQUEST_TIMEOUT, origin};
 use crate::call::Attachment;
 use crate::failure::{CniError, CniErrorCode};
 use crate::host::{
@@ -27,7 +27,7 @@ use crate::state::{AttachmentRecord, ClaimRecord, LOCK_POLL_INTERVAL, NetworkSta
 use crate::{log_to_stderr, pending_deletes};
 
 /// The timeout per request while the lock is held, since CNI calls wait for that lock.
-const LOCKED_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT_UNDER_LOCK: Duration = Duration::from_secs(5);
 
 /// The reports that were sent last, by tenant and node.
 #[derive(Debug, Default)]
@@ -128,7 +128,10 @@ async fn recover_unknown_addresses(
             continue;
         }
         let listed = host.list_claims_by_host_name().await?;
-        for record in records.iter().filter(|one| !is_fully_held(one, &listed)) {
+        for record in records
+            .iter()
+            .filter(|one| !are_all_addresses_claimed(one, &listed))
+        {
             recover_attachment(host, pods, &listed, &record.attachment(), &mut outcome).await?;
             tokio::time::sleep(LOCK_POLL_INTERVAL * 2).await;
         }
@@ -150,7 +153,7 @@ async fn recover_unknown_addresses(
 }
 
 /// Whether each address has a claim of the attachment, or one that `ipam-kube controller` made for its pod.
-fn is_fully_held(record: &AttachmentRecord, listed: &[Claim]) -> bool {
+fn are_all_addresses_claimed(record: &AttachmentRecord, listed: &[Claim]) -> bool {
     let is_of_pod = |claim: &Claim| {
         let is_equal = |key: &str| {
             let label = claim.labels.0.get(key);
@@ -333,7 +336,7 @@ async fn send_recovery_claim(
     listed: &[Claim],
     request: &ClaimCreate,
 ) -> Result<Claim, CniError> {
-    let client = host.client.with_deadline(LOCKED_REQUEST_TIMEOUT);
+    let client = host.client.with_deadline(REQUEST_TIMEOUT_UNDER_LOCK);
     let mut released: Vec<&Claim> = Vec::new();
     loop {
         let problem = match client.claim_create(&host.tenant, request).await {
@@ -396,7 +399,7 @@ fn is_claim_outdated(host: &HostContext, pods: &LocalPods, claim: &Claim) -> boo
 fn is_attachment_in_use(pods: &LocalPods, network: &str, record: &AttachmentRecord) -> bool {
     let attachment = record.attachment();
     pods.running_attachment(network, &attachment).is_some()
-        || (pods.liveness(network, &attachment, Some(record)) == Liveness::Running
+        || (pods.liveness(network, &attachment, Some(record)) == AttachmentLiveness::Running
             && !record.is_namespace_removed())
 }
 

@@ -11,7 +11,7 @@ use allocator::prefix::Address;
 use api::network_config::Route;
 use api::requests::ClaimCreate;
 
-use crate::allocate::{AllocatedAddress, allocate, release_created_claims};
+use crate::allocate::{AllocatedAddress, allocate_addresses, release_created_claims};
 use crate::call::CniCall;
 use crate::config::addresses::AddressConfig;
 use crate::config::{CniConfig, resolver};
@@ -62,7 +62,7 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         ..ClaimCreate::default()
     });
     let names: Vec<ClaimCreate> = names.collect();
-    let claims = allocate(&host, &addresses, &names, before.is_some()).await?;
+    let claims = allocate_addresses(&host, &addresses, &names, before.is_some()).await?;
     let checked = async {
         let result = build_add_result(&network, &claims, &addresses)?;
         check_configured_gateways(&host, &addresses, &claims, &result).await?;

@@ -13,13 +13,14 @@ use crate::config::{CniConfig, StatusFailureCondition};
 use crate::failure::{CniError, CniErrorCode, POOL_FULL_HINT};
 use crate::host::HostContext;
 use crate::range_pools::{
-    has_slices, moved_to_space, network_space_name, sibling_pool_names, subnet_pool_name,
+    has_node_slices, migration_target_space, network_space_name, sibling_pool_names,
+    subnet_pool_name,
 };
 
 /// Short, because the runtime polls STATUS and blocks on it.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of pools that are read for one subnet.
-const POOLS_READ_MAX: usize = 8;
+const POOL_READS_PER_SUBNET_MAX: usize = 8;
 
 pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
     let (state_dir, server) = (config.parse_state_dir()?, config.parse_connection_config()?);
@@ -46,7 +47,7 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
         // A subnet's addresses can be in several pools. It is full if all of them are.
         let mut names = vec![first];
         let mut full = None;
-        for _ in 0..POOLS_READ_MAX {
+        for _ in 0..POOL_READS_PER_SUBNET_MAX {
             let Some(name) = names.pop().and_then(|name| Name::new(&name).ok()) else {
                 break;
             };
@@ -60,12 +61,12 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
                 }
             };
             host.save_last_endpoint();
-            if let (Some(moved), Some(subnet)) = (moved_to_space(&pool), &subnet) {
+            if let (Some(moved), Some(subnet)) = (migration_target_space(&pool), &subnet) {
                 names.push(subnet_pool_name(moved, subnet.cidr.0));
                 continue;
             }
             let free = pool.status.blocks.map(|blocks| blocks.available);
-            if has_slices(&pool) || free.is_none_or(|free| free.to_string() != "0") {
+            if has_node_slices(&pool) || free.is_none_or(|free| free.to_string() != "0") {
                 full = None;
                 break;
             }

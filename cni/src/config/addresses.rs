@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use super::fields::JsonFieldReader;
 use super::limits::RangeLimits;
 use super::range::{SubnetRange, describe_range_set};
-use super::subnet::{PoolLayout, SubnetPoolSpec};
+use super::subnet::{SubnetPoolSpec, WhereaboutsLayout};
 use super::{CniConfig, flat_file, host_local, requested, resolver, whereabouts};
 use crate::failure::CniError;
 use crate::version::CniVersion;
@@ -106,7 +106,7 @@ pub(crate) struct AddressConfig {
     pub(crate) routes: Option<Vec<Route>>,
     /// Overrides the DNS settings of the pools.
     pub(crate) dns: Option<Dns>,
-    pub(crate) layout: PoolLayout,
+    pub(crate) layout: WhereaboutsLayout,
     /// They apply to named pools; ranges include them already.
     pub(crate) limits: RangeLimits,
 }
@@ -197,7 +197,7 @@ impl CniConfig {
                 stated.as_ref(),
             );
         }
-        let layout = PoolLayout::from_ipam_section(&mut self.ipam)?;
+        let layout = WhereaboutsLayout::from_ipam_section(&mut self.ipam)?;
         let (sets, limits) = self.parse_range_sets(&mut runtime)?;
         let sources = self.parse_address_sources(sets)?;
         self.reject_unknown_keys()?;
@@ -209,7 +209,7 @@ impl CniConfig {
             layout,
             limits,
         };
-        warn_of_unused_layout(&addresses);
+        warn_of_unused_layout_keys(&addresses);
         Ok(addresses)
     }
 
@@ -402,7 +402,7 @@ fn parse_range_limits(
     Ok(limits)
 }
 
-fn warn_of_unused_layout(addresses: &AddressConfig) {
+fn warn_of_unused_layout_keys(addresses: &AddressConfig) {
     let layout = &addresses.layout;
     if layout.shared_space.is_some()
         && addresses.addresses_per_attachment() > addresses.range_sets().len()

@@ -21,7 +21,7 @@ const RANGE_KEYS: &[&str] = &[
     "exclude",
     "gateway",
 ];
-const RESULT_KEYS: &[&str] = &["routes", "dns"];
+const ROUTE_AND_DNS_KEYS: &[&str] = &["routes", "dns"];
 /// whereabouts does not take these from the file either.
 const UNMERGED_CONFIG_KEYS: &[&str] = &[
     "type",
@@ -50,7 +50,7 @@ pub(super) fn merge_flat_file_defaults(ipam: &mut JsonFieldReader) -> Result<(),
     let names_pools = ipam.has_nonempty_value("pools") || ipam.has_nonempty_value("poolSelector");
     for (key, value) in defaults {
         let is_in = |keys: &[&str]| keys.contains(&key.as_str());
-        if is_in(RESULT_KEYS) || (is_in(RANGE_KEYS) && !names_pools) {
+        if is_in(ROUTE_AND_DNS_KEYS) || (is_in(RANGE_KEYS) && !names_pools) {
             ipam.merge_default(key, value);
         } else if key == "addresses" {
             let message = format!("unsupported field in {shown}: {key}: {value}");

@@ -80,7 +80,7 @@ impl std::fmt::Display for SubnetRange {
 }
 
 /// The `within` field of a claim from this range set.
-pub(crate) fn claim_within_ranges(set: &[SubnetRange]) -> Result<Vec<String>, CniError> {
+pub(crate) fn within_field_for_ranges(set: &[SubnetRange]) -> Result<Vec<String>, CniError> {
     let mut within = Vec::new();
     for range in set {
         let family = range.subnet.family();
@@ -125,7 +125,7 @@ pub(crate) fn describe_range_set(set: &[SubnetRange]) -> String {
 mod tests {
     use super::*;
 
-    fn range(
+    fn subnet_range(
         subnet: &str,
         bounds: (&str, &str),
         gateway: Option<&str>,
@@ -168,10 +168,11 @@ mod tests {
                 "10.0.0.2 10.0.0.4-10.0.0.63",
             ),
         ] {
-            let within = claim_within_ranges(&[range(subnet, all, gateway, holes)]).unwrap();
+            let within =
+                within_field_for_ranges(&[subnet_range(subnet, all, gateway, holes)]).unwrap();
             assert_eq!(within.join(" "), expected);
         }
         let none = [("10.0.0.0", "10.0.0.255")];
-        assert!(claim_within_ranges(&[range(subnet, all, None, &none)]).is_err());
+        assert!(within_field_for_ranges(&[subnet_range(subnet, all, None, &none)]).is_err());
     }
 }

@@ -65,7 +65,7 @@ fn expect_plugin_error(variables: &[(&str, &str)], input: &str) -> String {
     )
 }
 
-fn config(ipam: &Value) -> String {
+fn network_config_json(ipam: &Value) -> String {
     let mut ipam = ipam.clone();
     ipam["type"] = json!("ipam-cni");
     // No test may get as far as connecting.
@@ -124,7 +124,7 @@ fn invalid_environment_variables_are_rejected() {
         ),
         (&[("CNI_ARGS", "IP")], "4 CNI_ARGS: \"IP\" is not KEY=VALUE"),
     ] {
-        let input = config(&json!({ "pools": "p" }));
+        let input = network_config_json(&json!({ "pools": "p" }));
         assert_eq!(
             expect_plugin_error(&cni_add_env_with(changes), &input),
             expected
@@ -255,7 +255,7 @@ fn invalid_address_settings_are_rejected_with_their_cause() {
             "5 /proc/none/machine: No such file",
         ),
     ] {
-        let message = expect_plugin_error(&cni_add_env_with(&[]), &config(&ipam));
+        let message = expect_plugin_error(&cni_add_env_with(&[]), &network_config_json(&ipam));
         assert!(
             message.starts_with(expected),
             "{ipam}\n{message}\n{expected}"
@@ -276,7 +276,7 @@ fn del_succeeds_for_a_container_without_an_address() {
     let del = cni_add_env_with(&[("CNI_COMMAND", "DEL"), ("CNI_NETNS", "")]);
     for input in [
         r#"{"name":"a","cniVersion":"1.0.0"}"#.to_owned(),
-        config(&json!({ "ranges": 5 })),
+        network_config_json(&json!({ "ranges": 5 })),
     ] {
         let outcome = call_plugin(&del, &input);
         assert!(

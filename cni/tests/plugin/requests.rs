@@ -68,7 +68,7 @@ fn cni_add(config: &Value) -> Output {
     child.wait_with_output().unwrap()
 }
 
-fn config(endpoints: &[&str], state_dir: &Path, ipam: &Value) -> Value {
+fn network_config_json(endpoints: &[&str], state_dir: &Path, ipam: &Value) -> Value {
     let mut ipam = ipam.clone();
     ipam["endpoints"] = json!(endpoints);
     ipam["stateDir"] = json!(state_dir);
@@ -82,7 +82,7 @@ fn add_sends_node_block_settings_in_the_claim() {
     let answer = json!({ "results": [claim_created_json("10.1.0.2/32", "10.1.0.2/16")] });
     let (url, received) = start_mock_node(&answer);
     let ipam = json!({ "pools": "pods", "nodeBlock": { "prefixLength": 26 } });
-    let output = cni_add(&config(&[&url], folder.path(), &ipam));
+    let output = cni_add(&network_config_json(&[&url], folder.path(), &ipam));
     assert!(output.status.success(), "{output:?}");
     let (line, body) = received.join().unwrap();
     assert_eq!(line, "post /v1/tenants/default/batch http/1.1");
@@ -101,7 +101,7 @@ fn last_responding_endpoint_is_saved_for_the_next_call() {
     let unused = TcpListener::bind("127.0.0.1:0").unwrap();
     let gone = format!("http://{}", unused.local_addr().unwrap());
     drop(unused);
-    let output = cni_add(&config(
+    let output = cni_add(&network_config_json(
         &[&gone, &url],
         folder.path(),
         &json!({ "pools": "pods" }),

@@ -15,7 +15,7 @@ use crate::record::ArchiveRecord;
 
 /// The changes of the plan that a scan has seen for one block and its parts.
 #[derive(Debug, Default)]
-pub(crate) struct BlockKeyResolver {
+pub(crate) struct AllocationKeyResolver {
     moves: Vec<SpaceMove>,
     /// The first name of the parent of each child pool that exists, by generation.
     parents: HashMap<u64, Vec<u8>>,
@@ -29,7 +29,7 @@ struct SpaceMove {
     moved: LoggedMove,
 }
 
-impl BlockKeyResolver {
+impl AllocationKeyResolver {
     /// Notes a line without an allocation, if it reports a move of any part of the block.
     pub(crate) fn record_space_move(&mut self, line: &[u8], is_after: bool, block: Prefix) {
         if memchr::memmem::find(line, b"\"moved\":").is_some()

@@ -8,12 +8,12 @@ use std::path::Path;
 
 use allocator::view::EventId;
 use api::scalar::{Hex128, Time};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{io_failure, strip_compression_suffix};
-use crate::record::{ArchiveMarker, ArchiveRecord, CorrectionRecord};
+use crate::record::{ArchiveMarker, ArchiveRecord, TimeCorrectionRecord};
 
 const CHECKPOINT_FILE_NAME: &str = "checkpoint.json";
 
@@ -31,7 +31,7 @@ pub(crate) struct Checkpoint {
     pub(crate) ordinal: u32,
     /// The archive has every event up to this time.
     pub(crate) until: Option<Time>,
-    pub(crate) corrections: Vec<CorrectionRecord>,
+    pub(crate) corrections: Vec<TimeCorrectionRecord>,
     /// The files written since the last start or snapshot began. A gap clears the list.
     pub(crate) baseline_files: Option<BTreeSet<String>>,
     /// Whether that snapshot is complete.
@@ -42,7 +42,7 @@ pub(crate) struct Checkpoint {
 
 impl Checkpoint {
     /// `None` if there is none, or if it is damaged.
-    pub(crate) fn load(directory: &Path) -> Result<Option<Self>, Failure> {
+    pub(crate) fn load(directory: &Path) -> Result<Option<Self>, CliError> {
         let path = directory.join(CHECKPOINT_FILE_NAME);
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
@@ -59,7 +59,7 @@ impl Checkpoint {
     }
 
     /// Replaces the file atomically.
-    pub(crate) fn save(&self, directory: &Path) -> Result<(), Failure> {
+    pub(crate) fn save(&self, directory: &Path) -> Result<(), CliError> {
         let (path, next) = (
             directory.join(CHECKPOINT_FILE_NAME),
             directory.join(".checkpoint.part"),

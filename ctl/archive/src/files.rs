@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use flate2::read::MultiGzDecoder;
 
@@ -22,7 +22,7 @@ const DECOMPRESSORS: [(&[u8], &str); 3] = [
 ];
 
 /// The files with records, and their sizes.
-pub(crate) fn list_archive_files(directory: &Path) -> Result<BTreeMap<String, u64>, Failure> {
+pub(crate) fn list_archive_files(directory: &Path) -> Result<BTreeMap<String, u64>, CliError> {
     let unreadable = |source| io_failure("read", directory, source);
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(directory).map_err(unreadable)? {
@@ -48,8 +48,8 @@ pub(crate) fn strip_compression_suffix(name: &str) -> &str {
 pub(crate) fn for_each_line_from_offset(
     path: &Path,
     offset: u64,
-    each: &mut impl FnMut(&[u8], bool) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    each: &mut impl FnMut(&[u8], bool) -> Result<(), CliError>,
+) -> Result<(), CliError> {
     let unreadable = |source| io_failure("read", path, source);
     let mut file = File::open(path).map_err(unreadable)?;
     let mut magic = Vec::new();
@@ -87,8 +87,8 @@ pub(crate) fn for_each_line_from_offset(
 /// Returns the error that ended the reading early.
 fn for_each_line(
     mut from: impl Read,
-    each: &mut impl FnMut(&[u8], bool) -> Result<(), Failure>,
-) -> Result<Option<io::Error>, Failure> {
+    each: &mut impl FnMut(&[u8], bool) -> Result<(), CliError>,
+) -> Result<Option<io::Error>, CliError> {
     let (mut buffer, mut filled) = (vec![0; READ_BUFFER_BYTES], 0);
     loop {
         let count = match from.read(&mut buffer[filled..]) {
@@ -117,7 +117,7 @@ fn for_each_line(
 }
 
 /// "cannot VERB PATH"
-pub(crate) fn io_failure(verb: &str, path: &Path, source: io::Error) -> Failure {
+pub(crate) fn io_failure(verb: &str, path: &Path, source: io::Error) -> CliError {
     let what = format!("cannot {verb} {}", path.display());
-    Failure::Local { what, source }
+    CliError::Local { what, source }
 }

@@ -11,12 +11,13 @@ use api::scalar::{Hex128, Time};
 use api::views::{EventPage, EventRestore, Holding, LoggedAllocation};
 use client::{Client, Consistency, Error, Filter};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use serde::Serialize;
 
 use crate::record::{
-    ArchiveMarker, ArchiveRecord, CLOCK_SKEW_TOLERANCE_MS, CorrectionRecord, EventGap, GapReason,
+    ArchiveMarker, ArchiveRecord, CLOCK_SKEW_TOLERANCE_MS, EventGap, GapReason,
+    TimeCorrectionRecord,
 };
 use crate::writer::ArchiveWriter;
 
@@ -43,7 +44,7 @@ struct Archiver<'a> {
 }
 
 /// Archives all events up to now, or until it is interrupted.
-pub async fn run(context: &Context, directory: &Path, follow: bool) -> Result<(), Failure> {
+pub async fn run(context: &Context, directory: &Path, follow: bool) -> Result<(), CliError> {
     let mut archiver = Archiver {
         // Any node may answer, but never from an older state than the previous answer.
         client: &context.client.with_consistency(Consistency::Linearizable),
@@ -69,11 +70,11 @@ pub async fn run(context: &Context, directory: &Path, follow: bool) -> Result<()
         return Ok(());
     }
     let text = "the archive has a new gap; the events after it were archived";
-    Err(Failure::Partial(text.to_owned()))
+    Err(CliError::Partial(text.to_owned()))
 }
 
 impl Archiver<'_> {
-    async fn archive_continuously(&mut self) -> Result<(), Failure> {
+    async fn archive_continuously(&mut self) -> Result<(), CliError> {
         let mut is_failing = false;
         loop {
             match self.archive_once().await {
@@ -85,7 +86,7 @@ impl Archiver<'_> {
                 // An older node answers only until it is upgraded.
                 Err(failure)
                     if failure.exit_code() == UNAVAILABLE_EXIT_CODE
-                        || matches!(failure, Failure::NotFound(_)) =>
+                        || matches!(failure, CliError::NotFound(_)) =>
                 {
                     if !std::mem::replace(&mut is_failing, true) {
                         output::note(&format!("warning: {failure}; trying again"));
@@ -98,7 +99,7 @@ impl Archiver<'_> {
         }
     }
 
-    async fn archive_once(&mut self) -> Result<(), Failure> {
+    async fn archive_once(&mut self) -> Result<(), CliError> {
         let mut page = self.catch_up().await?;
         // The snapshot may take long, so save the checkpoint first.
         self.writer.save_checkpoint()?;
@@ -110,7 +111,7 @@ impl Archiver<'_> {
     }
 
     /// Archives the events up to the present revision, and returns the last page without its events.
-    async fn catch_up(&mut self) -> Result<EventPage, Failure> {
+    async fn catch_up(&mut self) -> Result<EventPage, CliError> {
         let mut after = self.writer.checkpoint.last_event_id();
         loop {
             let mut page = self.fetch_event_page(after).await?;
@@ -127,24 +128,24 @@ impl Archiver<'_> {
         }
     }
 
-    async fn fetch_event_page(&self, after: EventId) -> Result<EventPage, Failure> {
+    async fn fetch_event_page(&self, after: EventId) -> Result<EventPage, CliError> {
         let after = format!("{}.{}", after.revision, after.ordinal);
         match self
             .client
-            .event_list(&full_page_filter().by("after", after))
+            .event_list(&max_page_size_filter().by("after", after))
             .await
         {
             Ok(answer) => Ok(answer.body),
             Err(Error::Refused(problem)) if problem.status == 404 => {
                 let text = "the node that answered is older than 0.3.0 and cannot list events for an archive";
-                Err(Failure::NotFound(text.to_owned()))
+                Err(CliError::NotFound(text.to_owned()))
             }
             Err(error) => Err(error.into()),
         }
     }
 
     /// Archives a page that follows `after`. Returns whether the archive has caught up.
-    fn archive_page(&mut self, page: &mut EventPage, after: EventId) -> Result<bool, Failure> {
+    fn archive_page(&mut self, page: &mut EventPage, after: EventId) -> Result<bool, CliError> {
         if self.writer.checkpoint.seq == 0 && self.writer.checkpoint.cluster_ids.is_empty() {
             let first = page.restores.first();
             let cluster_id = first.map_or(page.cluster_id, |restore| restore.backup_cluster_id);
@@ -194,12 +195,12 @@ impl Archiver<'_> {
     }
 
     /// The first restore between the archive's cluster and that of the page, with the cluster that it made.
-    fn next_restore(&self, page: &EventPage) -> Result<Option<(EventRestore, Hex128)>, Failure> {
+    fn next_restore(&self, page: &EventPage) -> Result<Option<(EventRestore, Hex128)>, CliError> {
         let checkpoint = &self.writer.checkpoint;
         let (known, directory) = (&checkpoint.cluster_ids, self.writer.directory().display());
         let present = output::shown(known.last());
         let refused = |reason: &str| {
-            Err(Failure::Partial(format!(
+            Err(CliError::Partial(format!(
                 "{directory} is the archive of cluster {present}, and cluster {} {reason}; nothing was archived",
                 page.cluster_id
             )))
@@ -223,14 +224,14 @@ impl Archiver<'_> {
         Ok(Some((page.restores[index], made)))
     }
 
-    fn record_time_corrections(&mut self, page: &EventPage) -> Result<(), Failure> {
+    fn record_time_corrections(&mut self, page: &EventPage) -> Result<(), CliError> {
         for correction in &page.time_corrections {
             let mut known = self.writer.checkpoint.corrections.iter();
             if known.any(|known| known.correction == *correction) {
                 continue;
             }
             let lost = page.restores.iter();
-            let corrected = CorrectionRecord {
+            let corrected = TimeCorrectionRecord {
                 correction: *correction,
                 before_seq: self.writer.checkpoint.seq + 1,
                 except: lost
@@ -249,7 +250,7 @@ impl Archiver<'_> {
         (at, id): (Time, EventId),
         cluster_id: Hex128,
         now: Time,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         // If the archive seems to reach beyond the gap, the clocks were wrong at its last run.
         let until = self
             .writer
@@ -271,14 +272,14 @@ impl Archiver<'_> {
     }
 
     /// Lists all allocations into the archive. Stops early if a gap interrupts it.
-    async fn write_snapshot(&mut self, mut page: EventPage) -> Result<EventPage, Failure> {
+    async fn write_snapshot(&mut self, mut page: EventPage) -> Result<EventPage, CliError> {
         let cluster_id = page.cluster_id;
         self.writer.append(
             &[ArchiveMarker::SnapshotBegin { cluster_id }.into()],
             page.now,
         )?;
         let (begin_seq, gaps) = (self.writer.checkpoint.seq, self.summary.gaps.len());
-        let mut filter = full_page_filter();
+        let mut filter = max_page_size_filter();
         loop {
             let rows = self.client.history_list(None, &filter).await?.body;
             // Every change that the rows show is archived before them, so an allocation with a row and no event had none.
@@ -299,12 +300,12 @@ impl Archiver<'_> {
                 return Ok(page);
             };
             self.writer.append(&records, page.now)?;
-            filter = full_page_filter().page_token(token);
+            filter = max_page_size_filter().page_token(token);
         }
     }
 }
 
-fn full_page_filter() -> Filter {
+fn max_page_size_filter() -> Filter {
     Filter::new().limit(LIMIT_MAX)
 }
 

@@ -10,14 +10,14 @@ use allocator::view::{Phase, Purpose};
 use api::fields::PoolRef;
 use api::scalar::Time;
 use api::views::{Holding, HoldingChange, HoldingReason, LoggedAllocation, LoggedEvent, WatchType};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{Column, Row};
 use memchr::memmem::Finder;
 use serde::Serialize;
 
 use crate::line::LineHeader;
 use crate::record::{ArchiveMarker, ArchiveRecord};
-use crate::timeline::{ScanCollector, scan_archive};
+use crate::timeline::{ArchiveScanCollector, scan_archive};
 
 /// The maximum number of allocations in one result.
 const ROWS_MAX: usize = 1_000_000;
@@ -81,7 +81,7 @@ struct HistoryCollector<'a> {
 }
 
 /// Lists the allocations in an archive that match a filter.
-pub fn history(directory: &Path, wanted: &HistoryFilter) -> Result<HistoryResult, Failure> {
+pub fn history(directory: &Path, wanted: &HistoryFilter) -> Result<HistoryResult, CliError> {
     let (timeline, found) = scan_archive(directory, Moment::Time(u64::MAX), || {
         HistoryCollector::new(wanted)
     })?;
@@ -240,8 +240,13 @@ impl<'a> HistoryCollector<'a> {
     }
 }
 
-impl ScanCollector for HistoryCollector<'_> {
-    fn collect_line(&mut self, head: &LineHeader<'_>, line: &[u8], _: bool) -> Result<(), Failure> {
+impl ArchiveScanCollector for HistoryCollector<'_> {
+    fn collect_line(
+        &mut self,
+        head: &LineHeader<'_>,
+        line: &[u8],
+        _: bool,
+    ) -> Result<(), CliError> {
         let is_candidate = head.block.is_some_and(|(block, rest)| {
             self.filter.cidr.is_none_or(|cidr| cidr.overlaps(block))
                 && self
@@ -252,7 +257,7 @@ impl ScanCollector for HistoryCollector<'_> {
         if !is_candidate {
             return Ok(());
         }
-        let damaged = || Failure::File(format!("record {} of the archive is damaged", head.seq));
+        let damaged = || CliError::File(format!("record {} of the archive is damaged", head.seq));
         match (
             ArchiveRecord::parse(line).ok_or_else(damaged)?.1,
             head.event,
@@ -273,7 +278,7 @@ impl ScanCollector for HistoryCollector<'_> {
             let text = format!(
                 "more than {ROWS_MAX} allocations match: name an address, a claim or an owner, or add --limit"
             );
-            return Err(Failure::Usage(text));
+            return Err(CliError::Usage(text));
         }
         Ok(())
     }

@@ -13,15 +13,15 @@ use allocator::view::{Phase, Purpose};
 use api::fields::{Labels, PoolRef};
 use api::scalar::{Cidr, Time};
 use api::views::{Allocation, LoggedAllocation, Lookup, WatchType};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use memchr::memmem::Finder;
 use serde::Serialize;
 
-use crate::block_key::BlockKeyResolver;
+use crate::block_key::AllocationKeyResolver;
 use crate::line::{self, LineHeader};
 use crate::record::{ArchiveMarker, ArchiveRecord};
 use crate::timeline::{
-    ArchiveTimeline, GaplessSegment, ScanCollector, TimelinePosition, scan_archive,
+    ArchiveScanCollector, ArchiveTimeline, GaplessSegment, TimelinePosition, scan_archive,
 };
 
 /// The memory limit for the lines that a lookup keeps.
@@ -93,7 +93,7 @@ struct LookupCollector<'a> {
     /// Matches the tenant as the owner of a pool, of a holder or of an event.
     tenant: [Finder<'static>; 2],
     is_tenant_known: bool,
-    keys: BlockKeyResolver,
+    keys: AllocationKeyResolver,
     /// The key of the current line.
     key: Vec<u8>,
     run: HashMap<Vec<u8>, [CachedLine; 4]>,
@@ -125,13 +125,13 @@ enum BlockHolderVerdict {
 }
 
 /// # Errors
-/// [`Failure::NotFound`] if the archive does not prove an answer.
-pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult, Failure> {
+/// [`CliError::NotFound`] if the archive does not prove an answer.
+pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult, CliError> {
     let (timeline, mut records) =
         scan_archive(directory, request.at, || LookupCollector::new(request))?;
-    records.end_run();
+    records.end_record_run();
     if !records.is_tenant_known {
-        return Err(Failure::NotFound(format!(
+        return Err(CliError::NotFound(format!(
             "the archive has no record of tenant {}",
             request.tenant
         )));
@@ -143,7 +143,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
         let cidr = request.cidr;
         let text =
             format!("the holder of {cidr} at that moment is unknown: {UNKNOWN_AFTER_RESTORE}");
-        return Err(Failure::NotFound(text));
+        return Err(CliError::NotFound(text));
     }
     let mut spaces: BTreeMap<Name, Vec<(Prefix, BlockHolderVerdict)>> = BTreeMap::new();
     for kept in records.lines_by_key.into_values() {
@@ -187,7 +187,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
             } else {
                 format!("; it was held in space {}", spaces.join(", "))
             };
-            Failure::NotFound(format!(
+            CliError::NotFound(format!(
                 "the holder of {} at that moment is unknown: {reason}{hint}",
                 request.cidr
             ))
@@ -252,8 +252,8 @@ fn build_lookup_result(
             holder,
             ..
         } = &held.allocation;
-        pools.push(pool_ref(request, pool_tenant, pool));
-        pools.extend(is_child(held).then(|| pool_ref(request, tenant, holder)));
+        pools.push(tenant_relative_pool_ref(request, pool_tenant, pool));
+        pools.extend(is_child(held).then(|| tenant_relative_pool_ref(request, tenant, holder)));
     }
     pools.dedup();
     let is_unconfirmed =
@@ -397,7 +397,7 @@ fn determine_holder_in_segment(
     BlockHolderVerdict::Held(Box::new(held))
 }
 
-fn pool_ref(request: &LookupRequest, tenant: &Name, name: &Name) -> PoolRef {
+fn tenant_relative_pool_ref(request: &LookupRequest, tenant: &Name, name: &Name) -> PoolRef {
     PoolRef {
         tenant: (*tenant != request.tenant).then(|| tenant.to_string()),
         name: name.to_string(),
@@ -405,8 +405,8 @@ fn pool_ref(request: &LookupRequest, tenant: &Name, name: &Name) -> PoolRef {
 }
 
 impl AllocationEvidence {
-    fn parse((slot, kept): &(CachedLineSlot, CachedLine)) -> Result<Self, Failure> {
-        let damaged = || Failure::File(format!("record {} of the archive is damaged", kept.seq));
+    fn parse((slot, kept): &(CachedLineSlot, CachedLine)) -> Result<Self, CliError> {
+        let damaged = || CliError::File(format!("record {} of the archive is damaged", kept.seq));
         let (_, record) = ArchiveRecord::parse(&kept.line).ok_or_else(damaged)?;
         let (event, allocation, actor) = match &record {
             ArchiveRecord::Event(event) => (Some(event), event.allocation.as_ref(), &event.actor),
@@ -451,7 +451,7 @@ impl AllocationEvidence {
             cidr: held.cidr,
             family: held.cidr.0.family(),
             space: held.space,
-            pool: pool_ref(request, &held.pool_tenant, &held.pool),
+            pool: tenant_relative_pool_ref(request, &held.pool_tenant, &held.pool),
             purpose: held.purpose,
             claim: (!is_child).then(|| held.holder.clone()),
             child: is_child.then_some(held.holder),
@@ -477,7 +477,7 @@ impl<'a> LookupCollector<'a> {
             request,
             tenant: ["poolTenant", "tenant"].map(finder),
             is_tenant_known: false,
-            keys: BlockKeyResolver::default(),
+            keys: AllocationKeyResolver::default(),
             key: Vec::new(),
             run: HashMap::new(),
             lines_by_key: BTreeMap::new(),
@@ -490,13 +490,13 @@ impl<'a> LookupCollector<'a> {
     }
 }
 
-impl ScanCollector for LookupCollector<'_> {
+impl ArchiveScanCollector for LookupCollector<'_> {
     fn collect_line(
         &mut self,
         head: &LineHeader<'_>,
         line: &[u8],
         is_after: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         self.is_tenant_known = self.is_tenant_known || self.mentions_tenant(line);
         let Some((block, allocation)) = head.block else {
             self.keys
@@ -506,7 +506,7 @@ impl ScanCollector for LookupCollector<'_> {
         if !block.overlaps(self.request.cidr) {
             return Ok(());
         }
-        let damaged = || Failure::File(format!("record {} of the archive is damaged", head.seq));
+        let damaged = || CliError::File(format!("record {} of the archive is damaged", head.seq));
         self.keys
             .write_allocation_key(head, &mut self.key)
             .ok_or_else(damaged)?;
@@ -543,12 +543,12 @@ impl ScanCollector for LookupCollector<'_> {
                 "too many allocations overlap {}: ask for an address or a smaller block",
                 self.request.cidr
             );
-            return Err(Failure::Usage(text));
+            return Err(CliError::Usage(text));
         }
         Ok(())
     }
 
-    fn end_run(&mut self) {
+    fn end_record_run(&mut self) {
         #[expect(clippy::iter_over_hash_type, reason = "they go into an ordered map")]
         for (identity, slots) in self.run.drain() {
             let kept = CACHED_LINE_SLOTS

@@ -41,7 +41,7 @@ pub(crate) enum ArchiveMarker {
     SnapshotEnd {
         begin_seq: u64,
     },
-    TimeCorrected(CorrectionRecord),
+    TimeCorrected(TimeCorrectionRecord),
 }
 
 /// Events are missing.
@@ -73,7 +73,7 @@ pub(crate) enum GapReason {
 /// The cluster has corrected the timestamps of events. Earlier lines are not rewritten; readers apply this correction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct CorrectionRecord {
+pub(crate) struct TimeCorrectionRecord {
     pub(crate) correction: TimeCorrection,
     /// It applies to the records before this one.
     pub(crate) before_seq: u64,
@@ -126,7 +126,7 @@ impl std::fmt::Display for EventGap {
 
 /// The date of an event after all corrections, which are in the order of their records.
 pub(crate) fn corrected_timestamp_ms(
-    corrections: &[CorrectionRecord],
+    corrections: &[TimeCorrectionRecord],
     seq: u64,
     revision: u64,
     mut at: Instant,

@@ -9,31 +9,31 @@ use std::path::Path;
 use allocator::clock::{Correction, Instant};
 use allocator::history::Moment;
 use api::scalar::Time;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use crate::checkpoint::Checkpoint;
 use crate::files;
 use crate::line::{LineHeader, LineHeaderParser};
 use crate::record::{
-    ArchiveMarker, ArchiveRecord, CLOCK_SKEW_TOLERANCE_MS, CorrectionRecord, EventGap, GapReason,
-    corrected_timestamp_ms,
+    ArchiveMarker, ArchiveRecord, CLOCK_SKEW_TOLERANCE_MS, EventGap, GapReason,
+    TimeCorrectionRecord, corrected_timestamp_ms,
 };
 
 /// Bounds the memory for a directory of shuffled or filtered lines.
 const RECORD_RUNS_MAX: usize = 100_000;
 
 /// Receives the events and snapshot rows of a scan.
-pub(crate) trait ScanCollector {
+pub(crate) trait ArchiveScanCollector {
     /// `head` has the corrected date. `is_after`: it is an event after the moment.
     fn collect_line(
         &mut self,
         head: &LineHeader<'_>,
         line: &[u8],
         is_after: bool,
-    ) -> Result<(), Failure>;
+    ) -> Result<(), CliError>;
     /// Called when the following lines belong to another run.
-    fn end_run(&mut self) {}
+    fn end_record_run(&mut self) {}
 }
 
 /// *Points* are times, or revisions if the moment is one.
@@ -59,7 +59,7 @@ struct ContiguousRecordRun {
 pub(crate) struct ArchiveTimeline {
     moment: Moment,
     runs: Vec<ContiguousRecordRun>,
-    corrections: Vec<CorrectionRecord>,
+    corrections: Vec<TimeCorrectionRecord>,
     /// The point and the time up to which the last run is complete.
     end: Option<(u64, Time)>,
 }
@@ -84,11 +84,11 @@ pub(crate) enum TimelinePosition {
 }
 
 /// Reads the whole archive once, or twice if its checkpoint lacks a correction of the time.
-pub(crate) fn scan_archive<C: ScanCollector>(
+pub(crate) fn scan_archive<C: ArchiveScanCollector>(
     directory: &Path,
     moment: Moment,
     new: impl Fn() -> C,
-) -> Result<(ArchiveTimeline, C), Failure> {
+) -> Result<(ArchiveTimeline, C), CliError> {
     let checkpoint = Checkpoint::load(directory)?.unwrap_or_default();
     let mut corrections = checkpoint.corrections.clone();
     loop {
@@ -113,7 +113,7 @@ pub(crate) fn scan_archive<C: ScanCollector>(
                 "{} is not an archive: it has no file with records",
                 directory.display()
             );
-            return Err(Failure::File(text));
+            return Err(CliError::File(text));
         }
         return Ok((timeline, collector));
     }
@@ -203,8 +203,8 @@ impl ArchiveTimeline {
     fn scan_file(
         &mut self,
         path: &Path,
-        collector: &mut impl ScanCollector,
-    ) -> Result<(), Failure> {
+        collector: &mut impl ArchiveScanCollector,
+    ) -> Result<(), CliError> {
         let (mut heads, mut canonical, mut damaged) =
             (LineHeaderParser::default(), Vec::new(), 0_u64);
         files::for_each_line_from_offset(path, 0, &mut |line, is_terminated| {
@@ -235,8 +235,8 @@ impl ArchiveTimeline {
         &mut self,
         mut head: LineHeader<'_>,
         line: &[u8],
-        collector: &mut impl ScanCollector,
-    ) -> Result<(), Failure> {
+        collector: &mut impl ArchiveScanCollector,
+    ) -> Result<(), CliError> {
         let mut stamp = None;
         if let Some(event) = &mut head.event {
             let at = Instant {
@@ -254,8 +254,8 @@ impl ArchiveTimeline {
         &mut self,
         seq: u64,
         marker: ArchiveMarker,
-        collector: &mut impl ScanCollector,
-    ) -> Result<(), Failure> {
+        collector: &mut impl ArchiveScanCollector,
+    ) -> Result<(), CliError> {
         let gap = match marker {
             ArchiveMarker::Gap(gap) => Some(gap),
             _ => None,
@@ -279,8 +279,8 @@ impl ArchiveTimeline {
         seq: u64,
         stamp: Option<(u64, u64)>,
         gap: Option<EventGap>,
-        collector: &mut impl ScanCollector,
-    ) -> Result<bool, Failure> {
+        collector: &mut impl ArchiveScanCollector,
+    ) -> Result<bool, CliError> {
         let point = stamp.map(|(at_ms, revision)| self.select_time_or_revision(at_ms, revision));
         let (moment, skew) = (self.queried_time_or_revision(), self.clock_skew_tolerance());
         let continues = self.runs.last().is_some_and(|run| {
@@ -295,9 +295,9 @@ impl ArchiveTimeline {
                 let text = format!(
                     "the archive is in more than {RECORD_RUNS_MAX} pieces: its lines were filtered or reordered"
                 );
-                return Err(Failure::File(text));
+                return Err(CliError::File(text));
             }
-            collector.end_run();
+            collector.end_record_run();
             self.runs.push(ContiguousRecordRun {
                 first_seq: seq,
                 gap,

@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use api::scalar::Time;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use crate::checkpoint::Checkpoint;
@@ -24,7 +24,7 @@ pub(crate) struct ArchiveWriter {
 
 impl ArchiveWriter {
     /// Creates the directory if necessary, locks it, and finds where the last writer stopped.
-    pub(crate) fn open(directory: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open(directory: &Path) -> Result<Self, CliError> {
         let created = DirBuilder::new()
             .recursive(true)
             .mode(0o750)
@@ -33,7 +33,7 @@ impl ArchiveWriter {
         let path = directory.join(".lock");
         let lock = open_append(&path).map_err(|source| io_failure("open", &path, source))?;
         lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => Failure::Partial(format!(
+            TryLockError::WouldBlock => CliError::Partial(format!(
                 "another archiver is writing to {}",
                 directory.display()
             )),
@@ -53,7 +53,7 @@ impl ArchiveWriter {
     }
 
     /// Appends and syncs records: an event to the file of its day, a marker to that of `now`.
-    pub(crate) fn append(&mut self, records: &[ArchiveRecord], now: Time) -> Result<(), Failure> {
+    pub(crate) fn append(&mut self, records: &[ArchiveRecord], now: Time) -> Result<(), CliError> {
         const DAY_MS: u64 = 86_400_000;
         let day = |record: &ArchiveRecord| match record {
             ArchiveRecord::Event(event) => event.at.0 / DAY_MS,
@@ -77,12 +77,12 @@ impl ArchiveWriter {
         Ok(())
     }
 
-    pub(crate) fn save_checkpoint(&self) -> Result<(), Failure> {
+    pub(crate) fn save_checkpoint(&self) -> Result<(), CliError> {
         self.checkpoint.save(&self.directory)
     }
 
     /// The last segment has a baseline, and none of its files since then was deleted.
-    pub(crate) fn has_baseline(&self) -> Result<bool, Failure> {
+    pub(crate) fn has_baseline(&self) -> Result<bool, CliError> {
         let files = files::list_archive_files(&self.directory)?;
         let present: BTreeSet<&str> = files
             .keys()
@@ -93,7 +93,7 @@ impl ArchiveWriter {
     }
 
     /// A day gets another file if its first one was compressed or deleted, so that compressing again overwrites nothing.
-    fn file_name_for_day(&self, day: Time) -> Result<String, Failure> {
+    fn file_name_for_day(&self, day: Time) -> Result<String, CliError> {
         let files = files::list_archive_files(&self.directory)?;
         let date = &day.to_string()[..10];
         let is_closed = |name: &String| {
@@ -128,7 +128,7 @@ impl ArchiveWriter {
     }
 
     /// Rolls the checkpoint forward over everything that was written after it was saved.
-    fn roll_checkpoint_forward(&mut self) -> Result<(), Failure> {
+    fn roll_checkpoint_forward(&mut self) -> Result<(), CliError> {
         let present = files::list_archive_files(&self.directory)?;
         let saved = Checkpoint::load(&self.directory)?;
         let is_truncated = |saved: &Checkpoint| {
@@ -167,7 +167,7 @@ impl ArchiveWriter {
             .sizes
             .extend(files::list_archive_files(&self.directory)?);
         if self.checkpoint.cluster_ids.is_empty() && !self.is_empty()? {
-            return Err(Failure::File(format!(
+            return Err(CliError::File(format!(
                 "{} has no checkpoint, and its files name no cluster: restore checkpoint.json, or use another directory",
                 self.directory.display()
             )));
@@ -175,7 +175,7 @@ impl ArchiveWriter {
         Ok(())
     }
 
-    fn is_empty(&self) -> Result<bool, Failure> {
+    fn is_empty(&self) -> Result<bool, CliError> {
         Ok(files::list_archive_files(&self.directory)?
             .values()
             .all(|size| *size == 0))
@@ -187,7 +187,7 @@ impl ArchiveWriter {
         &self,
         name: &str,
         offset: u64,
-    ) -> Result<Vec<(u64, ArchiveRecord)>, Failure> {
+    ) -> Result<Vec<(u64, ArchiveRecord)>, CliError> {
         let path = self.directory.join(name);
         let (mut records, mut last_event, mut last_row) = (Vec::new(), None, None);
         let (mut position, mut unterminated) = (offset, None);

@@ -62,7 +62,7 @@ pub struct Global {
     )]
     pub cert: Option<PathBuf>,
     /// Request timeout, including retries
-    #[arg(long, global = true, default_value_t = 15, value_parser = timeout, value_name = "DURATION")]
+    #[arg(long, global = true, default_value_t = 15, value_parser = parse_timeout, value_name = "DURATION")]
     pub timeout: u64,
     /// Format
     #[arg(long, short, global = true, value_enum, default_value_t)]
@@ -306,7 +306,7 @@ pub enum Purpose {
     Reservation,
 }
 
-fn timeout(text: &str) -> Result<u64, String> {
+fn parse_timeout(text: &str) -> Result<u64, String> {
     match duration(text)? {
         seconds @ 1..=3_600 => Ok(seconds),
         _ => Err("a timeout must be from 1s to 1h".to_owned()),

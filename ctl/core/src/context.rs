@@ -8,7 +8,7 @@ use api::views::List;
 use client::{Answer, Client, Error, Filter};
 
 use crate::args::{DryRun, Paging};
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::output::{self, Output, Row};
 use crate::settings::Settings;
 
@@ -25,7 +25,7 @@ pub struct Context {
 
 impl Context {
     /// The tenant of the command.
-    pub fn tenant(&self) -> Result<&Name, Failure> {
+    pub fn tenant(&self) -> Result<&Name, CliError> {
         self.settings.tenant()
     }
 
@@ -44,7 +44,7 @@ impl Context {
         kind: &str,
         answer: &Answer<T>,
         dry_run: DryRun,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let done = match (dry_run.dry_run, answer.is_new()) {
             (false, true) => "created",
             (false, false) => "unchanged: it was there already",
@@ -62,7 +62,7 @@ impl Context {
         answer: &Answer<T>,
         done: &str,
         dry_run: DryRun,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let name = answer.body.name();
         if dry_run.dry_run {
             output::note(&format!("{kind} {name} would be {done} (dry run)"));
@@ -78,7 +78,7 @@ impl Context {
         filter: Filter,
         paging: &Paging,
         page: impl FnMut(Filter) -> F,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let (items, revision) = collect(filter, paging.limit, page).await?;
         self.output.list(&items, revision)
     }
@@ -89,7 +89,7 @@ impl Context {
         filter: Filter,
         paging: &Paging,
         page: impl FnMut(Filter) -> F,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let (items, revision) = collect(filter, paging.limit, page).await?;
         self.output.list_all(&items, revision)
     }
@@ -100,7 +100,7 @@ pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
     filter: Filter,
     limit: Option<u64>,
     mut page: impl FnMut(Filter) -> F,
-) -> Result<(Vec<T>, Option<u64>), Failure> {
+) -> Result<(Vec<T>, Option<u64>), CliError> {
     let mut items = Vec::new();
     let mut filter = filter;
     loop {

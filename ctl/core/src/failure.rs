@@ -25,7 +25,7 @@ use crate::sanitize::printable;
 
 /// Why a command failed.
 #[derive(Debug, Error)]
-pub enum Failure {
+pub enum CliError {
     /// The arguments are inconsistent.
     #[error("{0}")]
     Usage(String),
@@ -97,7 +97,7 @@ pub enum Failure {
     DigestsDiffer,
 }
 
-impl Failure {
+impl CliError {
     /// The failure of a fenced write; `again` says how to repeat the same write.
     pub fn fenced(error: client::Error, again: impl FnOnce() -> String) -> Self {
         match error {
@@ -379,7 +379,7 @@ mod tests {
 
     fn render_problem(problem: Problem) -> String {
         let mut text = Vec::new();
-        Failure::Client(client::Error::Refused(Box::new(problem)))
+        CliError::Client(client::Error::Refused(Box::new(problem)))
             .print(&mut text)
             .unwrap();
         String::from_utf8(text).unwrap()

@@ -15,7 +15,7 @@ use client::{Client, Consistency, Options, Trust};
 use serde::Deserialize;
 
 use crate::args::Global;
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::input::text;
 
 /// The default endpoint.
@@ -60,7 +60,7 @@ struct ConfigFile {
 
 impl ConfigFile {
     /// The settings of the named cluster, or else of the default one.
-    fn into_selected_cluster(self, named: Option<&str>) -> Result<ClusterConfig, Failure> {
+    fn into_selected_cluster(self, named: Option<&str>) -> Result<ClusterConfig, CliError> {
         let name = named.map(str::to_owned).or(self.context);
         let Some(name) = name else {
             return Ok(ClusterConfig {
@@ -76,7 +76,7 @@ impl ConfigFile {
         contexts.remove(&name).ok_or_else(|| {
             let reason =
                 "is not in the configuration file; `ipamctl config list` shows the clusters";
-            Failure::Usage(format!("the cluster {name:?} {reason}"))
+            CliError::Usage(format!("the cluster {name:?} {reason}"))
         })
     }
 }
@@ -99,12 +99,12 @@ struct Environment {
 }
 
 impl Environment {
-    fn read(value_of: impl Fn(&str) -> Option<OsString>) -> Result<Self, Failure> {
+    fn read(value_of: impl Fn(&str) -> Option<OsString>) -> Result<Self, CliError> {
         let given = |name: &str| value_of(name).filter(|value| !value.is_empty());
         let text = |name: &str| match given(name).map(OsString::into_string) {
             None => Ok(None),
             Some(Ok(text)) => Ok(Some(text)),
-            Some(Err(_)) => Err(Failure::Usage(format!("{name} is not UTF-8"))),
+            Some(Err(_)) => Err(CliError::Usage(format!("{name} is not UTF-8"))),
         };
         let endpoints = text("IPAMCTL_ENDPOINTS")?.unwrap_or_default();
         let endpoints = endpoints.split(',').filter(|one| !one.is_empty());
@@ -139,7 +139,7 @@ pub struct Settings {
 
 impl Settings {
     /// Resolves the settings from the flags in `global`, the environment and the configuration file.
-    pub fn load(global: &Global) -> Result<Self, Failure> {
+    pub fn load(global: &Global) -> Result<Self, CliError> {
         let file = match config_path() {
             Some(path) => read_config(&path)?,
             None => ConfigFile::default(),
@@ -154,17 +154,17 @@ impl Settings {
         global: &Global,
         variables: &Environment,
         file: &ClusterConfig,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let endpoints = [&global.endpoint, &variables.endpoints, &file.endpoints]
             .into_iter()
             .find(|list| !list.is_empty());
         let tenant = match (&global.tenant, &variables.tenant, &file.tenant) {
             (Some(tenant), ..) => Some(tenant.clone()),
             (None, Some(text), _) => Some(Name::new(text).map_err(|error| {
-                Failure::Usage(format!("IPAMCTL_TENANT is {text:?}, which is {error}"))
+                CliError::Usage(format!("IPAMCTL_TENANT is {text:?}, which is {error}"))
             })?),
             (None, None, Some(text)) => Some(Name::new(text).map_err(|error| {
-                Failure::File(format!(
+                CliError::File(format!(
                     "the configuration file says tenant = {text:?}, which is {error}"
                 ))
             })?),
@@ -173,7 +173,7 @@ impl Settings {
         let token_file = global.token_file.as_ref();
         let token_file = token_file.or(variables.token_file.as_ref());
         let token = match (token_file, &file.token_command, &file.token_file) {
-            (Some(path), ..) | (None, None, Some(path)) => Some(read_token(path)?),
+            (Some(path), ..) | (None, None, Some(path)) => Some(read_token_file(path)?),
             (None, Some(command), _) => Some(token_from_command(command)?),
             (None, None, None) => None,
         };
@@ -196,7 +196,7 @@ impl Settings {
                 let trust = trust.showing(certificate);
                 if let Some(problem) = trust.certificate_problem() {
                     let path = path.display();
-                    return Err(Failure::Usage(format!(
+                    return Err(CliError::Usage(format!(
                         "the client certificate in {path} cannot be used: {problem}"
                     )));
                 }
@@ -219,12 +219,12 @@ impl Settings {
     }
 
     /// A client of all endpoints.
-    pub fn client(&self) -> Result<Client, Failure> {
+    pub fn client(&self) -> Result<Client, CliError> {
         self.client_of(&self.endpoints)
     }
 
     /// A client for these endpoints only. Its reads are linearizable, because users expect current data.
-    pub fn client_of(&self, endpoints: &[String]) -> Result<Client, Failure> {
+    pub fn client_of(&self, endpoints: &[String]) -> Result<Client, CliError> {
         let options = Options {
             token: self.token.clone(),
             deadline: self.deadline,
@@ -245,10 +245,10 @@ impl Settings {
     }
 
     /// The tenant, for commands that need one.
-    pub fn tenant(&self) -> Result<&Name, Failure> {
+    pub fn tenant(&self) -> Result<&Name, CliError> {
         self.tenant.as_ref().ok_or_else(|| {
             let reason = "no tenant: specify --tenant, set IPAMCTL_TENANT, or write tenant = \"…\" in the configuration file";
-            Failure::Usage(reason.to_owned())
+            CliError::Usage(reason.to_owned())
         })
     }
 }
@@ -266,7 +266,7 @@ pub fn config_path() -> Option<PathBuf> {
 }
 
 /// A missing file counts as empty; an unreadable one is an error.
-fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
+fn read_config(path: &Path) -> Result<ConfigFile, CliError> {
     let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
     if path.metadata().is_err_and(is_missing) {
         return Ok(ConfigFile::default());
@@ -275,23 +275,23 @@ fn read_config(path: &Path) -> Result<ConfigFile, Failure> {
     toml::from_str(&text).map_err(|error| {
         let error = api::confusables::explain(&error.to_string(), &text, error.span());
         let path = path.display();
-        Failure::File(format!("{path} is not a valid configuration file: {error}"))
+        CliError::File(format!("{path} is not a valid configuration file: {error}"))
     })
 }
 
 /// Reads a PEM file, which must not be empty.
-fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
+fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, CliError> {
     let (shown, read) = (path.display(), fs::read(path));
     match read {
-        Ok(bytes) if bytes.trim_ascii().is_empty() => Err(Failure::File(format!(
+        Ok(bytes) if bytes.trim_ascii().is_empty() => Err(CliError::File(format!(
             "{shown} is empty; it has to contain the {what} in PEM format"
         ))),
         Ok(bytes) => Ok(bytes),
-        Err(source) if source.kind() == io::ErrorKind::NotFound => Err(Failure::Local {
+        Err(source) if source.kind() == io::ErrorKind::NotFound => Err(CliError::Local {
             what: format!("cannot read the {what} in {shown}: the file is missing"),
             source,
         }),
-        Err(source) => Err(Failure::Local {
+        Err(source) => Err(CliError::Local {
             what: format!("cannot read the {what} in {shown}"),
             source,
         }),
@@ -299,7 +299,7 @@ fn read_pem(path: &Path, what: &str) -> Result<Vec<u8>, Failure> {
 }
 
 /// Reads a certificate and its key, from one file or from a directory with both.
-fn read_certificate_and_key(path: &Path) -> Result<Vec<u8>, Failure> {
+fn read_certificate_and_key(path: &Path) -> Result<Vec<u8>, CliError> {
     let read = |path: &Path| read_pem(path, "certificate");
     if path.is_dir() {
         return Ok([read(&path.join("tls.crt"))?, read(&path.join("tls.key"))?].concat());
@@ -308,14 +308,14 @@ fn read_certificate_and_key(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Runs a shell command and returns its output: `vault read -field=token …`.
-fn token_from_command(command: &str) -> Result<String, Failure> {
+fn token_from_command(command: &str) -> Result<String, CliError> {
     let what = || format!("the token command {command:?} failed");
     let output = Command::new("sh")
         .args(["-c", command])
         .stdin(Stdio::inherit())
         .stderr(Stdio::inherit())
         .output();
-    let output = output.map_err(|source| Failure::Local {
+    let output = output.map_err(|source| CliError::Local {
         what: what(),
         source,
     })?;
@@ -327,14 +327,14 @@ fn token_from_command(command: &str) -> Result<String, Failure> {
         "it ended with {} and printed no token",
         output.status
     ));
-    Err(Failure::Local {
+    Err(CliError::Local {
         what: what(),
         source,
     })
 }
 
 /// Validates a token for use in a header. The error names the file, whereas a node could only report a bad header.
-fn read_token(path: &Path) -> Result<String, Failure> {
+fn read_token_file(path: &Path) -> Result<String, CliError> {
     let text = text::whole(path)?;
     let token = text.trim();
     let wrong = match token {
@@ -345,7 +345,7 @@ fn read_token(path: &Path) -> Result<String, Failure> {
         token => return Ok(token.to_owned()),
     };
     let name = text::named(path);
-    Err(Failure::File(format!(
+    Err(CliError::File(format!(
         "the token file {name} {wrong}; it must contain only the token"
     )))
 }
@@ -429,7 +429,7 @@ mod tests {
         assert_eq!(nothing.tenant().unwrap_err().exit_code(), 2);
     }
 
-    fn environment_from_pairs(set: &[(&str, &str)]) -> Result<Environment, Failure> {
+    fn environment_from_pairs(set: &[(&str, &str)]) -> Result<Environment, CliError> {
         Environment::read(|name| {
             let found = set.iter().find(|(set, _)| *set == name);
             found.map(|(_, value)| OsString::from(value))
@@ -499,14 +499,14 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         fs::write(&path, "secret\n").unwrap();
-        assert_eq!(read_token(&path).unwrap(), "secret");
+        assert_eq!(read_token_file(&path).unwrap(), "secret");
         for text in ["", " \n", "a b", "a\nb", "Bearer secret"] {
             fs::write(&path, text).unwrap();
-            let error = read_token(&path).unwrap_err().to_string();
+            let error = read_token_file(&path).unwrap_err().to_string();
             assert!(error.contains(&path.display().to_string()), "{error}");
         }
         assert_eq!(
-            read_token(&directory.path().join("none"))
+            read_token_file(&directory.path().join("none"))
                 .unwrap_err()
                 .exit_code(),
             1

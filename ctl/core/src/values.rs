@@ -10,7 +10,7 @@ use crate::clock;
 const DAY_SECONDS: u64 = 86_400;
 
 /// The units of a duration, the largest first. Ages in tables have years of 365 days too.
-const UNITS: [(char, u64); 6] = [
+const DURATION_UNITS: [(char, u64); 6] = [
     ('y', 365 * DAY_SECONDS),
     ('w', 7 * DAY_SECONDS),
     ('d', DAY_SECONDS),
@@ -40,7 +40,7 @@ impl TimeFlag {
 
 /// Parses a duration into seconds: `90`, `90m` or `1h30m`.
 pub fn duration<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
-    let seconds = text.parse().ok().or_else(|| sum_of_units(text));
+    let seconds = text.parse().ok().or_else(|| parse_duration_units(text));
     let seconds = seconds.ok_or(
         "expected seconds, or whole numbers with the units y, w, d, h, m and s, such as 7d or 1h30m",
     )?;
@@ -60,7 +60,7 @@ pub fn time(text: &str) -> Result<TimeFlag, String> {
     let typed = text.to_owned();
     let instant = match text.parse::<Time>() {
         Ok(_) => None,
-        Err(_) => Some(short_time(text, clock::now_ms()).ok_or(
+        Err(_) => Some(parse_time_shorthand(text, clock::now_ms()).ok_or(
             "expected a time such as yesterday, '2h ago', 2026-12-01, '2026-12-01 14:30' (UTC) or 2026-12-01T14:30:00+01:00",
         )?),
     };
@@ -79,9 +79,9 @@ pub fn revision_or_time(text: &str) -> Result<TimeFlag, String> {
 }
 
 /// Each unit may appear once, the largest first.
-fn sum_of_units(text: &str) -> Option<u64> {
+fn parse_duration_units(text: &str) -> Option<u64> {
     let (mut rest, mut seconds) = (text, 0_u64);
-    for (unit, size) in UNITS {
+    for (unit, size) in DURATION_UNITS {
         if let Some((count, after)) = rest.split_once(unit) {
             seconds = seconds.checked_add(count.parse::<u64>().ok()?.checked_mul(size)?)?;
             rest = after;
@@ -90,9 +90,9 @@ fn sum_of_units(text: &str) -> Option<u64> {
     (rest.is_empty() && !text.is_empty()).then_some(seconds)
 }
 
-fn short_time(text: &str, now_ms: u64) -> Option<Time> {
+fn parse_time_shorthand(text: &str, now_ms: u64) -> Option<Time> {
     let ago = |seconds: u64| now_ms.checked_sub(seconds.checked_mul(1_000)?).map(Time);
-    if let Some(seconds) = sum_of_units(text.strip_suffix(" ago").unwrap_or(text)) {
+    if let Some(seconds) = parse_duration_units(text.strip_suffix(" ago").unwrap_or(text)) {
         return ago(seconds);
     }
     let (day, clock) = text.split_once([' ', 'T']).unwrap_or((text, "00:00"));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn short_times_are_in_utc_and_days_mean_their_start() {
+    fn time_shorthands_parse_as_utc_and_dates_as_midnight() {
         let Time(now_ms) = "2027-01-01T00:30:00Z".parse().unwrap();
         for (text, expected) in [
             ("now", "2027-01-01T00:30:00Z"),
@@ -146,12 +146,12 @@ mod tests {
             ("2026-12-01T14:30:15", "2026-12-01T14:30:15Z"),
         ] {
             let expected = expected.parse().unwrap();
-            assert_eq!(short_time(text, now_ms), Some(expected), "{text}");
+            assert_eq!(parse_time_shorthand(text, now_ms), Some(expected), "{text}");
         }
         let bad = "|60|2026-12|2026-121|2026-02-30|01/12/2026|2026-12-01 14.30|today 25:00|now 12:00|\
                    today 12:00+01:00|1969-12-31|99y|é";
         for text in bad.split('|') {
-            assert_eq!(short_time(text, now_ms), None, "{text}");
+            assert_eq!(parse_time_shorthand(text, now_ms), None, "{text}");
         }
     }
 }

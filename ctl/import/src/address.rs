@@ -150,7 +150,7 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
     }
     let (mut rest, mut copied, mut at) = (String::new(), 0, 0);
     while at < text.len() {
-        let Some((first, end)) = address_at(text, at) else {
+        let Some((first, end)) = parse_address_at(text, at) else {
             at += 1;
             continue;
         };
@@ -174,7 +174,7 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
             ));
         }
         let mut item = AddressItem::host_or_network(first, subnet);
-        if let Some((last, after)) = range_end_at(text, end, item) {
+        if let Some((last, after)) = parse_range_end_at(text, end, item) {
             let length;
             (length, end) = parse_prefix_length_at(text, after);
             let subnet = subnet.or(length.and_then(|length| Prefix::around(first, length)));
@@ -240,7 +240,7 @@ fn parse_pair_second_address(after: &str, first: Address) -> Option<(Address, us
 }
 
 /// Whether a text without a readable address starts like a mistyped neighbor of `near`, as `10.0.[1-3].5` does.
-pub(crate) fn is_mistyped_neighbor(text: &str, near: Address) -> bool {
+pub(crate) fn is_mistyped_nearby_address(text: &str, near: Address) -> bool {
     let (Address::V4(near), true) = (near, text.matches('.').count() >= 3) else {
         return false;
     };
@@ -253,8 +253,8 @@ pub(crate) fn is_mistyped_neighbor(text: &str, near: Address) -> bool {
 
 /// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` if the text is not a range.
 pub(crate) fn parse_range_to_prefixes(text: &str) -> Option<Result<Vec<Prefix>, String>> {
-    let (first, end) = address_at(text, 0)?;
-    range_end_at(
+    let (first, end) = parse_address_at(text, 0)?;
+    parse_range_end_at(
         text,
         parse_prefix_length_at(text, end).1,
         AddressItem::Host(first, None),
@@ -323,7 +323,7 @@ pub(crate) fn is_last_octet_shorthand(text: &str) -> bool {
 pub(crate) fn parse_length_or_netmask(mask: &str) -> Option<u8> {
     let mask = mask.trim_start_matches(['/', ' ']);
     let mask = mask.split([' ', '/', '(']).next()?;
-    match ipv4_at(mask, 0) {
+    match parse_ipv4_at(mask, 0) {
         Some((mask, _)) => length_of_mask(mask),
         None => parse_integer_cell(mask).and_then(|length| u8::try_from(length).ok()),
     }
@@ -341,7 +341,7 @@ pub(crate) fn is_mac(text: &str) -> bool {
 }
 
 /// RFC 1918, RFC 6598 or RFC 4193.
-pub(crate) fn is_private(address: Address) -> bool {
+pub(crate) fn is_private_address(address: Address) -> bool {
     match address {
         Address::V4(v4) => v4.is_private() || matches!(v4.octets(), [100, 64..=127, ..]),
         Address::V6(v6) => v6.is_unique_local(),
@@ -373,17 +373,17 @@ fn not_an_address_message(text: &str) -> String {
 }
 
 /// The address that begins at a byte, and where it ends.
-fn address_at(text: &str, at: usize) -> Option<(Address, usize)> {
+fn parse_address_at(text: &str, at: usize) -> Option<(Address, usize)> {
     let byte = *text.as_bytes().get(at)?;
     if !byte.is_ascii_hexdigit() && byte != b':' {
         return None;
     }
-    let v6 = ipv6_at(text, at).map(|(address, end)| (address.into(), end));
-    v6.or_else(|| ipv4_at(text, at).map(|(address, end)| (address.into(), end)))
+    let v6 = parse_ipv6_at(text, at).map(|(address, end)| (address.into(), end));
+    v6.or_else(|| parse_ipv4_at(text, at).map(|(address, end)| (address.into(), end)))
 }
 
 /// Octets may be padded with zeros or spaces, so that a spreadsheet sorts them. A bracket may open a range: `10.0.0.[10-15]`.
-fn ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
+fn parse_ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
     let bytes = text.as_bytes();
     if matches!(bytes[..at], [.., b'0'..=b'9'] | [.., b'0'..=b'9', b'.']) {
         return None;
@@ -403,7 +403,7 @@ fn ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
     (!matches!(bytes[end..], [b'.', b'0'..=b'9', ..])).then_some((octets.into(), end))
 }
 
-fn ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
+fn parse_ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
     let bytes = text.as_bytes();
     if matches!(bytes[..at], [.., b':', b':'])
         || bytes[..at].last().is_some_and(u8::is_ascii_alphanumeric)
@@ -439,7 +439,7 @@ fn parse_u8_at(text: &str, at: usize) -> Option<(u8, usize)> {
 fn parse_prefix_length_at(text: &str, at: usize) -> (Option<u8>, usize) {
     let after = text[at..].trim_start_matches([' ', '\u{a0}', '/', '(']);
     let begin = text.len() - after.len();
-    let found = match ipv4_at(text, begin) {
+    let found = match parse_ipv4_at(text, begin) {
         Some((mask, end)) if mask.octets()[0] == 255 => length_of_mask(mask).zip(Some(end)),
         None if text[at..begin].contains('/') => parse_u8_at(text, begin),
         _ => None,
@@ -453,13 +453,13 @@ fn length_of_mask(mask: Ipv4Addr) -> Option<u8> {
 }
 
 /// The last address, if `first` begins a range.
-fn range_end_at(text: &str, at: usize, first: AddressItem) -> Option<(Address, usize)> {
+fn parse_range_end_at(text: &str, at: usize, first: AddressItem) -> Option<(Address, usize)> {
     let rest = text[at..].trim_start();
     let rest = RANGE_SEPARATORS
         .iter()
         .find_map(|sign| rest.strip_prefix(sign))?;
     let begin = text.len() - rest.trim_start().len();
-    if let Some((last, length)) = address_at(&text[begin..], 0) {
+    if let Some((last, length)) = parse_address_at(&text[begin..], 0) {
         return Some((last, begin + length));
     }
     let AddressItem::Host(Address::V4(first), _) = first else {

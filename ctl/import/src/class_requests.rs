@@ -9,7 +9,7 @@ use api::Problem;
 use api::requests::ClassCreate;
 use serde_json::{Map, Value};
 
-use crate::step::{RowRef, Step};
+use crate::step::{ImportStep, RowRef};
 
 /// Checks the fields of a class.
 pub(crate) fn validate_class_request(
@@ -24,7 +24,7 @@ pub(crate) fn validate_class_request(
 /// The steps that create the classes.
 pub(crate) fn class_creation_steps(
     mut classes: Vec<(RowRef, ClassCreate)>,
-) -> impl Iterator<Item = Step> {
+) -> impl Iterator<Item = ImportStep> {
     let parents: BTreeMap<String, String> = classes
         .iter()
         .filter_map(|(_, class)| Some((class.name.clone(), class.parent.clone()?)))
@@ -34,8 +34,10 @@ pub(crate) fn class_creation_steps(
         // The node reports a cycle or a chain that is too long.
         above.take(CLASS_ANCESTORS_MAX + 1).count()
     });
-    classes.into_iter().map(|(location, class)| Step::Class {
-        location,
-        class: Box::new(class),
-    })
+    classes
+        .into_iter()
+        .map(|(location, class)| ImportStep::Class {
+            location,
+            class: Box::new(class),
+        })
 }

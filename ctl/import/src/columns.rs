@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::formula_escape::{escape_formula, escape_formula_in_text};
+use crate::formula_escape::{escape_formula, escape_formula_or_literal};
 
 /// A column: its heading, and the path of its value in the API object.
 pub(crate) type CsvColumn = (&'static str, &'static [&'static str]);
@@ -150,14 +150,14 @@ const USER_TEXT_COLUMNS: &[&str] = &[
 pub(crate) fn format_csv_row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let mut row = String::new();
     for cell in cells {
-        write_cell(&mut row, &escape_formula(cell.as_ref()));
+        append_csv_cell(&mut row, &escape_formula(cell.as_ref()));
     }
     row.pop();
     row + "\n"
 }
 
 /// Appends the row of one document.
-pub(crate) fn write_row(text: &mut String, columns: &[CsvColumn], document: &Value) {
+pub(crate) fn append_csv_row(text: &mut String, columns: &[CsvColumn], document: &Value) {
     for (title, path) in columns {
         let value = match (*title, path) {
             // A pool's own CIDRs also have the subnet and gateway of each.
@@ -168,13 +168,15 @@ pub(crate) fn write_row(text: &mut String, columns: &[CsvColumn], document: &Val
             Value::Null => text.push(','),
             // Roles named `tenant` and `name` must not be taken for a pool reference.
             Value::Object(scope) if path.last() == Some(&"scope") => {
-                write_cell(text, &escape_formula(&format_key_value_pairs(scope)));
+                append_csv_cell(text, &escape_formula(&format_key_value_pairs(scope)));
             }
-            Value::Object(_) if *title == "reservations" => write_cell(text, &value.to_string()),
+            Value::Object(_) if *title == "reservations" => {
+                append_csv_cell(text, &value.to_string());
+            }
             _ if USER_TEXT_COLUMNS.contains(title) => {
-                write_cell(text, &escape_formula_in_text(&format_csv_cell(value)));
+                append_csv_cell(text, &escape_formula_or_literal(&format_csv_cell(value)));
             }
-            _ => write_cell(text, &escape_formula(&format_csv_cell(value))),
+            _ => append_csv_cell(text, &escape_formula(&format_csv_cell(value))),
         }
     }
     text.pop();
@@ -182,7 +184,7 @@ pub(crate) fn write_row(text: &mut String, columns: &[CsvColumn], document: &Val
 }
 
 /// Appends a cell and a comma. A cell with leading or trailing spaces is quoted, because readers would drop them.
-fn write_cell(text: &mut String, cell: &str) {
+fn append_csv_cell(text: &mut String, cell: &str) {
     if cell.contains([',', '"', '\n', '\r']) || cell.trim() != cell {
         text.extend(["\"", &cell.replace('"', "\"\""), "\""]);
     } else {
@@ -353,7 +355,7 @@ mod tests {
 
     fn document_to_csv_row(columns: &[CsvColumn], document: &Value) -> String {
         let mut text = String::new();
-        write_row(&mut text, columns, document);
+        append_csv_row(&mut text, columns, document);
         text
     }
 

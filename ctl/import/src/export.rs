@@ -9,7 +9,7 @@ use api::views::{Claim, List};
 use client::{Answer, Error, Filter};
 use ctl_core::args::Format;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::progress::Progress;
 use serde::Serialize;
@@ -19,7 +19,7 @@ use tokio::task::spawn_blocking;
 
 use crate::args::{Export, ExportFormat, Exported};
 use crate::columns::{
-    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, POOL_COLUMNS, format_csv_row, write_row,
+    ALLOCATION_COLUMNS, CLAIM_COLUMNS, CsvColumn, POOL_COLUMNS, append_csv_row, format_csv_row,
 };
 use crate::export_claims::OtherTenantUsage;
 
@@ -27,7 +27,7 @@ use crate::export_claims::OtherTenantUsage;
 type ExportPage = Box<dyn Iterator<Item = serde_json::Result<Value>> + Send>;
 
 /// Writes the list to stdout.
-pub async fn run(context: &Context, export: &Export) -> Result<(), Failure> {
+pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
     let format = match (export.format, context.output.format()) {
         (Some(format), _) => format,
         (None, Format::Table) if export.what == Exported::Classes => ExportFormat::Json,
@@ -35,7 +35,7 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), Failure> {
         (None, Format::Table) => ExportFormat::Csv,
         (None, Format::Wide | Format::Yaml | Format::Name) => {
             let reason = "an export is CSV or JSON: --format csv, --format json or -o json";
-            return Err(Failure::Usage(reason.to_owned()));
+            return Err(CliError::Usage(reason.to_owned()));
         }
     };
     let (kind, columns) = match export.what {
@@ -43,7 +43,7 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), Failure> {
         Exported::Allocations => ("Allocation", ALLOCATION_COLUMNS),
         Exported::Pools => ("Pool", POOL_COLUMNS),
         Exported::Classes if format == ExportFormat::Csv => {
-            return Err(Failure::Usage(
+            return Err(CliError::Usage(
                 "classes are exported only as JSON".to_owned(),
             ));
         }
@@ -75,7 +75,7 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), Failure> {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
         Err(source) => {
             let what = "cannot write to stdout".to_owned();
-            return Err(Failure::Local { what, source });
+            return Err(CliError::Local { what, source });
         }
     }
     output::note(&counted(rows, "row"));
@@ -90,7 +90,7 @@ struct ExportPageSender<'a> {
 }
 
 impl ExportPageSender<'_> {
-    async fn export_all(&mut self, context: &Context, export: &Export) -> Result<(), Failure> {
+    async fn export_all(&mut self, context: &Context, export: &Export) -> Result<(), CliError> {
         let (client, tenant) = (&context.client, context.tenant()?);
         let by_pool = [("pool", export.pool.as_ref().map(Name::to_string))];
         let filter = export.narrow.filter(by_pool);
@@ -134,7 +134,7 @@ impl ExportPageSender<'_> {
         &mut self,
         filter: Filter,
         mut page: impl AsyncFnMut(&Filter) -> Result<Answer<List<T>>, Error>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut filter = filter.limit(LIMIT_MAX);
         while !self.to.is_closed() {
             let list = page(&filter).await?.body;
@@ -172,7 +172,7 @@ fn write_export_pages(
         for document in page {
             let mut document = document?;
             if format == ExportFormat::Csv {
-                write_row(&mut text, columns, &document);
+                append_csv_row(&mut text, columns, &document);
             } else {
                 document["kind"] = kind.into();
                 text += &serde_json::to_string(&document)?;

@@ -11,7 +11,7 @@ use api::requests::query::LIMIT_MAX;
 use api::views::{Allocation, Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::{Value, json};
 
 use crate::args::Export;
@@ -50,7 +50,7 @@ impl OtherTenantUsage {
         client: &Client,
         tenant: &Name,
         export: &Export,
-    ) -> Result<Vec<Value>, Failure> {
+    ) -> Result<Vec<Value>, CliError> {
         let narrow = &export.narrow;
         if narrow.selector.is_some() || narrow.owner.is_some() || narrow.owner_prefix.is_some() {
             return Ok(Vec::new());

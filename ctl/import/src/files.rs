@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use allocator::name::Name;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::text::total_bytes;
 use ctl_core::progress::Progress;
 use tokio::sync::mpsc::{Receiver, channel};
@@ -37,7 +37,7 @@ pub(crate) struct StreamedFileQueue(VecDeque<StreamedFile>);
 /// A message from a reader thread.
 enum ReaderMessage {
     Row(RowRef, ParsedRow),
-    End(Result<ScannedTables, Failure>),
+    End(Result<ScannedTables, CliError>),
 }
 
 /// A file that is streamed.
@@ -48,14 +48,14 @@ struct StreamedFile {
 }
 
 impl ImportInputs {
-    pub(crate) async fn new(import: &Import, tenant: &Name) -> Result<Self, Failure> {
+    pub(crate) async fn new(import: &Import, tenant: &Name) -> Result<Self, CliError> {
         let from = import
             .from
             .map(|source| resolve_source_system(source, import.node.as_deref()))
             .transpose()?
             .flatten();
         if import.from == Some(Source::Text) && !import.columns.is_empty() {
-            return Err(Failure::Usage(
+            return Err(CliError::Usage(
                 "--column does not apply to --from text".to_owned(),
             ));
         }
@@ -114,7 +114,7 @@ impl ImportInputs {
 }
 
 impl StreamedFileQueue {
-    pub(crate) async fn next(&mut self) -> Result<Option<(RowRef, ParsedRow)>, Failure> {
+    pub(crate) async fn next(&mut self) -> Result<Option<(RowRef, ParsedRow)>, CliError> {
         while let Some(stream) = self.0.front_mut() {
             if let Some(first) = stream.first_claim.take() {
                 return Ok(Some(first));
@@ -137,7 +137,7 @@ impl StreamedFileQueue {
 }
 
 /// Reads an export to its end. The block of a row that cannot be read would stay free, so such a row stops the import.
-async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<(), Failure> {
+async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<(), CliError> {
     let options = ReadOptions {
         from: None,
         text: FreeTextMode::Never,
@@ -155,7 +155,7 @@ async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<()
             }
             stop.is_none()
         })?;
-        stop.map_or(Ok(()), |reason| Err(Failure::File(reason)))
+        stop.map_or(Ok(()), |reason| Err(CliError::File(reason)))
     };
     tokio::task::spawn_blocking(check)
         .await
@@ -200,22 +200,24 @@ fn spawn_file_reader(path: PathBuf, options: Arc<ReadOptions>) -> Receiver<Reade
     rows
 }
 
-fn read_interrupted_error() -> Failure {
-    Failure::File("reading a file was interrupted".to_owned())
+fn read_interrupted_error() -> CliError {
+    CliError::File("reading a file was interrupted".to_owned())
 }
 
 fn resolve_source_system(
     source: Source,
     node: Option<&str>,
-) -> Result<Option<SourceSystem>, Failure> {
+) -> Result<Option<SourceSystem>, CliError> {
     Ok(Some(match (source, node) {
         (Source::HostLocal, Some(node)) => SourceSystem::HostLocal {
             node: node.to_owned(),
         },
-        (Source::HostLocal, None) => SourceSystem::HostLocal { node: host_name()? },
+        (Source::HostLocal, None) => SourceSystem::HostLocal {
+            node: read_local_host_name()?,
+        },
         (_, Some(_)) => {
             let reason = "--node applies only to --from host-local".to_owned();
-            return Err(Failure::Usage(reason));
+            return Err(CliError::Usage(reason));
         }
         (Source::Milo, None) => SourceSystem::Milo,
         (Source::Kubeslice, None) => SourceSystem::Kubeslice,
@@ -226,10 +228,10 @@ fn resolve_source_system(
 }
 
 /// The host name on Linux. On other systems, `--node` is required.
-fn host_name() -> Result<String, Failure> {
+fn read_local_host_name() -> Result<String, CliError> {
     match std::fs::read_to_string("/proc/sys/kernel/hostname") {
         Ok(name) => Ok(name.trim().to_owned()),
-        Err(_) => Err(Failure::Usage(
+        Err(_) => Err(CliError::Usage(
             "cannot determine this host's name: specify --node".to_owned(),
         )),
     }

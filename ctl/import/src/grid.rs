@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::headings::{self, TableStart};
-use crate::input::table::{HEADING_SEARCH_ROWS, Row};
+use crate::input::table::{HEADING_SEARCH_ROWS, InputRow};
 use crate::step::RowRef;
 use crate::{address, native_format};
 
@@ -81,8 +81,8 @@ impl ImportTable {
         text.split_terminator(END_OF_CELL).collect()
     }
 
-    pub(crate) fn row(&self, row: usize) -> Row {
-        Row {
+    pub(crate) fn row(&self, row: usize) -> InputRow {
+        InputRow {
             line: self.rows[row].0,
             cells: self.cells(row).into_iter().map(str::to_owned).collect(),
         }
@@ -132,7 +132,7 @@ impl ImportTable {
 pub(crate) fn split_into_tables(
     file: &Arc<str>,
     start: Option<TableStart>,
-    rows: impl Iterator<Item = io::Result<Row>>,
+    rows: impl Iterator<Item = io::Result<InputRow>>,
     stated: &[(String, String)],
 ) -> io::Result<Vec<ImportTable>> {
     let mut grids = vec![ImportTable::new(
@@ -148,7 +148,7 @@ pub(crate) fn split_into_tables(
     };
     let mut last_data_line = 0;
     for index in 0.. {
-        let Some(Row { line, cells }) = rows.next()? else {
+        let Some(InputRow { line, cells }) = rows.next()? else {
             break;
         };
         let is_data = headings::has_address_cell(&cells);
@@ -235,11 +235,11 @@ pub(crate) fn split_into_tables(
 /// Rows, with a look at the next one that has an address.
 struct RowLookahead<I> {
     rows: I,
-    buffered: VecDeque<Row>,
+    buffered: VecDeque<InputRow>,
 }
 
-impl<I: Iterator<Item = io::Result<Row>>> RowLookahead<I> {
-    fn next(&mut self) -> io::Result<Option<Row>> {
+impl<I: Iterator<Item = io::Result<InputRow>>> RowLookahead<I> {
+    fn next(&mut self) -> io::Result<Option<InputRow>> {
         self.buffered
             .pop_front()
             .map(Ok)

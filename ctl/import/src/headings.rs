@@ -14,7 +14,7 @@ use unicode_normalization::char::is_combining_mark;
 
 use crate::address;
 use crate::formula_escape::unescape_formula;
-use crate::input::table::Row;
+use crate::input::table::InputRow;
 
 /// The meaning of a column in an imported table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -267,7 +267,10 @@ pub(crate) enum TableStart {
 }
 
 /// Finds where the first table begins: at known headings, else at the fullest row above the first row with an address.
-pub(crate) fn find_table_start(head: &[Row], stated: &[(String, String)]) -> Option<TableStart> {
+pub(crate) fn find_table_start(
+    head: &[InputRow],
+    stated: &[(String, String)],
+) -> Option<TableStart> {
     let filled = |at: usize| count_non_empty_cells(&head[at].cells);
     let data: Vec<usize> = (0..head.len())
         .filter(|at| has_address_cell(&head[*at].cells))
@@ -309,13 +312,13 @@ pub(crate) fn find_table_start(head: &[Row], stated: &[(String, String)]) -> Opt
 }
 
 /// Whether some rows are rather text than a table: they have no known headings, and most rows with addresses only mention them.
-pub(crate) fn is_prose(head: &[Row], stated: &[(String, String)]) -> bool {
-    let mentions = |row: &&Row| {
+pub(crate) fn is_prose(head: &[InputRow], stated: &[(String, String)]) -> bool {
+    let mentions = |row: &&InputRow| {
         row.cells
             .iter()
             .any(|cell| !address::scan_for_addresses(cell).items.is_empty())
     };
-    let (data, prose): (Vec<&Row>, Vec<&Row>) = head
+    let (data, prose): (Vec<&InputRow>, Vec<&InputRow>) = head
         .iter()
         .filter(mentions)
         .partition(|row| has_address_cell(&row.cells));
@@ -323,7 +326,7 @@ pub(crate) fn is_prose(head: &[Row], stated: &[(String, String)]) -> bool {
 }
 
 /// How well some rows are split: by their known headings, else by their cells that are addresses.
-pub(crate) fn score_column_split(head: &[Row], stated: &[(String, String)]) -> (usize, usize) {
+pub(crate) fn score_column_split(head: &[InputRow], stated: &[(String, String)]) -> (usize, usize) {
     let known = head
         .iter()
         .map(|row| count_known_headings(&row.cells, stated))

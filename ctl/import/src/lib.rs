@@ -48,5 +48,5 @@ pub use args::{Compare, Export, ExportFormat, Exported, Import, Source};
 pub use export::run as export;
 pub use export_claims::is_of_other_tenant;
 pub use observed::{Observed, Sighting, rows_for_import};
-pub use pipeline::Pipeline;
-pub use step::{RowRef, Step, is_name_of_row};
+pub use pipeline::ImportPipeline;
+pub use step::{ImportStep, RowRef, is_name_of_row};

@@ -16,14 +16,14 @@ use crate::columns::{
 };
 use crate::formula_escape::unescape_formula;
 use crate::headings::{self, known_heading_meaning, match_native_column, normalize_heading};
-use crate::input::table::Row;
+use crate::input::table::InputRow;
 use crate::parsed_row::{ALLOCATIONS_NOTE, ParsedRow, UNREADABLE_ROW_FIELD, parse_claim_row};
 
 /// The console's column in place of `purpose` and `phase`.
 const STATE_COLUMN: &str = "state";
 
 /// The fields that a table of claims, of allocations or of pools may have.
-fn allowed_fields(is_pool_table: bool) -> Vec<&'static str> {
+fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
     let titles =
         |columns: &[CsvColumn]| columns.iter().map(|(title, _)| *title).collect::<Vec<_>>();
     if is_pool_table {
@@ -40,8 +40,8 @@ fn allowed_fields(is_pool_table: bool) -> Vec<&'static str> {
 }
 
 /// The fields that suggest ipamd's own format. Other systems have fields with the omitted names, too.
-fn distinctive_fields() -> Vec<&'static str> {
-    let mut fields = [allowed_fields(false), allowed_fields(true)].concat();
+fn native_only_fields() -> Vec<&'static str> {
+    let mut fields = [allowed_native_fields(false), allowed_native_fields(true)].concat();
     fields.retain(|field| !["classes", "scope", "reservations"].contains(field));
     fields
 }
@@ -51,7 +51,7 @@ pub(crate) fn has_native_headings(headings: &[String]) -> bool {
     let (blocks, others): (Vec<&String>, Vec<&String>) = headings
         .iter()
         .partition(|heading| matches!(normalize_heading(heading).as_str(), "cidr" | "cidrs"));
-    let known = distinctive_fields();
+    let known = native_only_fields();
     let is_sheet = others
         .iter()
         .any(|heading| known_heading_meaning(heading).is_some())
@@ -76,14 +76,14 @@ pub(crate) fn has_export_headings(headings: &[String]) -> bool {
 pub(crate) fn can_stream_rows(headings: &[String]) -> bool {
     let columns = NativeColumns::from_headings(headings, &[]);
     (has_export_headings(headings) || has_native_headings(headings))
-        && columns.is_ok_and(|one| one.unknown_headings.is_empty() && !one.may_be_networks())
+        && columns.is_ok_and(|one| one.unknown_headings.is_empty() && !one.may_be_network_table())
 }
 
 /// Whether an object has a key that only ipamd's own documents have, or none that they lack.
 pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
     let has = |key: &str| object.get(key).is_some_and(|value| !value.is_null());
     let kind = object.get("kind").and_then(Value::as_str);
-    let known = distinctive_fields();
+    let known = native_only_fields();
     // Google Cloud's kinds are like `compute#subnetwork`.
     kind.is_some_and(|kind| !kind.contains('#'))
         || ["poolSelector", "cidrs", "claim"].into_iter().any(has)
@@ -121,7 +121,7 @@ impl NativeColumns {
                 .any(|heading| normalize_heading(heading) == wanted)
         };
         let is_pool_table = has("cidrs");
-        let mut known = allowed_fields(is_pool_table);
+        let mut known = allowed_native_fields(is_pool_table);
         known.extend(has_export_headings(headings).then_some(STATE_COLUMN));
         let (mut fields, mut unknown_headings) = (Vec::new(), Vec::new());
         for heading in headings {
@@ -153,7 +153,7 @@ impl NativeColumns {
     }
 
     /// Whether no column is specific to claims.
-    pub(crate) fn may_be_networks(&self) -> bool {
+    pub(crate) fn may_be_network_table(&self) -> bool {
         let common = ["name", "cidr", "description", "owner", "space", "tenant"];
         let mut fields = self.fields.iter().flatten();
         fields.all(|field| common.contains(&field.as_str()) || field.starts_with("label:"))
@@ -165,7 +165,7 @@ impl NativeColumns {
         (!self.is_pool_table && fields.any(|field| field == "claim")).then_some(ALLOCATIONS_NOTE)
     }
 
-    pub(crate) fn parse_row(&self, row: &Row, tenant: &Name) -> ParsedRow {
+    pub(crate) fn parse_row(&self, row: &InputRow, tenant: &Name) -> ParsedRow {
         match parse_row_fields(&self.fields, row, self.is_export) {
             Err(wrong) => self.unreadable_row(row, wrong),
             Ok(fields) if self.is_pool_table => parse_pool_row(fields),
@@ -177,7 +177,7 @@ impl NativeColumns {
     }
 
     /// A row that is refused, with its block if that can be read.
-    fn unreadable_row(&self, row: &Row, reason: String) -> ParsedRow {
+    fn unreadable_row(&self, row: &InputRow, reason: String) -> ParsedRow {
         let mut fields = Map::new();
         for (field, cell) in self
             .fields
@@ -236,7 +236,7 @@ impl NativeColumns {
 /// The fields of a row.
 fn parse_row_fields(
     fields: &[Option<String>],
-    row: &Row,
+    row: &InputRow,
     is_export: bool,
 ) -> Result<Map<String, Value>, String> {
     // A trailing comma adds a cell, and some programs write it only in some rows.

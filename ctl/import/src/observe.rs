@@ -2,21 +2,21 @@
 
 use allocator::prefix::Prefix;
 use api::host_labels::{MAC_LABEL, parse_mac};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::observed::{Observed, Sighting};
-use crate::pipeline::Pipeline;
-use crate::step::Step;
+use crate::pipeline::ImportPipeline;
+use crate::step::ImportStep;
 
-impl Pipeline<'_> {
+impl ImportPipeline<'_> {
     /// The addresses that the files show in use.
-    pub async fn observe(mut self) -> Result<Observed, Failure> {
+    pub async fn observe(mut self) -> Result<Observed, CliError> {
         let mut observed = self.sheets.addresses_in_use(&self.spaces.pools);
         // Only the streamed rows remain. The released blocks of an export are skipped.
         (self.table_row, self.accepts_exports) = (self.sheets.row_count(), Some(false));
         while let Some(step) = self.next().await? {
             let (location, pool, mac) = match step {
-                Step::Claim {
+                ImportStep::Claim {
                     location, claim, ..
                 } => (
                     location,
@@ -27,12 +27,12 @@ impl Pipeline<'_> {
                         .get(MAC_LABEL)
                         .and_then(|mac| parse_mac(mac).ok()),
                 ),
-                Step::Refused { location, code, .. } if code == "pool_not_found" => {
+                ImportStep::Refused { location, code, .. } if code == "pool_not_found" => {
                     (location, None, None)
                 }
-                Step::Refused {
+                ImportStep::Refused {
                     location, detail, ..
-                } => return Err(Failure::File(format!("{}: {detail}", location.at()))),
+                } => return Err(CliError::File(format!("{}: {detail}", location.at()))),
                 _ => continue,
             };
             match location.cidr.parse::<Prefix>() {

@@ -14,7 +14,7 @@ use crate::columns::parse_integer_cell;
 use crate::headings::{
     self, ColumnMeaning, LAST_OCTET_HEADINGS, normalize_heading, word_list_contains,
 };
-use crate::input::table::Row;
+use crate::input::table::InputRow;
 
 /// Replaces such a heading.
 const REPLACEMENT_ADDRESS_HEADING: &str = "IP address";
@@ -22,7 +22,7 @@ const REPLACEMENT_ADDRESS_HEADING: &str = "IP address";
 /// The columns of last octets in one sheet.
 #[derive(Debug)]
 pub(crate) struct LastOctetColumns {
-    headings: Row,
+    headings: InputRow,
     columns: Vec<usize>,
     network: Prefix,
     /// Appended to each address, so that the network becomes a pool. Empty if the length is a guess or a title has it.
@@ -36,7 +36,7 @@ impl LastOctetColumns {
     /// There is one, and its network is unknown.
     pub(crate) fn find(
         name: &str,
-        head: &[Row],
+        head: &[InputRow],
         stated: &[(String, String)],
     ) -> io::Result<Option<Self>> {
         let mut found = (0..head.len()).map(|at| (at, find_octet_columns(&head[at..], stated)));
@@ -54,7 +54,7 @@ impl LastOctetColumns {
             }
             return Ok(None);
         };
-        let title = head[..at].iter().rev().find_map(network_of_title);
+        let title = head[..at].iter().rev().find_map(find_network_in_title);
         let title = title.map(|network| (network, false));
         let Some((network, has_length)) = title.or_else(|| find_network_in_name(name)) else {
             let (line, heading) = (head[at].line, &head[at].cells[columns[0]]);
@@ -73,7 +73,7 @@ impl LastOctetColumns {
     }
 
     /// Completes a row. Call it for the rows in order: a title between them changes the network.
-    pub(crate) fn complete_addresses(&mut self, row: &mut Row) {
+    pub(crate) fn complete_addresses(&mut self, row: &mut InputRow) {
         if row.line < self.headings.line {
             return;
         }
@@ -115,7 +115,7 @@ impl LastOctetColumns {
                 }
             }
         }
-        let title = network_of_title(row).filter(|_| !has_octets && filled <= 2);
+        let title = find_network_in_title(row).filter(|_| !has_octets && filled <= 2);
         if let Some(network) = title.filter(|network| *network != self.network) {
             (self.network, self.suffix) = (network, String::new());
         }
@@ -123,7 +123,7 @@ impl LastOctetColumns {
 }
 
 /// The columns of last octets under the first of `rows`; none if another column has the addresses of the rows.
-fn find_octet_columns(rows: &[Row], stated: &[(String, String)]) -> Vec<usize> {
+fn find_octet_columns(rows: &[InputRow], stated: &[(String, String)]) -> Vec<usize> {
     let headings = &rows[0].cells;
     let below = |column: usize| {
         let cells = rows[1..]
@@ -178,7 +178,7 @@ fn parse_octet(cell: &str) -> Option<u8> {
     u8::try_from(parse_integer_cell(cell)?).ok()
 }
 
-fn network_of_title(row: &Row) -> Option<Prefix> {
+fn find_network_in_title(row: &InputRow) -> Option<Prefix> {
     let mut networks = row
         .cells
         .iter()

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ctl_core::failure::Failure;
-use ctl_core::input::text::{self, ENCODING_GUESSED, Text, unreadable};
+use ctl_core::failure::CliError;
+use ctl_core::input::text::{self, DecodingReader, ENCODING_GUESSED, unreadable};
 
 use crate::free_text;
 use crate::grid::{self, ImportTable, TableSource};
@@ -15,13 +15,16 @@ use crate::headings;
 use crate::input::table::HEADING_SEARCH_ROWS;
 use crate::input::workbook::{self, Workbook};
 use crate::parsed_row::ParsedRow;
-use crate::read::{FreeTextMode, ReadOptions, RowSink, detect_last_octets, peek, read_text};
+use crate::read::{
+    FreeTextMode, ReadOptions, RowSink, detect_last_octets, peek_first_bytes, read_text_file,
+};
 use crate::scanner::ScannedAddresses;
 use crate::step::RowRef;
 use crate::systems::{self, SourceSystem};
 
 /// The advice for a file with addresses that cannot be imported as a table.
-pub(crate) const TEXT_HINT: &str = "hint: if it is not a table, --from text reads its addresses";
+pub(crate) const FROM_TEXT_HINT: &str =
+    "hint: if it is not a table, --from text reads its addresses";
 
 /// The tables of some files, and what the scanner has found in the same files.
 #[derive(Debug, Default)]
@@ -35,9 +38,9 @@ pub(crate) fn read_import_file(
     path: &Path,
     options: &ReadOptions,
     mut each: impl FnMut(RowRef, ParsedRow) -> bool,
-) -> Result<ScannedTables, Failure> {
+) -> Result<ScannedTables, CliError> {
     if let Some(SourceSystem::HostLocal { node }) = &options.from {
-        systems::host_local::read_state_directory(path, node, |file, parsed| {
+        systems::host_local::read_host_local_directory(path, node, |file, parsed| {
             each(RowRef::new(&file, 0), parsed)
         })?;
         return Ok(ScannedTables::default());
@@ -45,7 +48,7 @@ pub(crate) fn read_import_file(
     let name: Arc<str> = text::named(path).into();
     if path != Path::new("-") && path.is_dir() {
         let reason = format!("{name} is a directory; name the files in it instead");
-        return Err(Failure::File(reason));
+        return Err(CliError::File(reason));
     }
     let wrong = |error| unreadable(path, error);
     let mut each = |line, parsed| each(RowRef::new(&name, line), parsed);
@@ -53,7 +56,7 @@ pub(crate) fn read_import_file(
         source: text::open(path)?,
         read: Arc::clone(&options.bytes),
     };
-    let (head, source) = peek(counted, 4).map_err(wrong)?;
+    let (head, source) = peek_first_bytes(counted, 4).map_err(wrong)?;
     if workbook::has_workbook_signature(&head)
         && options.from.is_none()
         && options.text != FreeTextMode::Always
@@ -61,7 +64,7 @@ pub(crate) fn read_import_file(
         let book = Workbook::open(source).map_err(wrong)?;
         return read_workbook_sheets(&name, book, options, &mut each);
     }
-    let text = Text::with(source, options.encoding).map_err(wrong)?;
+    let text = DecodingReader::with(source, options.encoding).map_err(wrong)?;
     let guessed = text.guessed();
     let tables = read_and_scan_text(path, text, options, &mut each)?;
     if guessed.load(Ordering::Relaxed) {
@@ -80,7 +83,7 @@ fn read_and_scan_text(
     source: impl Read,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<ScannedTables, Failure> {
+) -> Result<ScannedTables, CliError> {
     let name: Arc<str> = text::named(path).into();
     if options.text == FreeTextMode::Always {
         let tables = read_free_text(path, source)?;
@@ -94,7 +97,7 @@ fn read_and_scan_text(
         source,
         copy: &copy,
     };
-    let grids = read_text(path, &mut source, options, &mut |line, parsed| {
+    let grids = read_text_file(path, &mut source, options, &mut |line, parsed| {
         if !matches!(parsed, ParsedRow::Remark(_)) {
             copy.take();
         }
@@ -106,11 +109,11 @@ fn read_and_scan_text(
         .map(|bytes| ScannedAddresses::scan_text(&name, &String::from_utf8_lossy(bytes)));
     let has_addresses = scanned.as_ref().is_some_and(|file| !file.found.is_empty());
     match grids {
-        Err(Failure::File(_)) if has_addresses && options.text == FreeTextMode::Fallback => {
+        Err(CliError::File(_)) if has_addresses && options.text == FreeTextMode::Fallback => {
             read_free_text(path, Cursor::new(bytes.unwrap_or_default()).chain(source))
         }
-        Err(Failure::File(reason)) if has_addresses && options.from.is_none() => {
-            Err(Failure::File(format!("{reason}\n{TEXT_HINT}")))
+        Err(CliError::File(reason)) if has_addresses && options.from.is_none() => {
+            Err(CliError::File(format!("{reason}\n{FROM_TEXT_HINT}")))
         }
         grids => Ok(ScannedTables {
             grids: grids?,
@@ -120,7 +123,7 @@ fn read_and_scan_text(
 }
 
 /// Reads a file with `--from text`.
-fn read_free_text(path: &Path, source: impl Read) -> Result<ScannedTables, Failure> {
+fn read_free_text(path: &Path, source: impl Read) -> Result<ScannedTables, CliError> {
     let (name, mut text): (Arc<str>, _) = (text::named(path).into(), String::new());
     let read = source
         .take(free_text::INPUT_BYTES_MAX as u64 + 4)
@@ -140,14 +143,14 @@ fn read_workbook_sheets(
     mut book: Workbook,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<ScannedTables, Failure> {
+) -> Result<ScannedTables, CliError> {
     let mut names = book.sheet_names();
     let is_same = |one: &str, other: &str| one.trim().to_lowercase() == other.trim().to_lowercase();
     let mut wanted = options.sheets.iter();
     if let Some(missing) = wanted.find(|wanted| !names.iter().any(|one| is_same(one, wanted))) {
         let names = names.join(", ");
         let reason = format!("{name} has no sheet {missing:?}. Its sheets are {names}");
-        return Err(Failure::File(reason));
+        return Err(CliError::File(reason));
     }
     if !options.sheets.is_empty() {
         names.retain(|one| options.sheets.iter().any(|wanted| is_same(one, wanted)));
@@ -159,7 +162,7 @@ fn read_workbook_sheets(
     let (mut grids, mut scanned) = (Vec::new(), Vec::new());
     for sheet in names {
         let file: Arc<str> = format!("{name}, sheet {sheet}").into();
-        let wrong = |error| Failure::File(format!("{file}: {error}"));
+        let wrong = |error| CliError::File(format!("{file}: {error}"));
         let mut rows = book.read_sheet_rows(&sheet).map_err(wrong)?;
         let cells = rows
             .iter()
@@ -192,7 +195,7 @@ fn read_workbook_sheets(
     }
     if grids.iter().all(|grid| grid.origin == TableSource::Title) {
         let reason = format!("{name} has no sheet with a column of addresses");
-        return Err(Failure::File(reason));
+        return Err(CliError::File(reason));
     }
     Ok(ScannedTables { grids, scanned })
 }

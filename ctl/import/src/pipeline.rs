@@ -14,7 +14,7 @@ use api::requests::{ClaimCreate, ClassCreate, Naming};
 use api::views::{Allocation, ExportedStatus};
 use client::Filter;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::progress::Progress;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -23,7 +23,7 @@ use crate::address::AddressSpan;
 use crate::args::Import;
 use crate::class_requests;
 use crate::files::{ImportInputs, StreamedFileQueue};
-use crate::open::TEXT_HINT;
+use crate::open::FROM_TEXT_HINT;
 use crate::parsed_row::{ParsedRow, UNREADABLE_ROW_FIELD};
 use crate::pool_requests::{self, NewPool};
 use crate::pools::PoolBlock;
@@ -32,7 +32,7 @@ use crate::sanitize_names::default_claim_name;
 use crate::scanner::ScannedAddresses;
 use crate::sheet::{ImportTables, RowRequest, UnclaimedAddresses};
 use crate::spaces::SpacePoolCache;
-use crate::step::{RowRef, Step};
+use crate::step::{ImportStep, RowRef};
 
 /// Rows between two updates of the progress.
 const PROGRESS_INTERVAL_ROWS: usize = 500;
@@ -42,12 +42,12 @@ const PROGRESS_INTERVAL_ROWS: usize = 500;
     missing_debug_implementations,
     reason = "it holds the rows of all files"
 )]
-pub struct Pipeline<'a> {
+pub struct ImportPipeline<'a> {
     context: &'a Context,
     import: &'a Import,
     pub(crate) progress: Progress,
     pub(crate) spaces: SpacePoolCache<'a>,
-    ready_steps: VecDeque<Step>,
+    ready_steps: VecDeque<ImportStep>,
     /// Classes that come before the next pool or claim.
     new_classes: Vec<(RowRef, ClassCreate)>,
     /// Pools that come before the next claim.
@@ -63,12 +63,12 @@ pub struct Pipeline<'a> {
     pub(crate) accepts_exports: Option<bool>,
 }
 
-impl<'a> Pipeline<'a> {
+impl<'a> ImportPipeline<'a> {
     /// Reads all tables, and the beginning of every other file.
     ///
     /// # Errors
     /// A file cannot be read, or a table has addresses that the import would leave free.
-    pub async fn new(context: &'a Context, import: &'a Import) -> Result<Self, Failure> {
+    pub async fn new(context: &'a Context, import: &'a Import) -> Result<Self, CliError> {
         let ImportInputs {
             tables,
             leading_rows,
@@ -81,7 +81,7 @@ impl<'a> Pipeline<'a> {
             import,
             progress,
             spaces: SpacePoolCache::new(context, import),
-            ready_steps: notes.into_iter().map(Step::Note).collect(),
+            ready_steps: notes.into_iter().map(ImportStep::Note).collect(),
             new_classes: Vec::new(),
             new_pools: Vec::new(),
             deferred_claim: None,
@@ -106,7 +106,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// The next step, if there is one.
-    pub async fn next(&mut self) -> Result<Option<Step>, Failure> {
+    pub async fn next(&mut self) -> Result<Option<ImportStep>, CliError> {
         loop {
             if let Some(step) = self.ready_steps.pop_front() {
                 return Ok(Some(step));
@@ -132,7 +132,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Whether the cluster records exported pools and claims as they were. That needs state version 5 and the role `operator`.
-    pub(crate) async fn accepts_exports(&mut self) -> Result<bool, Failure> {
+    pub(crate) async fn cluster_accepts_exports(&mut self) -> Result<bool, CliError> {
         if let Some(accepts) = self.accepts_exports {
             return Ok(accepts);
         }
@@ -176,7 +176,7 @@ impl<'a> Pipeline<'a> {
         self.spaces.pools.remove_pending_pool(name);
     }
 
-    async fn resolve_tables(&mut self, scanned: &[ScannedAddresses]) -> Result<(), Failure> {
+    async fn resolve_tables(&mut self, scanned: &[ScannedAddresses]) -> Result<(), CliError> {
         for space in self.sheets.spaces() {
             self.spaces.load(space).await?;
         }
@@ -197,7 +197,7 @@ impl<'a> Pipeline<'a> {
             };
             list.extend(finding.message());
         }
-        let account = self.sheets.account_for_items(
+        let account = self.sheets.account_for_addresses(
             scanned,
             &self.spaces.pools,
             self.import.report.is_some(),
@@ -218,27 +218,27 @@ impl<'a> Pipeline<'a> {
                     .iter()
                     .any(|file| !has_extension(file, &["csv", "tsv", "xlsx", "xlsb", "xls", "ods"]))
             {
-                self.progress.note(TEXT_HINT);
+                self.progress.note(FROM_TEXT_HINT);
             }
             let reason = if self.import.accepts_text {
                 "addresses that may be in use would be missed: nothing was compared"
             } else {
                 "the import would leave addresses free that may be in use: nothing was changed"
             };
-            return Err(Failure::File(reason.to_owned()));
+            return Err(CliError::File(reason.to_owned()));
         }
         self.ready_steps
-            .extend(account.summary.into_iter().map(Step::Note));
+            .extend(account.summary.into_iter().map(ImportStep::Note));
         self.ready_steps.extend(
             account
                 .skipped
                 .into_iter()
-                .map(|(location, reason)| Step::SkippedAddress(location, reason)),
+                .map(|(location, reason)| ImportStep::SkippedAddress(location, reason)),
         );
         // The tables of one file may have the same remarks.
         self.sheets.notes.dedup();
         self.ready_steps
-            .extend(self.sheets.notes.drain(..).map(Step::Note));
+            .extend(self.sheets.notes.drain(..).map(ImportStep::Note));
         for queued in queued {
             self.process_request(queued).await?;
         }
@@ -249,7 +249,7 @@ impl<'a> Pipeline<'a> {
     async fn drop_allocated_examples(
         &self,
         finding: &mut UnclaimedAddresses,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         if !finding.examples_are_exhaustive() {
             return Ok(());
         }
@@ -273,7 +273,7 @@ impl<'a> Pipeline<'a> {
         space: &Name,
         relation: &'static str,
         addresses: String,
-    ) -> Result<Vec<Allocation>, Failure> {
+    ) -> Result<Vec<Allocation>, CliError> {
         let (client, tenant) = (&self.context.client, self.context.tenant()?);
         let mut filter = Filter::new().by(relation, addresses);
         if self.import.pool.is_none() {
@@ -306,7 +306,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    async fn process_next_table_row(&mut self) -> Result<(), Failure> {
+    async fn process_next_table_row(&mut self) -> Result<(), CliError> {
         let row = self.table_row;
         self.table_row += 1;
         self.show_progress();
@@ -336,7 +336,7 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
-    async fn process_request(&mut self, queued: RowRequest) -> Result<(), Failure> {
+    async fn process_request(&mut self, queued: RowRequest) -> Result<(), CliError> {
         match queued {
             RowRequest::Pool(location, fields) => {
                 self.validate_and_add_pool(location, fields)?;
@@ -351,7 +351,7 @@ impl<'a> Pipeline<'a> {
         &mut self,
         location: RowRef,
         parsed: ParsedRow,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let step = match parsed {
             ParsedRow::Claim(fields) => self.build_claim_step(location, fields).await?,
             ParsedRow::Pool(fields) => return self.process_native_pool(location, fields).await,
@@ -362,14 +362,14 @@ impl<'a> Pipeline<'a> {
                         self.new_classes.push((location, class));
                         return Ok(());
                     }
-                    Err(problem) => Step::refused(location, &problem),
+                    Err(problem) => ImportStep::refused(location, &problem),
                 }
             }
-            ParsedRow::Remark(text) => Step::Note(format!("{}: {text}", location.file)),
+            ParsedRow::Remark(text) => ImportStep::Note(format!("{}: {text}", location.file)),
             ParsedRow::Skipped(reason) | ParsedRow::OfOtherKind(reason) => {
-                Step::skipped(location, reason)
+                ImportStep::skipped(location, reason)
             }
-            ParsedRow::Invalid(detail) => Step::invalid(location, detail),
+            ParsedRow::Invalid(detail) => ImportStep::invalid(location, detail),
         };
         self.ready_steps.push_back(step);
         Ok(())
@@ -380,7 +380,7 @@ impl<'a> Pipeline<'a> {
         &mut self,
         location: RowRef,
         fields: Map<String, Value>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<bool, CliError> {
         let location = with_name_and_cidr(location, &fields);
         let checked = NewPool::new(&location, fields, self.context.tenant()?);
         let is_valid = checked.is_ok();
@@ -389,7 +389,7 @@ impl<'a> Pipeline<'a> {
             Err(problem) => {
                 self.spaces.pools.remove_pending_pool(&location.name);
                 self.ready_steps
-                    .push_back(Step::refused(location, &problem));
+                    .push_back(ImportStep::refused(location, &problem));
             }
         }
         Ok(is_valid)
@@ -399,7 +399,7 @@ impl<'a> Pipeline<'a> {
         &mut self,
         location: RowRef,
         fields: Map<String, Value>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let is_valid = self.validate_and_add_pool(location, fields)?;
         let Some(new) = self.new_pools.last().filter(|_| is_valid) else {
             return Ok(());
@@ -443,7 +443,7 @@ impl<'a> Pipeline<'a> {
             .extend(class_requests::class_creation_steps(classes));
         let pools =
             pool_requests::sort_parents_first(std::mem::take(&mut self.new_pools)).into_iter();
-        self.ready_steps.extend(pools.map(|new| Step::Pool {
+        self.ready_steps.extend(pools.map(|new| ImportStep::Pool {
             location: new.location,
             pool: Box::new(new.pool),
         }));
@@ -454,7 +454,7 @@ impl<'a> Pipeline<'a> {
         &mut self,
         location: RowRef,
         mut fields: Map<String, Value>,
-    ) -> Result<Step, Failure> {
+    ) -> Result<ImportStep, CliError> {
         set_default_claim_name(&mut fields);
         let mut location = with_name_and_cidr(location, &fields);
         fields.remove("formerly");
@@ -464,7 +464,7 @@ impl<'a> Pipeline<'a> {
         let found = self.spaces.resolve_row_placement(&mut fields).await?;
         if let Some(remark) = found.remark {
             self.ready_steps
-                .push_back(Step::Note(format!("{}: {remark}", location.at())));
+                .push_back(ImportStep::Note(format!("{}: {remark}", location.at())));
         }
         location.suggested_space = found.suggested_space;
         let (space, block) = (found.space, location.cidr.parse::<Prefix>().ok());
@@ -496,7 +496,7 @@ impl<'a> Pipeline<'a> {
                 let detail = format!(
                     "no pool of space {space} has this block; create one with 'ipamctl pool create'"
                 );
-                return Ok(Step::Refused {
+                return Ok(ImportStep::Refused {
                     location,
                     code: "pool_not_found".to_owned(),
                     detail,
@@ -510,24 +510,24 @@ impl<'a> Pipeline<'a> {
             .and_then(|pool| PoolRef::deserialize(pool).ok());
         location.pool = pool.as_ref().map(ToString::to_string).unwrap_or_default();
         if let Some(Value::String(detail)) = fields.remove(UNREADABLE_ROW_FIELD) {
-            return Ok(Step::invalid(location, detail));
+            return Ok(ImportStep::invalid(location, detail));
         }
         if let Some(status) = fields.get("exported") {
             let is_own_block = pool.is_some_and(|it| it.tenant.is_none());
-            if !is_own_block || !self.accepts_exports().await? {
+            if !is_own_block || !self.cluster_accepts_exports().await? {
                 if status["phase"] == "Released" {
-                    return Ok(Step::skipped(location, "it was released"));
+                    return Ok(ImportStep::skipped(location, "it was released"));
                 }
                 fields.remove("exported");
             }
         }
         Ok(match validate_claim(fields, self.context.tenant()?) {
-            Ok((claim, bytes)) => Step::Claim {
+            Ok((claim, bytes)) => ImportStep::Claim {
                 location,
                 claim: Box::new(claim),
                 bytes,
             },
-            Err(problem) => Step::refused(location, &problem),
+            Err(problem) => ImportStep::refused(location, &problem),
         })
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use allocator::name::Name;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::documents;
 use ctl_core::input::text::{self, unreadable};
 use ctl_core::manifest::foreign_kind_hint;
@@ -20,7 +20,7 @@ use crate::grid::{self, ImportTable};
 use crate::headings::{self, TableStart};
 use crate::input::comments::CommentStrippingReader;
 use crate::input::json;
-use crate::input::table::{CsvReader, HEADING_SEARCH_ROWS, Row};
+use crate::input::table::{CsvReader, HEADING_SEARCH_ROWS, InputRow};
 use crate::native_format;
 use crate::octets::LastOctetColumns;
 use crate::parsed_row::{ALLOCATIONS_NOTE, ParsedRow, parse_claim_row};
@@ -58,20 +58,24 @@ pub(crate) enum FreeTextMode {
 pub(crate) type RowSink<'a> = &'a mut dyn FnMut(u64, ParsedRow) -> bool;
 
 /// The first bytes of a source, and the whole source again.
-pub(crate) fn peek(mut source: impl Read, count: usize) -> io::Result<(Vec<u8>, impl Read)> {
+pub(crate) fn peek_first_bytes(
+    mut source: impl Read,
+    count: usize,
+) -> io::Result<(Vec<u8>, impl Read)> {
     let mut head = Vec::new();
     source.by_ref().take(count as u64).read_to_end(&mut head)?;
     Ok((head.clone(), Cursor::new(head).chain(source)))
 }
 
 /// Reads a text file. One without rows gets a remark, since that is seldom intended.
-pub(crate) fn read_text(
+pub(crate) fn read_text_file(
     path: &Path,
     source: impl Read,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, Failure> {
-    let (head, source) = peek(source, BUFFER_BYTES).map_err(|error| unreadable(path, error))?;
+) -> Result<Vec<ImportTable>, CliError> {
+    let (head, source) =
+        peek_first_bytes(source, BUFFER_BYTES).map_err(|error| unreadable(path, error))?;
     let source = BufReader::with_capacity(BUFFER_BYTES, source);
     let (mut has_rows, mut is_wanted) = (false, false);
     let text = String::from_utf8_lossy(&head);
@@ -106,7 +110,7 @@ fn read_by_format(
     mut source: impl BufRead,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, Failure> {
+) -> Result<Vec<ImportTable>, CliError> {
     let name: Arc<str> = text::named(path).into();
     let wrong = |error| unreadable(path, error);
     let begin = head.trim_start();
@@ -139,12 +143,12 @@ fn read_by_format(
         };
         if is_json {
             json::for_each_json_row(CommentStrippingReader::new(source), take)
-                .map_err(|error| Failure::File(format!("{name} is not JSON: {error}")))?;
+                .map_err(|error| CliError::File(format!("{name} is not JSON: {error}")))?;
         } else {
             let mut text = String::new();
             source.read_to_string(&mut text).map_err(wrong)?;
             let found = documents::of_text(&text)
-                .map_err(|error| Failure::File(format!("{name} {error}")))?;
+                .map_err(|error| CliError::File(format!("{name} {error}")))?;
             // The YAML reader does not report where a document begins.
             found.into_iter().all(|found| take(0, found.value));
         }
@@ -153,7 +157,7 @@ fn read_by_format(
     }
     match formats::detect_file_format(head) {
         None if has_extension(path, &["json", "jsonl"]) && begin.starts_with('`') => {
-            Err(Failure::File(format!(
+            Err(CliError::File(format!(
                 "{name} is not JSON: remove the code fence at its beginning"
             )))
         }
@@ -167,16 +171,16 @@ fn read_csv_table(
     source: impl Read,
     options: &ReadOptions,
     each: RowSink<'_>,
-) -> Result<Vec<ImportTable>, Failure> {
+) -> Result<Vec<ImportTable>, CliError> {
     let (name, stated): (Arc<str>, _) = (text::named(path).into(), &options.columns);
     let wrong = |error| unreadable(path, error);
     let mut rows =
         CsvReader::new(source, |head| headings::score_column_split(head, stated)).map_err(wrong)?;
-    let head: io::Result<Vec<Row>> = rows.by_ref().take(HEADING_SEARCH_ROWS).collect();
+    let head: io::Result<Vec<InputRow>> = rows.by_ref().take(HEADING_SEARCH_ROWS).collect();
     let mut head = head.map_err(wrong)?;
     let file_name = path.file_name().unwrap_or_default().to_string_lossy();
     let mut octets = detect_last_octets(&file_name, &head, stated).map_err(wrong)?;
-    let mut complete = |row: &mut Row| {
+    let mut complete = |row: &mut InputRow| {
         if let Some(octets) = &mut octets {
             octets.complete_addresses(row);
         }
@@ -193,7 +197,7 @@ fn read_csv_table(
     match start {
         Some(TableStart::Headings(at)) if native_format::can_stream_rows(&head[at].cells) => {
             let columns = native_format::NativeColumns::from_headings(&head[at].cells, stated);
-            let columns = columns.map_err(|reason| Failure::File(format!("{name}: {reason}")))?;
+            let columns = columns.map_err(|reason| CliError::File(format!("{name}: {reason}")))?;
             for row in head[..at]
                 .iter()
                 .filter(|row| headings::has_address_cell(&row.cells))
@@ -221,10 +225,10 @@ fn read_csv_table(
             let rows = head.into_iter().map(Ok).chain(rows);
             grid::split_into_tables(&name, start, rows, stated).map_err(wrong)
         }
-        None if has_extension(path, &["json", "jsonl"]) => Err(Failure::File(format!(
+        None if has_extension(path, &["json", "jsonl"]) => Err(CliError::File(format!(
             "{name} is not JSON: it begins with {first}"
         ))),
-        None => Err(Failure::File(format!(
+        None => Err(CliError::File(format!(
             "{name} has no column of addresses. It begins with {first}"
         ))),
     }
@@ -233,7 +237,7 @@ fn read_csv_table(
 /// The columns of last octets in a table. ipamd's own exports have none, whatever their numbers look like.
 pub(crate) fn detect_last_octets(
     name: &str,
-    head: &[Row],
+    head: &[InputRow],
     stated: &[(String, String)],
 ) -> io::Result<Option<LastOctetColumns>> {
     if head
@@ -286,13 +290,15 @@ fn emit_object_rows(
     mut each: impl FnMut(ParsedRow) -> bool,
 ) -> bool {
     match &options.from {
-        None => each(parse_document(item, &options.tenant)),
-        Some(from) => systems::parse_claims(from, &item).into_iter().all(each),
+        None => each(parse_object_as_row(item, &options.tenant)),
+        Some(from) => systems::parse_source_claims(from, &item)
+            .into_iter()
+            .all(each),
     }
 }
 
 /// Parses a claim, allocation or pool from an API object or a flat record.
-fn parse_document(item: Value, tenant: &Name) -> ParsedRow {
+fn parse_object_as_row(item: Value, tenant: &Name) -> ParsedRow {
     let Value::Object(mut fields) = item else {
         return ParsedRow::Invalid("it is not an object".to_owned());
     };
@@ -383,7 +389,7 @@ mod tests {
             sheets: Vec::new(),
             bytes: Arc::default(),
         };
-        let outcome = read_text(
+        let outcome = read_text_file(
             Path::new("f"),
             text.as_bytes(),
             &options,

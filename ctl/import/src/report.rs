@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use api::plural::counted;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{Column, Row, columns};
 use ctl_core::progress::Progress;
 use serde::Serialize;
@@ -84,11 +84,11 @@ pub(crate) struct ImportReport {
 
 impl ImportReport {
     /// An empty report, with the file of `--report` if one was requested.
-    pub(crate) fn new(path: Option<&Path>) -> Result<Self, Failure> {
+    pub(crate) fn new(path: Option<&Path>) -> Result<Self, CliError> {
         let file = match path {
             None => None,
             Some(path) => {
-                let file = File::create(path).map_err(|source| Failure::Local {
+                let file = File::create(path).map_err(|source| CliError::Local {
                     what: format!("cannot write {}", path.display()),
                     source,
                 })?;
@@ -160,7 +160,7 @@ impl ImportReport {
         location: &RowRef,
         fields: &str,
         progress: &Progress,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         self.record_outcome(location, RowOutcome::Different);
         self.printed_count += 1;
         if self.printed_count <= MESSAGES_SHOWN_MAX {
@@ -181,7 +181,7 @@ impl ImportReport {
         reason: &str,
         detail: Option<&str>,
         progress: &Progress,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let known = self.reasons.iter().position(|known| known == reason);
         let index = known.unwrap_or(self.reasons.len());
         if known.is_none() && index < SKIP_REASONS_MAX {
@@ -211,7 +211,7 @@ impl ImportReport {
         detail: &str,
         exit_code: i32,
         progress: &Progress,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         self.record_outcome(location, RowOutcome::Refused);
         self.exit_code_max = self.exit_code_max.max(exit_code);
         self.printed_count += 1;
@@ -230,7 +230,7 @@ impl ImportReport {
         outcome: &str,
         code: &str,
         detail: &str,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let Some(file) = &mut self.file else {
             return Ok(());
         };
@@ -249,7 +249,7 @@ impl ImportReport {
     }
 
     /// Closes the report file. Fails if any row was refused or all were skipped.
-    pub(crate) fn finish_and_check_outcomes(&mut self) -> Result<(), Failure> {
+    pub(crate) fn finish_and_check_outcomes(&mut self) -> Result<(), CliError> {
         if let Some(file) = &mut self.file {
             file.flush().map_err(report_write_error)?;
         }
@@ -260,12 +260,12 @@ impl ImportReport {
                 && counts.skipped == counts.rows
                 && self.implied_counts == (0, 0) =>
             {
-                Err(Failure::File(
+                Err(CliError::File(
                     "nothing was imported: every row was skipped".to_owned(),
                 ))
             }
             0 => Ok(()),
-            refused => Err(Failure::Several {
+            refused => Err(CliError::Several {
                 failed: count(refused),
                 total: count(counts.rows),
                 code: self.exit_code_max,
@@ -284,8 +284,8 @@ fn format_refusal(location: &RowRef, code: &str, detail: &str) -> String {
     format!("error: {at}: {what}{detail} ({code})")
 }
 
-fn report_write_error(source: io::Error) -> Failure {
-    Failure::Local {
+fn report_write_error(source: io::Error) -> CliError {
+    CliError::Local {
         what: "cannot write the report".to_owned(),
         source,
     }

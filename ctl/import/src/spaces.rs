@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use allocator::name::Name;
 use client::Filter;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
 use crate::args::Import;
@@ -45,7 +45,7 @@ impl<'a> SpacePoolCache<'a> {
     }
 
     /// Reads the pools of a space, unless they are known.
-    pub(crate) async fn load(&mut self, space: &Name) -> Result<&ImportPoolIndex, Failure> {
+    pub(crate) async fn load(&mut self, space: &Name) -> Result<&ImportPoolIndex, CliError> {
         if !self.loaded.contains(space) {
             let (client, tenant) = (&self.context.client, self.context.tenant()?);
             let filter = Filter::new().by("space", space.as_str());
@@ -58,7 +58,7 @@ impl<'a> SpacePoolCache<'a> {
     }
 
     /// Reads the pool that `--pool` names. That of another tenant may not be readable.
-    pub(crate) async fn load_forced_pool(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn load_forced_pool(&mut self) -> Result<(), CliError> {
         let Some(pool) = &self.import.pool else {
             return Ok(());
         };
@@ -67,7 +67,7 @@ impl<'a> SpacePoolCache<'a> {
             .as_deref()
             .and_then(|tenant| Name::new(tenant).ok());
         let tenant = tenant.as_ref().unwrap_or(self.context.tenant()?);
-        let name = Name::new(&pool.name).map_err(|error| Failure::Usage(error.to_string()))?;
+        let name = Name::new(&pool.name).map_err(|error| CliError::Usage(error.to_string()))?;
         match self.context.client.pool_show(tenant, &name).await {
             Ok(answer) => self.pools.set_forced_pool(Some(&answer.body)),
             Err(client::Error::Refused(_)) => self.pools.set_forced_pool(None),
@@ -95,7 +95,7 @@ impl<'a> SpacePoolCache<'a> {
     pub(crate) async fn resolve_row_placement(
         &mut self,
         fields: &mut Map<String, Value>,
-    ) -> Result<RowPlacement, Failure> {
+    ) -> Result<RowPlacement, CliError> {
         let mut named = |field: &str| {
             // An object is the scope of a class, which is a field of the claim.
             fields.get(field).filter(|value| !value.is_object())?;

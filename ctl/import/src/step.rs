@@ -13,7 +13,7 @@ use crate::sanitize_names::is_name_variant;
 
 /// One thing that an import does. A row may lead to several: a range is several blocks.
 #[derive(Debug)]
-pub enum Step {
+pub enum ImportStep {
     /// Create a class. Classes come before pools, and a parent before its children.
     Class {
         /// The row.
@@ -65,7 +65,7 @@ pub enum Step {
     Note(String),
 }
 
-impl Step {
+impl ImportStep {
     pub(crate) fn skipped(location: RowRef, reason: impl Into<String>) -> Self {
         Self::Skipped {
             location,

@@ -14,13 +14,13 @@ const SHOWN_LINES_MAX: usize = 10;
 
 /// A program with its arguments, or nothing to run.
 #[derive(Debug)]
-pub(crate) struct CommandLine {
-    words: Vec<Word>,
+pub(crate) struct HookCommand {
+    words: Vec<CommandArgument>,
     directory: PathBuf,
 }
 
 #[derive(Debug)]
-enum Word {
+enum CommandArgument {
     Text(String),
     Zone,
     File,
@@ -31,7 +31,7 @@ enum Word {
 
 /// A file that a command is about.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct CommandTarget<'a> {
+pub(crate) struct HookTargetFile<'a> {
     /// Empty if the file is no zone.
     pub(crate) zone: &'a str,
     pub(crate) file: &'a Path,
@@ -39,24 +39,29 @@ pub(crate) struct CommandTarget<'a> {
     pub(crate) candidate: &'a Path,
 }
 
-impl CommandLine {
+impl HookCommand {
     /// A command that runs in `directory`.
     pub(crate) fn parse(
         words: Vec<String>,
         directory: &Path,
         has_zones: bool,
     ) -> Result<Self, String> {
-        const PLACEHOLDERS: [&str; 4] = ["{zone}", "{file}", "{candidate}", "{changes}"];
+        const ARGUMENT_PLACEHOLDERS: [&str; 4] = ["{zone}", "{file}", "{candidate}", "{changes}"];
         let parse_word = |word: String| match word.as_str() {
-            "{zone}" if has_zones => Ok(Word::Zone),
+            "{zone}" if has_zones => Ok(CommandArgument::Zone),
             "{zone}" => Err("only a [[dns]] output has a {zone}".to_owned()),
-            "{file}" => Ok(Word::File),
-            "{candidate}" => Ok(Word::Candidate),
-            "{changes}" => Ok(Word::Changes),
-            _ if PLACEHOLDERS.iter().any(|known| word.contains(known)) => Err(format!(
-                "a placeholder must be a whole argument, unlike in {word:?}"
-            )),
-            _ => Ok(Word::Text(word)),
+            "{file}" => Ok(CommandArgument::File),
+            "{candidate}" => Ok(CommandArgument::Candidate),
+            "{changes}" => Ok(CommandArgument::Changes),
+            _ if ARGUMENT_PLACEHOLDERS
+                .iter()
+                .any(|known| word.contains(known)) =>
+            {
+                Err(format!(
+                    "a placeholder must be a whole argument, unlike in {word:?}"
+                ))
+            }
+            _ => Ok(CommandArgument::Text(word)),
         };
         Ok(Self {
             words: words
@@ -69,22 +74,29 @@ impl CommandLine {
 
     /// The groups of files for which the command runs once: each file alone if an argument names a single file, otherwise all.
     pub(crate) fn batches<'a, T>(&self, files: &'a [T]) -> impl Iterator<Item = &'a [T]> {
-        let names_one = |word: &Word| matches!(word, Word::Zone | Word::File | Word::Candidate);
+        let names_one = |word: &CommandArgument| {
+            matches!(
+                word,
+                CommandArgument::Zone | CommandArgument::File | CommandArgument::Candidate
+            )
+        };
         let is_per_file = self.words.iter().any(names_one);
         files.chunks(if is_per_file { 1 } else { files.len().max(1) })
     }
 
     /// Runs the command for one batch. An error has the end of its output.
-    pub(crate) async fn run(&self, batch: &[CommandTarget<'_>]) -> Result<(), String> {
+    pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<(), String> {
         let mut words: Vec<OsString> = Vec::new();
         for word in &self.words {
             let subjects = batch.iter();
             match word {
-                Word::Text(text) => words.push(text.into()),
-                Word::Zone => words.extend(subjects.map(|one| one.zone.into())),
-                Word::File => words.extend(subjects.map(|one| one.file.into())),
-                Word::Candidate => words.extend(subjects.map(|one| one.candidate.into())),
-                Word::Changes => {
+                CommandArgument::Text(text) => words.push(text.into()),
+                CommandArgument::Zone => words.extend(subjects.map(|one| one.zone.into())),
+                CommandArgument::File => words.extend(subjects.map(|one| one.file.into())),
+                CommandArgument::Candidate => {
+                    words.extend(subjects.map(|one| one.candidate.into()));
+                }
+                CommandArgument::Changes => {
                     words.extend(subjects.flat_map(|one| [one.file.into(), one.candidate.into()]));
                 }
             }

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use allocator::name::Name;
 use api::pool_selector::PoolSelector;
 use ctl_core::args;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde::Deserialize;
 
-use crate::command::CommandLine;
+use crate::command::HookCommand;
 use crate::names::{parse_domain, reverse_zone};
 
 const TTL_SECONDS_DEFAULT: u32 = 300;
@@ -22,23 +22,23 @@ const REMOVED_PERCENT_MAX_DEFAULT: u8 = 50;
 
 /// The files of one server, which are checked and replaced together.
 #[derive(Debug)]
-pub(crate) struct Output {
+pub(crate) struct OutputConfig {
     /// What messages call it, such as `dns output 1`.
     pub(crate) title: String,
     pub(crate) tenant: Name,
     pub(crate) space: Name,
     pub(crate) pools: PoolSelector,
-    pub(crate) check: CommandLine,
-    pub(crate) reload: CommandLine,
+    pub(crate) check: HookCommand,
+    pub(crate) reload: HookCommand,
     pub(crate) removed_percent_max: u8,
-    pub(crate) format: Format,
+    pub(crate) format: ServerFormat,
 }
 
 /// What an output writes. All paths are absolute.
 #[derive(Debug)]
-pub(crate) enum Format {
+pub(crate) enum ServerFormat {
     Dns {
-        zones: Vec<Zone>,
+        zones: Vec<ZoneConfig>,
         ttl_seconds: u32,
     },
     Kea {
@@ -54,7 +54,7 @@ pub(crate) enum Format {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Zone {
+pub(crate) struct ZoneConfig {
     pub(crate) name: String,
     /// The operator's records.
     pub(crate) static_file: PathBuf,
@@ -64,15 +64,15 @@ pub(crate) struct Zone {
 #[derive(Deserialize, Default)]
 #[serde(default, deny_unknown_fields)]
 struct ConfigFile {
-    dns: Vec<OutputTable>,
-    kea: Vec<OutputTable>,
-    dnsmasq: Vec<OutputTable>,
+    dns: Vec<RawOutputConfig>,
+    kea: Vec<RawOutputConfig>,
+    dnsmasq: Vec<RawOutputConfig>,
 }
 
 /// The keys of all three formats, since serde cannot both flatten a struct and refuse unknown keys.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OutputTable {
+struct RawOutputConfig {
     tenant: String,
     space: Option<String>,
     pools: Option<String>,
@@ -80,7 +80,7 @@ struct OutputTable {
     #[serde(default)]
     reload: Vec<String>,
     max_removed_percent: Option<u8>,
-    zones: Option<Vec<Zone>>,
+    zones: Option<Vec<ZoneConfig>>,
     ttl_seconds: Option<u32>,
     file: Option<PathBuf>,
     options_file: Option<PathBuf>,
@@ -88,16 +88,16 @@ struct OutputTable {
 }
 
 /// The outputs of the file at an absolute path.
-pub(crate) fn load(path: &Path) -> Result<Vec<Output>, Failure> {
-    let text = std::fs::read_to_string(path).map_err(|source| Failure::Local {
+pub(crate) fn load_publish_config(path: &Path) -> Result<Vec<OutputConfig>, CliError> {
+    let text = std::fs::read_to_string(path).map_err(|source| CliError::Local {
         what: format!("cannot read {}", path.display()),
         source,
     })?;
-    parse(&text, path.parent().unwrap_or(path))
-        .map_err(|reason| Failure::File(format!("{}: {reason}", path.display())))
+    parse_publish_config(&text, path.parent().unwrap_or(path))
+        .map_err(|reason| CliError::File(format!("{}: {reason}", path.display())))
 }
 
-fn parse(text: &str, directory: &Path) -> Result<Vec<Output>, String> {
+fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig>, String> {
     let ConfigFile { dns, kea, dnsmasq } =
         toml::from_str(text).map_err(|error| error.to_string())?;
     let mut outputs = Vec::new();
@@ -112,9 +112,9 @@ fn parse(text: &str, directory: &Path) -> Result<Vec<Output>, String> {
         return Err("there is no [[dns]], [[kea]] or [[dnsmasq]] table".to_owned());
     }
     let formats = || outputs.iter().map(|output| &output.format);
-    let mut paths: BTreeSet<&Path> = formats().flat_map(Format::static_files).collect();
+    let mut paths: BTreeSet<&Path> = formats().flat_map(ServerFormat::static_files).collect();
     if let Some(path) = formats()
-        .flat_map(Format::files)
+        .flat_map(ServerFormat::generated_files)
         .find(|path| !paths.insert(path))
     {
         let path = path.display();
@@ -123,8 +123,13 @@ fn parse(text: &str, directory: &Path) -> Result<Vec<Output>, String> {
     Ok(outputs)
 }
 
-impl OutputTable {
-    fn into_output(mut self, kind: &str, title: &str, directory: &Path) -> Result<Output, String> {
+impl RawOutputConfig {
+    fn into_output(
+        mut self,
+        kind: &str,
+        title: &str,
+        directory: &Path,
+    ) -> Result<OutputConfig, String> {
         let format = self.take_format(kind, directory)?;
         let removed_percent_max = self
             .max_removed_percent
@@ -133,20 +138,20 @@ impl OutputTable {
             return Err("max_removed_percent must be at most 100".to_owned());
         }
         let of = |key: &'static str| move |reason: String| format!("{key}: {reason}");
-        let has_zones = matches!(format, Format::Dns { .. });
-        Ok(Output {
+        let has_zones = matches!(format, ServerFormat::Dns { .. });
+        Ok(OutputConfig {
             title: title.to_owned(),
             tenant: args::name(&self.tenant).map_err(of("tenant"))?,
             space: args::name(self.space.as_deref().unwrap_or("default")).map_err(of("space"))?,
             pools: args::pool_selector(&self.pools.unwrap_or_default()).map_err(of("pools"))?,
-            check: CommandLine::parse(self.check, directory, has_zones).map_err(of("check"))?,
-            reload: CommandLine::parse(self.reload, directory, has_zones).map_err(of("reload"))?,
+            check: HookCommand::parse(self.check, directory, has_zones).map_err(of("check"))?,
+            reload: HookCommand::parse(self.reload, directory, has_zones).map_err(of("reload"))?,
             removed_percent_max,
             format,
         })
     }
 
-    fn take_format(&mut self, kind: &str, directory: &Path) -> Result<Format, String> {
+    fn take_format(&mut self, kind: &str, directory: &Path) -> Result<ServerFormat, String> {
         let take_path = |path: &mut Option<PathBuf>, key: &str| {
             let path = path.take().ok_or_else(|| format!("{key} is missing"));
             path.map(|path| directory.join(path))
@@ -158,16 +163,16 @@ impl OutputTable {
             seconds => Ok(seconds),
         };
         let format = match kind {
-            "kea" => Format::Kea {
+            "kea" => ServerFormat::Kea {
                 file: take_path(&mut self.file, "file")?,
                 lease_seconds: take_lease()?,
             },
-            "dnsmasq" => Format::Dnsmasq {
+            "dnsmasq" => ServerFormat::Dnsmasq {
                 file: take_path(&mut self.file, "file")?,
                 options_file: take_path(&mut self.options_file, "options_file")?,
                 lease_seconds: take_lease()?,
             },
-            _ => Format::Dns {
+            _ => ServerFormat::Dns {
                 zones: parse_zones(self.zones.take().unwrap_or_default(), directory)?,
                 ttl_seconds: match self.ttl_seconds.take().unwrap_or(TTL_SECONDS_DEFAULT) {
                     seconds @ ..=TTL_SECONDS_MAX => seconds,
@@ -189,7 +194,7 @@ impl OutputTable {
     }
 }
 
-fn parse_zones(mut zones: Vec<Zone>, directory: &Path) -> Result<Vec<Zone>, String> {
+fn parse_zones(mut zones: Vec<ZoneConfig>, directory: &Path) -> Result<Vec<ZoneConfig>, String> {
     let mut names = BTreeSet::new();
     for zone in &mut zones {
         let name = if zone.name.contains('/') {
@@ -211,9 +216,9 @@ fn parse_zones(mut zones: Vec<Zone>, directory: &Path) -> Result<Vec<Zone>, Stri
     Ok(zones)
 }
 
-impl Format {
+impl ServerFormat {
     /// The files that it writes.
-    pub(crate) fn files(&self) -> Vec<&Path> {
+    pub(crate) fn generated_files(&self) -> Vec<&Path> {
         match self {
             Self::Dns { zones, .. } => zones.iter().map(|zone| zone.file.as_path()).collect(),
             Self::Kea { file, .. } => vec![file],

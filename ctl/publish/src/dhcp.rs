@@ -6,11 +6,13 @@ use std::net::Ipv4Addr;
 use allocator::prefix::{Address, Prefix};
 use api::views::ResolvedCidr;
 
-use crate::inventory::{Host, Pool, RANGE_LABEL, Selection, grace_warnings};
+use crate::inventory::{
+    DHCP_RANGE_LABEL, InventoryHost, InventoryPool, InventorySelection, short_grace_warnings,
+};
 
 /// One link. Several pools can share it.
 #[derive(Debug)]
-pub(crate) struct Subnet<'a> {
+pub(crate) struct DhcpSubnet<'a> {
     /// The options of the first dynamic range, or else of the widest pool.
     pub(crate) options: DhcpOptions<'a>,
     /// The first and last address of each dynamic range, in order.
@@ -34,19 +36,19 @@ pub(crate) struct FixedHost<'a> {
     pub(crate) address: Address,
     pub(crate) name: Option<&'a str>,
     pub(crate) options: DhcpOptions<'a>,
-    host: &'a Host,
-    pool: &'a Pool,
+    host: &'a InventoryHost,
+    pool: &'a InventoryPool,
 }
 
 /// The subnets that have a gateway, a host or a range. No two overlap.
-pub(crate) fn subnets<'a>(
-    selection: &Selection<'a>,
+pub(crate) fn build_dhcp_subnets<'a>(
+    selection: &InventorySelection<'a>,
     lease_seconds: u32,
     warnings: &mut Vec<String>,
-) -> BTreeMap<Prefix, Subnet<'a>> {
-    let mut subnets = empty_subnets(&selection.pools, warnings);
+) -> BTreeMap<Prefix, DhcpSubnet<'a>> {
+    let mut subnets = subnets_from_pools(&selection.pools, warnings);
     for &(host, pool) in &selection.hosts {
-        let Some(cidr) = pool.cidr_of(host.block) else {
+        let Some(cidr) = pool.cidr_containing(host.block) else {
             continue;
         };
         let Some(subnet) = subnets.get_mut(&cidr.subnet.0) else {
@@ -58,7 +60,9 @@ pub(crate) fn subnets<'a>(
             subnet.add_range(host.block, pool, cidr);
         } else if host.has_range_label {
             warnings.push(
-                host.unpublished_warning(&format!("only a reservation can be a {RANGE_LABEL}")),
+                host.unpublished_warning(&format!(
+                    "only a reservation can be a {DHCP_RANGE_LABEL}"
+                )),
             );
         } else if let Some(mac) = host.valid_label(host.mac.as_ref(), warnings) {
             if let Some(Err(reason)) = &host.name {
@@ -74,33 +78,34 @@ pub(crate) fn subnets<'a>(
             });
         }
     }
-    subnets.retain(|_, subnet| subnet.options.gateway.is_some() || subnet.weight() > 0);
-    remove_overlaps(&mut subnets, warnings);
+    subnets
+        .retain(|_, subnet| subnet.options.gateway.is_some() || subnet.host_and_range_count() > 0);
+    remove_nested_subnets(&mut subnets, warnings);
     for subnet in subnets.values_mut() {
         subnet.remove_duplicates(warnings);
     }
     let hosts = subnets.values().flat_map(|subnet| &subnet.hosts);
     let published = hosts.map(|fixed| (fixed.host, fixed.pool));
-    warnings.extend(grace_warnings(published, "lease time", lease_seconds));
+    warnings.extend(short_grace_warnings(published, "lease time", lease_seconds));
     subnets
 }
 
 /// The number of an IPv4 address.
-pub(crate) fn number(address: Address) -> u32 {
-    ipv4(address).map_or(0, Ipv4Addr::to_bits)
+pub(crate) fn ipv4_to_u32(address: Address) -> u32 {
+    as_ipv4(address).map_or(0, Ipv4Addr::to_bits)
 }
 
-fn ipv4(address: Address) -> Option<Ipv4Addr> {
+fn as_ipv4(address: Address) -> Option<Ipv4Addr> {
     match address {
         Address::V4(address) => Some(address),
         Address::V6(_) => None,
     }
 }
 
-fn empty_subnets<'a>(
-    pools: &[&'a Pool],
+fn subnets_from_pools<'a>(
+    pools: &[&'a InventoryPool],
     warnings: &mut Vec<String>,
-) -> BTreeMap<Prefix, Subnet<'a>> {
+) -> BTreeMap<Prefix, DhcpSubnet<'a>> {
     let mut cidrs = Vec::new();
     for &pool in pools {
         let own = pool.cidrs.iter().filter(|one| one.cidr.0.first().is_ipv4());
@@ -115,7 +120,7 @@ fn empty_subnets<'a>(
     cidrs.sort_by_key(|(_, one)| one.cidr.0.length());
     let mut subnets = BTreeMap::new();
     for (pool, cidr) in cidrs {
-        subnets.entry(cidr.subnet.0).or_insert_with(|| Subnet {
+        subnets.entry(cidr.subnet.0).or_insert_with(|| DhcpSubnet {
             options: DhcpOptions::new(pool, cidr),
             ranges: Vec::new(),
             hosts: Vec::new(),
@@ -125,9 +130,12 @@ fn empty_subnets<'a>(
 }
 
 /// A server finds a client's subnet by one address, so only one of two nested subnets can work. The side with more hosts stays.
-fn remove_overlaps(subnets: &mut BTreeMap<Prefix, Subnet<'_>>, warnings: &mut Vec<String>) {
+fn remove_nested_subnets(
+    subnets: &mut BTreeMap<Prefix, DhcpSubnet<'_>>,
+    warnings: &mut Vec<String>,
+) {
     let mut weights: Vec<(Prefix, usize)> = (subnets.iter())
-        .map(|(prefix, subnet)| (*prefix, subnet.weight()))
+        .map(|(prefix, subnet)| (*prefix, subnet.host_and_range_count()))
         .collect();
     weights.sort_by_key(|(prefix, _)| (prefix.first(), prefix.length()));
     let mut rest = weights.as_slice();
@@ -153,9 +161,9 @@ fn remove_overlaps(subnets: &mut BTreeMap<Prefix, Subnet<'_>>, warnings: &mut Ve
 }
 
 impl<'a> DhcpOptions<'a> {
-    fn new(pool: &'a Pool, cidr: &ResolvedCidr) -> Self {
+    fn new(pool: &'a InventoryPool, cidr: &ResolvedCidr) -> Self {
         Self {
-            gateway: cidr.gateway.and_then(ipv4),
+            gateway: cidr.gateway.and_then(as_ipv4),
             name_servers: &pool.name_servers,
             domain: pool.domain.as_ref().and_then(|it| it.as_deref().ok()),
         }
@@ -168,24 +176,24 @@ impl<'a> DhcpOptions<'a> {
     }
 }
 
-impl<'a> Subnet<'a> {
-    fn weight(&self) -> usize {
+impl<'a> DhcpSubnet<'a> {
+    fn host_and_range_count(&self) -> usize {
         self.hosts.len() + self.ranges.len()
     }
 
     /// Adds a block that follows all earlier ones, without the addresses that no client can use.
-    fn add_range(&mut self, block: Prefix, pool: &'a Pool, cidr: &ResolvedCidr) {
+    fn add_range(&mut self, block: Prefix, pool: &'a InventoryPool, cidr: &ResolvedCidr) {
         if self.ranges.is_empty() {
             self.options = DhcpOptions::new(pool, cidr);
         }
-        let (mut first, mut last) = (number(block.first()), number(block.last()));
+        let (mut first, mut last) = (ipv4_to_u32(block.first()), ipv4_to_u32(block.last()));
         let subnet = cidr.subnet.0;
         // RFC 3021: a /31 has no network or broadcast address.
         if subnet.length() < 31 {
-            first = first.max(number(subnet.first()) + 1);
-            last = last.min(number(subnet.last()) - 1);
+            first = first.max(ipv4_to_u32(subnet.first()) + 1);
+            last = last.min(ipv4_to_u32(subnet.last()) - 1);
         }
-        let parts = match cidr.gateway.map(number) {
+        let parts = match cidr.gateway.map(ipv4_to_u32) {
             Some(gateway) if (first..=last).contains(&gateway) => [
                 gateway.checked_sub(1).map(|before| (first, before)),
                 gateway.checked_add(1).map(|after| (after, last)),
@@ -202,7 +210,7 @@ impl<'a> Subnet<'a> {
     }
 
     fn remove_duplicates(&mut self, warnings: &mut Vec<String>) {
-        let mut oldest: HashMap<&str, &Host> = HashMap::with_capacity(self.hosts.len());
+        let mut oldest: HashMap<&str, &InventoryHost> = HashMap::with_capacity(self.hosts.len());
         for fixed in &self.hosts {
             let holder = oldest.entry(fixed.mac).or_insert(fixed.host);
             if fixed.host.age_rank() < holder.age_rank() {

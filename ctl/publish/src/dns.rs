@@ -4,28 +4,29 @@ use std::collections::{BTreeMap, HashMap};
 
 use allocator::prefix::Family;
 
-use crate::config::Zone;
+use crate::config::ZoneConfig;
 use crate::draft::{FileDraft, ZoneHead, record_keys};
-use crate::inventory::{Host, Selection, grace_warnings};
-use crate::names::{ancestors, is_reverse, reverse_name};
+use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
+use crate::names::{is_reverse_dns_name, name_and_parent_domains, reverse_name};
 use crate::zone_file::StaticZone;
 
 /// The zones of an output.
-struct Zones<'a> {
+struct ZoneDrafts<'a> {
     drafts: Vec<FileDraft<'a>>,
     /// Each zone's index in `drafts` and its static records, by name.
     by_name: BTreeMap<&'a str, (usize, StaticZone)>,
 }
 
-pub(crate) fn draft<'a>(
-    zones: &'a [Zone],
+pub(crate) fn render_zone_files<'a>(
+    zones: &'a [ZoneConfig],
     ttl_seconds: u32,
-    selection: &Selection<'_>,
+    selection: &InventorySelection<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<FileDraft<'a>>, String> {
-    let mut zones = Zones::read(zones, ttl_seconds)?;
+    let mut zones = ZoneDrafts::read(zones, ttl_seconds)?;
     let mut named = Vec::new();
-    let mut oldest: HashMap<(&str, Family), &Host> = HashMap::with_capacity(selection.hosts.len());
+    let mut oldest: HashMap<(&str, Family), &InventoryHost> =
+        HashMap::with_capacity(selection.hosts.len());
     for &(host, pool) in &selection.hosts {
         if let Some(name) = host.valid_label(host.name.as_ref(), warnings) {
             named.push((host, pool, name));
@@ -49,12 +50,12 @@ pub(crate) fn draft<'a>(
         added.is_ok()
     });
     let published = named.iter().map(|&(host, pool, _)| (host, pool));
-    warnings.extend(grace_warnings(published, "TTL", ttl_seconds));
+    warnings.extend(short_grace_warnings(published, "TTL", ttl_seconds));
     Ok(zones.drafts)
 }
 
-impl<'a> Zones<'a> {
-    fn read(zones: &'a [Zone], ttl_seconds: u32) -> Result<Self, String> {
+impl<'a> ZoneDrafts<'a> {
+    fn read(zones: &'a [ZoneConfig], ttl_seconds: u32) -> Result<Self, String> {
         let (mut drafts, mut by_name) = (Vec::new(), BTreeMap::new());
         for zone in zones {
             let (name, path) = (zone.name.as_str(), zone.static_file.display());
@@ -82,8 +83,8 @@ impl<'a> Zones<'a> {
     }
 
     /// Adds the host's records, or returns why it has none.
-    fn add(&mut self, host: &Host, name: &str, ttl: u32) -> Result<(), String> {
-        if is_reverse(name) {
+    fn add(&mut self, host: &InventoryHost, name: &str, ttl: u32) -> Result<(), String> {
+        if is_reverse_dns_name(name) {
             return Err(format!("{name} is the name of an address"));
         }
         let address = host.block.first();
@@ -104,11 +105,13 @@ impl<'a> Zones<'a> {
 
     /// The innermost zone around a name. Fails if that zone's static records answer for the name.
     fn find(&self, name: &str) -> Result<Option<usize>, String> {
-        let Some((index, records)) = ancestors(name).find_map(|zone| self.by_name.get(zone)) else {
+        let Some((index, records)) =
+            name_and_parent_domains(name).find_map(|zone| self.by_name.get(zone))
+        else {
             return Ok(None);
         };
         let is_covered = |domain| records.subtrees.contains(domain);
-        if records.names.contains(name) || ancestors(name).skip(1).any(is_covered) {
+        if records.names.contains(name) || name_and_parent_domains(name).skip(1).any(is_covered) {
             return Err(format!("a static record answers for {name}"));
         }
         Ok(Some(*index))

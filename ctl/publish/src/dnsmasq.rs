@@ -8,14 +8,14 @@ use std::path::Path;
 
 use allocator::prefix::Prefix;
 
-use crate::dhcp::Subnet;
+use crate::dhcp::DhcpSubnet;
 use crate::draft::FileDraft;
 
-pub(crate) fn draft<'a>(
+pub(crate) fn render_dnsmasq_files<'a>(
     file: &'a Path,
     options_file: &'a Path,
     lease_seconds: u32,
-    subnets: &BTreeMap<Prefix, Subnet<'_>>,
+    subnets: &BTreeMap<Prefix, DhcpSubnet<'_>>,
 ) -> Vec<FileDraft<'a>> {
     let (mut hosts, mut options) = (
         FileDraft::new(file, None),

@@ -46,7 +46,7 @@ impl<'a> FileDraft<'a> {
     }
 
     /// The whole file, or `None` if `previous` has the same content and so keeps its serial.
-    pub(crate) fn text_after(&self, previous: &str) -> Option<String> {
+    pub(crate) fn text_if_changed(&self, previous: &str) -> Option<String> {
         let Some(zone) = &self.zone else {
             return (self.body != previous).then(|| self.body.clone());
         };
@@ -55,7 +55,7 @@ impl<'a> FileDraft<'a> {
             format!("{before}{serial}{after}{}", self.body)
         };
         // The static file's serial is a floor, for a zone whose secondaries already have a higher one than the time.
-        let serial = zone_file::serial_of(previous).unwrap_or(0);
+        let serial = zone_file::parse_soa_serial(previous).unwrap_or(0);
         if serial > zone.static_serial && with_serial(serial) == previous {
             return None;
         }

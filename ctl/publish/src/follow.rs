@@ -8,7 +8,7 @@ use std::time::Duration;
 use allocator::name::Name;
 use api::plural::counted;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::note;
 use futures::future::try_join_all;
 use tokio::time::{Instant, sleep};
@@ -35,12 +35,12 @@ pub enum Mode {
 }
 
 /// Publishes the outputs of a configuration file.
-pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Failure> {
-    let config = std::path::absolute(config).map_err(|source| Failure::Local {
+pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), CliError> {
+    let config = std::path::absolute(config).map_err(|source| CliError::Local {
         what: format!("cannot find {}", config.display()),
         source,
     })?;
-    let outputs = config::load(&config)?;
+    let outputs = config::load_publish_config(&config)?;
     let mut tenants: BTreeMap<&Name, Vec<Publisher<'_>>> = BTreeMap::new();
     for output in &outputs {
         let publisher = Publisher::new(output, &config, mode == Mode::Forced);
@@ -48,7 +48,8 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Fai
     }
     if mode == Mode::Follow {
         let followers = tenants.iter_mut();
-        let followers = followers.map(|(tenant, publishers)| follow(context, tenant, publishers));
+        let followers =
+            followers.map(|(tenant, publishers)| follow_tenant(context, tenant, publishers));
         return try_join_all(followers).await.map(|_| ());
     }
     for (&tenant, publishers) in &mut tenants {
@@ -66,16 +67,16 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Fai
         .count()
     {
         0 => note(&format!("{total} up to date")),
-        failed => return Err(Failure::Partial(format!("{failed} of {total} failed"))),
+        failed => return Err(CliError::Partial(format!("{failed} of {total} failed"))),
     }
     Ok(())
 }
 
-async fn follow(
+async fn follow_tenant(
     context: &Context,
     tenant: &Name,
     publishers: &mut [Publisher<'_>],
-) -> Result<Infallible, Failure> {
+) -> Result<Infallible, CliError> {
     let mut is_failing = false;
     loop {
         // A new client, because the cluster may be a restored or new one, whose revisions are unrelated.
@@ -104,7 +105,7 @@ async fn follow(
 async fn publish_changes(
     mirror: &mut InventoryMirror,
     publishers: &mut [Publisher<'_>],
-) -> Result<Infallible, Failure> {
+) -> Result<Infallible, CliError> {
     let mut has_changed = true;
     let mut probe_at = Instant::now() + PROBE_INTERVAL;
     loop {
@@ -117,7 +118,7 @@ async fn publish_changes(
         if is_probe {
             probe_at = Instant::now() + PROBE_INTERVAL;
         }
-        mirror.wait(probe_at).await?;
+        mirror.wait_until_stale(probe_at).await?;
         has_changed = mirror.refresh().await?;
     }
 }

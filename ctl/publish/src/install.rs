@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::command::{CommandLine, CommandTarget};
+use crate::command::{HookCommand, HookTargetFile};
 use crate::draft::FileDraft;
 
 const LOCK_TIMEOUT: Duration = Duration::from_mins(3);
@@ -25,7 +25,7 @@ pub(crate) struct CandidateFile<'a> {
 }
 
 /// Excludes other publishers of the same configuration file until the result is dropped.
-pub(crate) async fn lock(config: &Path) -> Result<File, String> {
+pub(crate) async fn lock_publish_config(config: &Path) -> Result<File, String> {
     let file = File::open(config).map_err(describe_io_error("open", config))?;
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
@@ -40,7 +40,7 @@ pub(crate) async fn lock(config: &Path) -> Result<File, String> {
 }
 
 /// The file's content; empty if it does not exist.
-pub(crate) fn read_previous(file: &Path) -> Result<String, String> {
+pub(crate) fn read_file_or_empty(file: &Path) -> Result<String, String> {
     match fs::read(file) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
@@ -49,19 +49,19 @@ pub(crate) fn read_previous(file: &Path) -> Result<String, String> {
 }
 
 /// Replaces the files only if all of them pass the check.
-pub(crate) async fn check_and_replace(
+pub(crate) async fn check_and_replace_files(
     candidates: &[CandidateFile<'_>],
-    check: &CommandLine,
+    check: &HookCommand,
 ) -> Result<(), String> {
     let subjects = candidates
         .iter()
-        .map(|one| command_target(one.draft, &one.path));
-    let subjects: Vec<CommandTarget<'_>> = subjects.collect();
+        .map(|one| hook_target_file(one.draft, &one.path));
+    let subjects: Vec<HookTargetFile<'_>> = subjects.collect();
     for batch in check.batches(&subjects) {
         let outcome = check.run(batch).await;
         outcome.map_err(|reason| format!("the check failed, so the files stay: {reason}"))?;
     }
-    for CommandTarget {
+    for HookTargetFile {
         file, candidate, ..
     } in subjects
     {
@@ -79,13 +79,15 @@ pub(crate) async fn check_and_replace(
 }
 
 /// Reloads the files that were replaced since their last successful reload, even by an earlier process.
-pub(crate) async fn reload_replaced(
+pub(crate) async fn reload_replaced_files(
     drafts: &[FileDraft<'_>],
-    reload: &CommandLine,
+    reload: &HookCommand,
 ) -> Result<(), String> {
-    let subjects = drafts.iter().map(|draft| command_target(draft, draft.file));
+    let subjects = drafts
+        .iter()
+        .map(|draft| hook_target_file(draft, draft.file));
     let due = subjects.filter(|one| hidden_sibling_path(one.file, "reload").exists());
-    let due: Vec<CommandTarget<'_>> = due.collect();
+    let due: Vec<HookTargetFile<'_>> = due.collect();
     let mut outcome = Ok(());
     for batch in reload.batches(&due) {
         // One zone that the server does not know must not hold back the others.
@@ -133,8 +135,8 @@ impl Drop for CandidateFile<'_> {
     }
 }
 
-fn command_target<'a>(draft: &'a FileDraft<'a>, candidate: &'a Path) -> CommandTarget<'a> {
-    CommandTarget {
+fn hook_target_file<'a>(draft: &'a FileDraft<'a>, candidate: &'a Path) -> HookTargetFile<'a> {
+    HookTargetFile {
         zone: draft.zone.as_ref().map_or("", |zone| zone.name),
         file: draft.file,
         candidate,

@@ -15,17 +15,17 @@ use api::views::{self, Claim, ResolvedCidr};
 use crate::names::parse_domain;
 
 /// The label that makes a reservation a dynamic range of DHCP. Its value is ignored.
-pub(crate) const RANGE_LABEL: &str = "dhcp-range";
+pub(crate) const DHCP_RANGE_LABEL: &str = "dhcp-range";
 
 #[derive(Debug, Default)]
 pub(crate) struct Inventory {
-    pub(crate) pools: BTreeMap<String, Pool>,
-    pub(crate) hosts: BTreeMap<Name, Host>,
+    pub(crate) pools: BTreeMap<String, InventoryPool>,
+    pub(crate) hosts: BTreeMap<Name, InventoryHost>,
 }
 
 /// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Pool {
+pub(crate) struct InventoryPool {
     pub(crate) name: Name,
     pub(crate) cidrs: Vec<ResolvedCidr>,
     pub(crate) name_servers: Vec<Ipv4Addr>,
@@ -43,7 +43,7 @@ pub(crate) struct Pool {
 
 /// A claim with a label that some output publishes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Host {
+pub(crate) struct InventoryHost {
     pub(crate) claim: Name,
     pub(crate) pool: String,
     pub(crate) block: Prefix,
@@ -60,12 +60,12 @@ pub(crate) struct Host {
 }
 
 /// A host with its pool.
-pub(crate) type HostWithPool<'a> = (&'a Host, &'a Pool);
+pub(crate) type HostWithPool<'a> = (&'a InventoryHost, &'a InventoryPool);
 
 /// The pools that an output covers, and their hosts in the order of addresses.
 #[derive(Debug)]
-pub(crate) struct Selection<'a> {
-    pub(crate) pools: Vec<&'a Pool>,
+pub(crate) struct InventorySelection<'a> {
+    pub(crate) pools: Vec<&'a InventoryPool>,
     pub(crate) hosts: Vec<HostWithPool<'a>>,
 }
 
@@ -75,9 +75,10 @@ impl Inventory {
         &self,
         space: &Name,
         selector: &PoolSelector,
-    ) -> Result<Selection<'_>, String> {
-        let is_selected = |pool: &&Pool| pool.space == *space && self.matches(pool, selector);
-        let pools: Vec<&Pool> = self.pools.values().filter(is_selected).collect();
+    ) -> Result<InventorySelection<'_>, String> {
+        let is_selected =
+            |pool: &&InventoryPool| pool.space == *space && self.matches(pool, selector);
+        let pools: Vec<&InventoryPool> = self.pools.values().filter(is_selected).collect();
         if pools.is_empty() {
             return Err(format!("no pool of the space {space} is selected"));
         }
@@ -95,11 +96,11 @@ impl Inventory {
         // Claims are read one after the other, so the last and the next holder of a block can meet here.
         hosts.sort_by_cached_key(|(host, _)| (host.block, u64::MAX - host.generation));
         hosts.dedup_by_key(|(host, _)| host.block);
-        Ok(Selection { pools, hosts })
+        Ok(InventorySelection { pools, hosts })
     }
 
     /// A pool also has the labels of its ancestors, so that hosts stay selected when a child pool takes them in.
-    fn matches(&self, pool: &Pool, selector: &PoolSelector) -> bool {
+    fn matches(&self, pool: &InventoryPool, selector: &PoolSelector) -> bool {
         let value_of = |key: &String| {
             let lineage = successors(Some(pool), |pool| self.pools.get(pool.parent.as_ref()?));
             // The bound ends a cycle, which a list that was read during renames can contain.
@@ -124,12 +125,12 @@ impl Inventory {
     pub(crate) fn is_consistent(&self) -> bool {
         self.hosts.values().all(|host| {
             let pool = self.pools.get(&host.pool);
-            pool.is_some_and(|pool| pool.cidr_of(host.block).is_some())
+            pool.is_some_and(|pool| pool.cidr_containing(host.block).is_some())
         })
     }
 }
 
-impl Pool {
+impl InventoryPool {
     pub(crate) fn new(pool: views::Pool) -> Self {
         let (status, parent) = (pool.status, pool.parent);
         let dns = status.dns.unwrap_or_default();
@@ -151,18 +152,18 @@ impl Pool {
     }
 
     /// The CIDR that contains the block.
-    pub(crate) fn cidr_of(&self, block: Prefix) -> Option<&ResolvedCidr> {
+    pub(crate) fn cidr_containing(&self, block: Prefix) -> Option<&ResolvedCidr> {
         self.cidrs.iter().find(|one| one.cidr.0.contains(block))
     }
 }
 
-impl Host {
+impl InventoryHost {
     /// `None` if the claim has nothing to publish, or its block is from another tenant's pool.
     pub(crate) fn new(claim: &Claim) -> Option<Self> {
         let (labels, status) = (&claim.labels.0, &claim.status);
         let label = |key| labels.get(key).filter(|value| !value.is_empty());
         let (name, mac) = (label(DNS_NAME_LABEL), label(MAC_LABEL));
-        let has_range_label = labels.contains_key(RANGE_LABEL);
+        let has_range_label = labels.contains_key(DHCP_RANGE_LABEL);
         let has_label = name.is_some() || mac.is_some() || has_range_label;
         (has_label && status.pool.tenant.is_none()).then(|| Self {
             claim: claim.name.clone(),
@@ -206,7 +207,7 @@ impl Host {
 }
 
 /// A warning for each pool that can give a host's address to another host while clients still use it for `seconds`.
-pub(crate) fn grace_warnings<'a>(
+pub(crate) fn short_grace_warnings<'a>(
     hosts: impl Iterator<Item = HostWithPool<'a>>,
     what: &str,
     seconds: u32,

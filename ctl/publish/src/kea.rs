@@ -6,27 +6,27 @@ use std::path::Path;
 
 use allocator::prefix::Prefix;
 
-use crate::dhcp::{DhcpOptions, Subnet, number};
+use crate::dhcp::{DhcpOptions, DhcpSubnet, ipv4_to_u32};
 use crate::draft::FileDraft;
 
 /// Kea reads 0 as "choose an id", and refuses 2^32 − 1.
 const SUBNET_ID_MAX: u32 = u32::MAX - 1;
 
-pub(crate) fn draft<'a>(
+pub(crate) fn render_kea_subnets<'a>(
     file: &'a Path,
     lease_seconds: u32,
-    subnets: &BTreeMap<Prefix, Subnet<'_>>,
+    subnets: &BTreeMap<Prefix, DhcpSubnet<'_>>,
 ) -> FileDraft<'a> {
     let separator = |index: usize| if index == 0 { "\n" } else { ",\n" };
     let mut draft = FileDraft::new(file, None);
     draft.push(format_args!("["));
     for (index, (prefix, subnet)) in subnets.iter().enumerate() {
         // Leases refer to the id. The network address needs no stored state, and survives a pool's rename.
-        let id = number(prefix.first()).clamp(1, SUBNET_ID_MAX);
+        let id = ipv4_to_u32(prefix.first()).clamp(1, SUBNET_ID_MAX);
         draft.push(format_args!(
             r#"{}{{"subnet": "{prefix}", "id": {id}, "valid-lifetime": {lease_seconds}, {}, "pools": ["#,
             separator(index),
-            option_data(subnet.options)
+            format_kea_options(subnet.options)
         ));
         for (index, &(first, last)) in subnet.ranges.iter().enumerate() {
             let (first, last) = (Ipv4Addr::from_bits(first), Ipv4Addr::from_bits(last));
@@ -43,7 +43,7 @@ pub(crate) fn draft<'a>(
                 draft.push(format_args!(r#", "hostname": "{name}""#));
             }
             if host.options != subnet.options {
-                draft.push(format_args!(", {}", option_data(host.options)));
+                draft.push(format_args!(", {}", format_kea_options(host.options)));
             }
             draft.push(format_args!("}}"));
         }
@@ -53,7 +53,7 @@ pub(crate) fn draft<'a>(
     draft
 }
 
-fn option_data(options: DhcpOptions<'_>) -> String {
+fn format_kea_options(options: DhcpOptions<'_>) -> String {
     let gateway = options.gateway.map(|address| address.to_string());
     let values = [
         ("routers", gateway.unwrap_or_default()),

@@ -13,10 +13,10 @@ use api::requests::query::LIMIT_MAX;
 use api::views::{WatchEvent, WatchObject, WatchType};
 use client::{Client, Filter, Watch};
 use ctl_core::context::collect;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use tokio::time::{Instant, timeout_at};
 
-use crate::inventory::{Host, Inventory, Pool};
+use crate::inventory::{Inventory, InventoryHost, InventoryPool};
 
 /// After the first event, further events are gathered for this long.
 const DEBOUNCE_TIME: Duration = Duration::from_millis(100);
@@ -25,7 +25,7 @@ const CATCH_UP_TIME: Duration = Duration::from_millis(300);
 /// With more changed claims, all claims are listed.
 const SINGLE_READS_MAX: usize = 500;
 /// Under constant change, a consistent inventory is published after this many rounds of reads.
-const ROUNDS_MAX: u32 = 3;
+const REFRESH_ROUNDS_MAX: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct InventoryMirror {
@@ -80,13 +80,13 @@ impl InventoryMirror {
     }
 
     /// Waits until something must be read again, or until the deadline.
-    pub(crate) async fn wait(&mut self, deadline: Instant) -> Result<(), Failure> {
+    pub(crate) async fn wait_until_stale(&mut self, deadline: Instant) -> Result<(), CliError> {
         self.receive_debounced(deadline, |this| !this.stale.is_empty())
             .await
     }
 
     /// Reads what is stale, and returns whether the inventory changed. It asks the cluster even if nothing is stale.
-    pub(crate) async fn refresh(&mut self) -> Result<bool, Failure> {
+    pub(crate) async fn refresh(&mut self) -> Result<bool, CliError> {
         let mut has_changed = false;
         for round in 1.. {
             let stale = take(&mut self.stale);
@@ -118,7 +118,7 @@ impl InventoryMirror {
                 self.receive_debounced(Instant::now() + CATCH_UP_TIME, is_caught_up)
                     .await?;
             }
-            if self.stale.is_empty() || (round >= ROUNDS_MAX && is_consistent) {
+            if self.stale.is_empty() || (round >= REFRESH_ROUNDS_MAX && is_consistent) {
                 break;
             }
         }
@@ -130,7 +130,7 @@ impl InventoryMirror {
         &mut self,
         deadline: Instant,
         is_done: impl Fn(&Self) -> bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         self.receive(deadline, is_done).await?;
         self.receive(Instant::now() + DEBOUNCE_TIME, |this| this.stale.is_empty())
             .await
@@ -141,7 +141,7 @@ impl InventoryMirror {
         &mut self,
         deadline: Instant,
         is_done: impl Fn(&Self) -> bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         while !self.stale.everything && !is_done(self) && Instant::now() < deadline {
             // A node without a quorum keeps its watches open but fails reads, so the watch follows the reads.
             let endpoint = self.client.endpoint_answering();
@@ -179,7 +179,9 @@ impl InventoryMirror {
                 | Type::Expired,
                 Some(WatchObject::Claim(claim)),
             ) => {
-                if Host::new(&claim).is_some() || self.inventory.hosts.contains_key(&claim.name) {
+                if InventoryHost::new(&claim).is_some()
+                    || self.inventory.hosts.contains_key(&claim.name)
+                {
                     self.stale.claims.insert(claim.name);
                 }
                 self.stale.everything |= self.stale.claims.len() > SINGLE_READS_MAX;
@@ -189,7 +191,7 @@ impl InventoryMirror {
         }
     }
 
-    async fn read_everything(&mut self) -> Result<(), Failure> {
+    async fn read_everything(&mut self) -> Result<(), CliError> {
         let revision = self.read_revision().await?;
         (self.seen_revision, self.resume_revision, self.watch) = (revision, revision, None);
         self.pools_revision = None;
@@ -197,7 +199,7 @@ impl InventoryMirror {
         let mut filter = Filter::new().limit(LIMIT_MAX);
         loop {
             let page = self.client.claim_list(&self.tenant, &filter).await?.body;
-            let hosts = page.items.iter().filter_map(Host::new);
+            let hosts = page.items.iter().filter_map(InventoryHost::new);
             let entries = hosts.map(|host| (host.claim.clone(), host));
             self.inventory.hosts.extend(entries);
             match page.next_page_token {
@@ -208,9 +210,9 @@ impl InventoryMirror {
     }
 
     /// Returns whether the host changed.
-    async fn read_claim(&mut self, name: Name) -> Result<bool, Failure> {
+    async fn read_claim(&mut self, name: Name) -> Result<bool, CliError> {
         let host = match self.client.claim_show(&self.tenant, &name).await {
-            Ok(answer) => Host::new(&answer.body),
+            Ok(answer) => InventoryHost::new(&answer.body),
             Err(client::Error::Refused(problem))
                 if problem.known_code() == Some(Code::ClaimNotFound) =>
             {
@@ -223,7 +225,7 @@ impl InventoryMirror {
         Ok(has_changed)
     }
 
-    async fn read_revision(&self) -> Result<u64, Failure> {
+    async fn read_revision(&self) -> Result<u64, CliError> {
         let filter = Filter::new().limit(1);
         Ok(self
             .client
@@ -233,23 +235,24 @@ impl InventoryMirror {
             .revision)
     }
 
-    async fn read_pools(&self) -> Result<BTreeMap<String, Pool>, Failure> {
+    async fn read_pools(&self) -> Result<BTreeMap<String, InventoryPool>, CliError> {
         let page = |filter| async move { self.client.pool_list(&self.tenant, &filter).await };
         let (pools, _) = collect(Filter::new(), None, page).await?;
-        let pools = pools.into_iter().map(Pool::new);
+        let pools = pools.into_iter().map(InventoryPool::new);
         Ok(pools.map(|pool| (pool.name.to_string(), pool)).collect())
     }
 
     /// Whether a new pool may have taken in hosts of another pool.
-    fn has_new_pool_around_host(&self, pools: &BTreeMap<String, Pool>) -> bool {
+    fn has_new_pool_around_host(&self, pools: &BTreeMap<String, InventoryPool>) -> bool {
         let Inventory {
             pools: known,
             hosts,
         } = &self.inventory;
         let mut new = pools.iter().filter(|(name, _)| !known.contains_key(*name));
         new.any(|(name, pool)| {
-            let is_taken_in =
-                |host: &Host| pool.cidr_of(host.block).is_some() && host.pool != *name;
+            let is_taken_in = |host: &InventoryHost| {
+                pool.cidr_containing(host.block).is_some() && host.pool != *name
+            };
             hosts.values().any(is_taken_in)
         })
     }

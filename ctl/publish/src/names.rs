@@ -7,15 +7,15 @@ use api::host_labels::parse_dns_name;
 
 /// A domain that consists of host labels. Unlike a host's name, it may have a single label.
 pub(crate) fn parse_domain(text: &str) -> Result<String, String> {
-    const PARENT: &str = ".x";
+    const DUMMY_PARENT_DOMAIN: &str = ".x";
     let domain = text.strip_suffix('.').unwrap_or(text);
-    let mut name = parse_dns_name(&format!("{domain}{PARENT}"))?;
-    name.truncate(name.len() - PARENT.len());
+    let mut name = parse_dns_name(&format!("{domain}{DUMMY_PARENT_DOMAIN}"))?;
+    name.truncate(name.len() - DUMMY_PARENT_DOMAIN.len());
     Ok(name)
 }
 
 /// The name itself, and then each domain that contains it.
-pub(crate) fn ancestors(name: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn name_and_parent_domains(name: &str) -> impl Iterator<Item = &str> {
     successors(Some(name), |name| Some(name.split_once('.')?.1))
 }
 
@@ -39,13 +39,13 @@ pub(crate) fn reverse_zone(block: Prefix) -> Option<String> {
     let label_bits = if block.first().is_ipv4() { 8 } else { 4 };
     let host_bits = block.family().bits() - block.length();
     let name = reverse_name(block.first());
-    let zone = ancestors(&name).nth(usize::from(host_bits / label_bits))?;
+    let zone = name_and_parent_domains(&name).nth(usize::from(host_bits / label_bits))?;
     let ends_at_label = host_bits.is_multiple_of(label_bits);
     ends_at_label.then(|| zone.to_owned())
 }
 
 /// Whether the name lies in one of the two reverse trees.
-pub(crate) fn is_reverse(name: &str) -> bool {
+pub(crate) fn is_reverse_dns_name(name: &str) -> bool {
     name.strip_suffix("arpa").is_some()
-        && ancestors(name).any(|domain| matches!(domain, "in-addr.arpa" | "ip6.arpa"))
+        && name_and_parent_domains(name).any(|domain| matches!(domain, "in-addr.arpa" | "ip6.arpa"))
 }

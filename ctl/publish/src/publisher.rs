@@ -8,7 +8,7 @@ use api::plural::counted;
 use ctl_core::output::note;
 use tokio::time::Instant;
 
-use crate::config::{Format, Output};
+use crate::config::{OutputConfig, ServerFormat};
 use crate::draft::{FileDraft, record_keys};
 use crate::install::{self, CandidateFile};
 use crate::inventory::Inventory;
@@ -17,13 +17,13 @@ use crate::{dhcp, dns, dnsmasq, kea};
 /// This many records may always go, or the last hosts of a small zone could not be released.
 const REMOVALS_ALWAYS_ALLOWED: usize = 3;
 /// A follower sees a mass removal in small steps, so it compares with the most records that a file had in this time.
-const PEAK_LIFETIME: Duration = Duration::from_mins(1);
+const PEAK_COUNT_WINDOW: Duration = Duration::from_mins(1);
 /// The most new warnings that are printed at once.
 const WARNINGS_SHOWN_MAX: usize = 50;
 
 #[derive(Debug)]
 pub(crate) struct Publisher<'a> {
-    output: &'a Output,
+    output: &'a OutputConfig,
     config: &'a Path,
     /// Whether to replace files that it did not write, and to remove any number of records.
     is_forced: bool,
@@ -45,7 +45,7 @@ struct PeakRecordCount {
 }
 
 impl<'a> Publisher<'a> {
-    pub(crate) fn new(output: &'a Output, config: &'a Path, is_forced: bool) -> Self {
+    pub(crate) fn new(output: &'a OutputConfig, config: &'a Path, is_forced: bool) -> Self {
         Self {
             output,
             config,
@@ -82,13 +82,13 @@ impl<'a> Publisher<'a> {
     async fn try_publish(&mut self, inventory: &Inventory) -> Result<(), String> {
         let output = self.output;
         let mut warnings = Vec::new();
-        let drafts = draft(output, inventory, &mut warnings)?;
+        let drafts = render_output_files(output, inventory, &mut warnings)?;
         self.print_new_warnings(warnings);
-        let _lock = install::lock(self.config).await?;
+        let _lock = install::lock_publish_config(self.config).await?;
         let (mut candidates, mut reports) = (Vec::new(), Vec::new());
         for draft in &drafts {
-            let previous = install::read_previous(draft.file)?;
-            if let Some(text) = draft.text_after(&previous) {
+            let previous = install::read_file_or_empty(draft.file)?;
+            if let Some(text) = draft.text_if_changed(&previous) {
                 self.check_removal_limit(draft, &previous, &text)?;
                 candidates.push(CandidateFile::write(draft, &text)?);
                 let count = record_keys(&text).map_or(0, Iterator::count);
@@ -96,11 +96,11 @@ impl<'a> Publisher<'a> {
                 reports.push(format!("wrote {file}: {records}"));
             }
         }
-        install::check_and_replace(&candidates, &output.check).await?;
+        install::check_and_replace_files(&candidates, &output.check).await?;
         for report in reports {
             note(&report);
         }
-        install::reload_replaced(&drafts, &output.reload).await
+        install::reload_replaced_files(&drafts, &output.reload).await
     }
 
     /// Fails if `text` must not replace `previous`.
@@ -118,7 +118,7 @@ impl<'a> Publisher<'a> {
         let old: HashSet<&str> = record_keys(previous).ok_or_else(foreign)?.collect();
         let new: HashSet<&str> = record_keys(text).into_iter().flatten().collect();
         let peak = self.peaks.get(draft.file).filter(|peak| {
-            let is_recent = self.has_failed() || peak.at.elapsed() < PEAK_LIFETIME;
+            let is_recent = self.has_failed() || peak.at.elapsed() < PEAK_COUNT_WINDOW;
             is_recent && peak.count > old.len() && peak.expected_counts.contains(&old.len())
         });
         let (count, at) = peak.map_or((old.len(), Instant::now()), |peak| (peak.count, peak.at));
@@ -159,36 +159,50 @@ impl<'a> Publisher<'a> {
 
     fn read_modified_times(&self) -> Vec<Option<SystemTime>> {
         let format = &self.output.format;
-        let paths = format.files().into_iter().chain(format.static_files());
+        let paths = format
+            .generated_files()
+            .into_iter()
+            .chain(format.static_files());
         paths
             .map(|path| path.metadata().ok()?.modified().ok())
             .collect()
     }
 }
 
-fn draft<'a>(
-    output: &'a Output,
+fn render_output_files<'a>(
+    output: &'a OutputConfig,
     inventory: &Inventory,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<FileDraft<'a>>, String> {
     let selection = inventory.select(&output.space, &output.pools);
     let selection = selection.map_err(|reason| format!("{reason}, so the files stay"))?;
     match &output.format {
-        Format::Dns { zones, ttl_seconds } => dns::draft(zones, *ttl_seconds, &selection, warnings),
-        Format::Kea {
+        ServerFormat::Dns { zones, ttl_seconds } => {
+            dns::render_zone_files(zones, *ttl_seconds, &selection, warnings)
+        }
+        ServerFormat::Kea {
             file,
             lease_seconds,
         } => {
-            let subnets = dhcp::subnets(&selection, *lease_seconds, warnings);
-            Ok(vec![kea::draft(file, *lease_seconds, &subnets)])
+            let subnets = dhcp::build_dhcp_subnets(&selection, *lease_seconds, warnings);
+            Ok(vec![kea::render_kea_subnets(
+                file,
+                *lease_seconds,
+                &subnets,
+            )])
         }
-        Format::Dnsmasq {
+        ServerFormat::Dnsmasq {
             file,
             options_file,
             lease_seconds,
         } => {
-            let subnets = dhcp::subnets(&selection, *lease_seconds, warnings);
-            Ok(dnsmasq::draft(file, options_file, *lease_seconds, &subnets))
+            let subnets = dhcp::build_dhcp_subnets(&selection, *lease_seconds, warnings);
+            Ok(dnsmasq::render_dnsmasq_files(
+                file,
+                options_file,
+                *lease_seconds,
+                &subnets,
+            ))
         }
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct StaticZone {
 }
 
 /// A directive or a record, which parentheses can spread over several lines.
-struct Entry<'a> {
+struct ZoneFileEntry<'a> {
     /// The offset of its first line.
     start: usize,
     /// Its words, each with its offset.
@@ -37,12 +37,13 @@ impl StaticZone {
         let (mut origin, mut owner, mut offset) = (apex.to_owned(), apex.to_owned(), 0);
         while offset < text.len() {
             let start = offset;
-            let entry = Entry::read(text, &mut offset).map_err(|reason| at_line(start, reason))?;
+            let entry =
+                ZoneFileEntry::read(text, &mut offset).map_err(|reason| at_line(start, reason))?;
             let Some(&(_, first)) = entry.words.first() else {
                 continue;
             };
             match (first.to_ascii_uppercase().as_str(), entry.words.get(1)) {
-                ("$ORIGIN", Some((_, name))) => origin = absolute_name(name, &origin),
+                ("$ORIGIN", Some((_, name))) => origin = absolute_dns_name(name, &origin),
                 ("$TTL", _) => {}
                 _ if first.starts_with('$') => {
                     let reason =
@@ -51,7 +52,7 @@ impl StaticZone {
                 }
                 _ => {
                     if entry.has_owner() {
-                        owner = absolute_name(first, &origin);
+                        owner = absolute_dns_name(first, &origin);
                     }
                     zone.add(&entry, &owner, apex)
                         .map_err(|reason| at_line(start, reason))?;
@@ -64,7 +65,12 @@ impl StaticZone {
         Ok(zone)
     }
 
-    fn add(&mut self, record: &Entry<'_>, owner: &str, apex: &str) -> Result<(), &'static str> {
+    fn add(
+        &mut self,
+        record: &ZoneFileEntry<'_>,
+        owner: &str,
+        apex: &str,
+    ) -> Result<(), &'static str> {
         let (kind, _) = record.type_and_data().ok_or("the record has no type")?;
         // A wildcard at the apex is the zone's fallback, and covers every possible host.
         if let Some(domain) = owner.strip_prefix("*.").filter(|domain| *domain != apex) {
@@ -89,17 +95,17 @@ impl StaticZone {
 }
 
 /// The serial of the first SOA record.
-pub(crate) fn serial_of(text: &str) -> Option<u32> {
+pub(crate) fn parse_soa_serial(text: &str) -> Option<u32> {
     let mut offset = 0;
     while offset < text.len() {
-        if let Some((serial, _)) = Entry::read(text, &mut offset).ok()?.serial() {
+        if let Some((serial, _)) = ZoneFileEntry::read(text, &mut offset).ok()?.serial() {
             return Some(serial);
         }
     }
     None
 }
 
-impl<'a> Entry<'a> {
+impl<'a> ZoneFileEntry<'a> {
     /// Reads the entry at `offset`, and advances past it.
     fn read(text: &'a str, offset: &mut usize) -> Result<Self, &'static str> {
         let (start, mut words, mut depth) = (*offset, Vec::new(), 0_usize);
@@ -169,7 +175,7 @@ fn word_length(text: &str) -> Result<usize, &'static str> {
 }
 
 /// The name in lower case, without escapes or a trailing dot.
-fn absolute_name(word: &str, origin: &str) -> String {
+fn absolute_dns_name(word: &str, origin: &str) -> String {
     let mut parts = word.trim_matches('"').split('\\');
     let mut name = parts.next().unwrap_or_default().to_owned();
     for escaped in parts {
@@ -218,7 +224,7 @@ $ORIGIN .
         assert_eq!(short(&zone.names), "*.apps * both example.org lab mail www");
         assert_eq!(short(&zone.subtrees), "apps lab");
         assert_eq!(&text[zone.serial.1], "2026010100");
-        assert_eq!(serial_of(text), Some(2_026_010_100));
+        assert_eq!(parse_soa_serial(text), Some(2_026_010_100));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use allocator::name::Name;
 use api::views::RoleRequest;
 use clap::{Args, Subcommand};
 use ctl_core::args::{ConfirmFlags, DryRun, Paging, name};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::values::{TimeFlag, duration, time};
 
 /// `token …`
@@ -99,12 +99,12 @@ pub(crate) struct RoleFlags {
 impl RoleFlags {
     /// # Errors
     /// A restriction for the role `node` was given without that role.
-    pub(crate) fn requests(&self) -> Result<Vec<RoleRequest>, Failure> {
+    pub(crate) fn requests(&self) -> Result<Vec<RoleRequest>, CliError> {
         let is_of_node = |text: &String| text == "node" || text.starts_with("node@");
         let is_limited = self.node.is_some() || !self.pools.is_empty() || self.make_pools;
         if is_limited && !self.stated.iter().any(is_of_node) {
             let reason = "--node, --pool and --make-pools apply only to the role node";
-            return Err(Failure::Usage(reason.to_owned()));
+            return Err(CliError::Usage(reason.to_owned()));
         }
         let request = |text: &String| {
             let (role, tenant) = text.split_once('@').unwrap_or((text, ""));

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use ctl_core::args::{
     ConfirmFlags, DryRun, Family, MetadataFlags, ReclaimPolicy, name, to_api_enum, word,
 };
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::values::{duration, prefix_length};
 use serde_json::{Map, Value, json};
 
@@ -213,11 +213,13 @@ impl ClassEdit {
 }
 
 /// The scope that `--scope` flags state.
-pub(crate) fn parse_scope_flags(pairs: &[(String, String)]) -> Result<Labels, Failure> {
+pub(crate) fn parse_scope_flags(pairs: &[(String, String)]) -> Result<Labels, CliError> {
     let mut scope = BTreeMap::new();
     for (role, value) in pairs {
         if scope.insert(role.clone(), value.clone()).is_some() {
-            return Err(Failure::Usage(format!("--scope has the role {role} twice")));
+            return Err(CliError::Usage(format!(
+                "--scope has the role {role} twice"
+            )));
         }
     }
     Ok(Labels(scope))

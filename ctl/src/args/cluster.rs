@@ -7,7 +7,7 @@ use ctl_core::args::{ConfirmFlags, DryRun};
 use ctl_core::values::duration;
 use ctl_import::Import;
 
-use super::events::ClusterSettings;
+use super::events::ClusterSettingsFlags;
 
 /// `cluster …`
 #[derive(Debug, Subcommand)]
@@ -15,7 +15,7 @@ pub(crate) enum ClusterCommand {
     /// Show the members, the leader and their replication state
     Status,
     /// Show or edit the settings of the cluster
-    Settings(ClusterSettings),
+    Settings(ClusterSettingsFlags),
     /// Add a node as a learner
     Add(MemberAdd),
     /// Replace a member that has lost its disk or host

@@ -83,20 +83,23 @@ pub(crate) struct ClaimEdit {
 pub(crate) struct OptionalLimit(pub(crate) Option<u64>);
 
 pub(super) fn parse_optional_limit(text: &str) -> Result<OptionalLimit, String> {
-    or_none(text, |text| {
+    parse_limit_or_none(text, |text| {
         text.parse().map_err(|_| "expected a number".to_owned())
     })
 }
 
 pub(super) fn parse_optional_duration(text: &str) -> Result<OptionalLimit, String> {
-    or_none(text, duration)
+    parse_limit_or_none(text, duration)
 }
 
 pub(super) fn parse_optional_length(text: &str) -> Result<OptionalLimit, String> {
-    or_none(text, |text| prefix_length(text).map(u64::from))
+    parse_limit_or_none(text, |text| prefix_length(text).map(u64::from))
 }
 
-fn or_none(text: &str, parse: fn(&str) -> Result<u64, String>) -> Result<OptionalLimit, String> {
+fn parse_limit_or_none(
+    text: &str,
+    parse: fn(&str) -> Result<u64, String>,
+) -> Result<OptionalLimit, String> {
     let number = (text != "none").then(|| parse(text)).transpose();
     number
         .map(OptionalLimit)

@@ -75,7 +75,7 @@ pub(crate) struct WatchArguments {
 
 /// `cluster settings`
 #[derive(Debug, Args)]
-pub(crate) struct ClusterSettings {
+pub(crate) struct ClusterSettingsFlags {
     /// Maximum age of events, such as 30d
     #[arg(long, value_parser = duration::<u64>, value_name = "DURATION")]
     pub(crate) events_max_age: Option<u64>,

@@ -6,37 +6,37 @@
 use clap::{Arg, ArgAction, Command};
 
 /// One `COMMAND LINE  # PURPOSE` per line. `cluster-tests/tests/cluster/ipamctl_help.rs` runs them, as the help shows them.
-const EXAMPLES: &str = include_str!("examples.txt");
+const HELP_EXAMPLES: &str = include_str!("examples.txt");
 
-const COLUMNS: usize = 100;
+const HELP_WIDTH: usize = 100;
 
-const TEMPLATE: &str =
+const HELP_TEMPLATE: &str =
     "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
 
 /// Some commands, a heading, and the rarer flags that appear under it. A flag that is not listed is a common one.
 #[rustfmt::skip]
-const HEADINGS: &[(&[&str], &str, &str)] = &[
+const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert timeout"),
-    (POOL, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
-    (POOL, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
-    (POOL, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
-    (POOL, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty"),
-    (POOL, "Sharing and classes", "share-with share-with-nobody class no-classes scope remove-scope carved-for"),
-    (POOL, "Metadata", "owner annotation remove-annotation"),
-    (CLAIM, "Choice of the block", "prefer within family pool-selector pool-tenant reservation"),
-    (CLAIM, "Release", "grace reclaim-policy"),
-    (CLAIM, "Classes", "class scope scope-range"),
-    (CLAIM, "Per-host blocks", "node-block node-block-length node-blocks-max keep-empty"),
-    (CLAIM, "Metadata", "annotation remove-annotation"),
+    (POOL_COMMANDS, "Allocation", "min-length max-length strategy sparse priority family private-only drain"),
+    (POOL_COMMANDS, "Reserved addresses", "exclude exclude-nothing usable-only all-addresses reserve-leading reserve-trailing reserve-length reserve-nothing"),
+    (POOL_COMMANDS, "Host configuration", "subnet route nameserver dns-domain mtu no-routes dns-search dns-option parameter remove-parameter inherit"),
+    (POOL_COMMANDS, "Leases and release", "max-ttl grace max-grace reclaim-policy allow-retain max-retention keep-empty"),
+    (POOL_COMMANDS, "Sharing and classes", "share-with share-with-nobody class no-classes scope remove-scope carved-for"),
+    (POOL_COMMANDS, "Metadata", "owner annotation remove-annotation"),
+    (CLAIM_COMMANDS, "Choice of the block", "prefer within family pool-selector pool-tenant reservation"),
+    (CLAIM_COMMANDS, "Release", "grace reclaim-policy"),
+    (CLAIM_COMMANDS, "Classes", "class scope scope-range"),
+    (CLAIM_COMMANDS, "Per-host blocks", "node-block node-block-length node-blocks-max keep-empty"),
+    (CLAIM_COMMANDS, "Metadata", "annotation remove-annotation"),
     (&["pool list", "claim list", "allocation list"], "More filters", "space family class purpose owner-prefix"),
     (&["import", "cluster recover"], "File format", "sheet encoding node"),
     (&["reconcile"], "Safeguards", "epoch sightings as-of none-live"),
 ];
-const POOL: &[&str] = &["pool create", "pool edit"];
-const CLAIM: &[&str] = &["claim create", "claim edit"];
+const POOL_COMMANDS: &[&str] = &["pool create", "pool edit"];
+const CLAIM_COMMANDS: &[&str] = &["claim create", "claim edit"];
 
 /// The kinds of values that `--help` explains, by value name.
-const VALUE_NOTES: [(&str, &str); 3] = [
+const VALUE_SYNTAX_NOTES: [(&str, &str); 3] = [
     ("LENGTH", "is a prefix length, such as 26 or /26."),
     (
         "TIME",
@@ -63,14 +63,17 @@ pub(crate) fn with_help(root: Command) -> Command {
             built_in("help", 'h', ArgAction::Help, "Print help; -h is shorter"),
             built_in("version", 'V', ArgAction::Version, "Print the version"),
         ]);
-    lay_out(root, "ipamctl", "")
+    lay_out_help(root, "ipamctl", "")
 }
 
 /// Lays out a command and its subcommands. `inherited` names the rarer global flags.
-fn lay_out(mut command: Command, path: &str, inherited: &str) -> Command {
+fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
     let name = path.strip_prefix("ipamctl ").unwrap_or(path);
     let mut rarer = Vec::new();
-    for (_, heading, flags) in HEADINGS.iter().filter(|row| row.0.contains(&name)) {
+    for (_, heading, flags) in FLAG_HELP_HEADINGS
+        .iter()
+        .filter(|row| row.0.contains(&name))
+    {
         let mut names = Vec::new();
         for (order, long) in flags.split(' ').enumerate() {
             let found = command
@@ -87,7 +90,7 @@ fn lay_out(mut command: Command, path: &str, inherited: &str) -> Command {
             names.push(format!("--{long}"));
         }
         if !names.is_empty() {
-            let names = wrap(&names.join(" "), COLUMNS - 28);
+            let names = wrap_text(&names.join(" "), HELP_WIDTH - 28);
             let shown = match names.split_once('\n') {
                 Some((first, _)) => format!("{first} ..."),
                 None => names,
@@ -102,22 +105,22 @@ fn lay_out(mut command: Command, path: &str, inherited: &str) -> Command {
         inherited
     };
     let style = *command.get_styles().get_header();
-    if let Some(examples) = examples(path).filter(|_| !command.has_subcommands()) {
+    if let Some(examples) = format_examples(path).filter(|_| !command.has_subcommands()) {
         command = command.before_help(format!("{style}Examples:{style:#}{examples}"));
     }
-    let notes = value_notes(&command);
-    wrap_flags(command)
-        .help_template(TEMPLATE)
+    let notes = format_value_syntax(&command);
+    wrap_flag_help(command)
+        .help_template(HELP_TEMPLATE)
         .after_help(format!("{style}More flags (see --help):{style:#}{rarer}"))
         .after_long_help(notes)
         .mut_subcommands(|subcommand| {
             let path = format!("{path} {}", subcommand.get_name());
-            lay_out(subcommand, &path, inherited)
+            lay_out_help(subcommand, &path, inherited)
         })
 }
 
-fn examples(path: &str) -> Option<String> {
-    let shown = EXAMPLES.lines().filter_map(|example| {
+fn format_examples(path: &str) -> Option<String> {
+    let shown = HELP_EXAMPLES.lines().filter_map(|example| {
         let (line, purpose) = example.split_once("  # ")?;
         let is_own = format!("{line} ").starts_with(&format!("{path} "));
         is_own.then(|| format!("\n  # {purpose}\n  {line}"))
@@ -125,19 +128,19 @@ fn examples(path: &str) -> Option<String> {
     Some(shown.collect::<String>()).filter(|text| !text.is_empty())
 }
 
-fn value_notes(command: &Command) -> String {
+fn format_value_syntax(command: &Command) -> String {
     let takes = |kind: &str| {
         let names = command.get_arguments().filter_map(Arg::get_value_names);
         // Every command has `--timeout`.
         kind == "DURATION" || names.flatten().any(|name| name.contains(kind))
     };
-    let notes = VALUE_NOTES.iter().filter(|(kind, _)| takes(kind));
-    let notes = notes.map(|(kind, note)| wrap(&format!("{kind} {note}"), COLUMNS));
+    let notes = VALUE_SYNTAX_NOTES.iter().filter(|(kind, _)| takes(kind));
+    let notes = notes.map(|(kind, note)| wrap_text(&format!("{kind} {note}"), HELP_WIDTH));
     notes.collect::<Vec<_>>().join("\n\n")
 }
 
 /// Wraps the descriptions of the flags. The feature `wrap_help` of clap would add a dependency, to `ipamd` too.
-fn wrap_flags(command: Command) -> Command {
+fn wrap_flag_help(command: Command) -> Command {
     let width = |flag: &Arg| {
         let value = flag.get_value_names().map_or(0, |names| names[0].len() + 3);
         flag.get_long().map_or(0, str::len) + value + "  -x, --  ".len()
@@ -148,12 +151,12 @@ fn wrap_flags(command: Command) -> Command {
     let indent = common.map(width).max().unwrap_or(0);
     command.mut_args(|flag| {
         let text = flag.get_help().map(ToString::to_string).unwrap_or_default();
-        flag.long_help(wrap(&text, COLUMNS - 10))
-            .help(wrap(&text, COLUMNS - indent))
+        flag.long_help(wrap_text(&text, HELP_WIDTH - 10))
+            .help(wrap_text(&text, HELP_WIDTH - indent))
     })
 }
 
-fn wrap(text: &str, width: usize) -> String {
+fn wrap_text(text: &str, width: usize) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
         match lines.last_mut() {

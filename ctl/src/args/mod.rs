@@ -35,7 +35,7 @@ pub(crate) use access::{AuditArguments, BindingCommand, ConfigCommand, TokenComm
 pub(crate) use class::{ClassCommand, ClassEdit, parse_scope_flags};
 pub(crate) use cluster::{ClusterCommand, MemberAdd, MemberReplace, WaitFlags};
 pub(crate) use edit::{ClaimEdit, TenantEdit, insert_if_some, metadata_patch};
-pub(crate) use events::{ArchiveArguments, ClusterSettings, HistoryArguments, WatchArguments};
+pub(crate) use events::{ArchiveArguments, ClusterSettingsFlags, HistoryArguments, WatchArguments};
 pub(crate) use help::with_help;
 pub(crate) use host::HostFlags;
 pub(crate) use lists::{AllocationList, ClaimList, PoolList, TenantList};

@@ -7,7 +7,7 @@ use ctl_core::args::pair;
 
 /// A pool's own network configuration, which overrides its parent's.
 #[derive(Debug, Args)]
-pub(crate) struct NetworkConfig {
+pub(crate) struct NetworkConfigFlags {
     /// A route for holders; may be repeated. DST may be followed by gw, mtu, advmss, priority, table and scope, each as ",NAME=VALUE"
     #[arg(
         long = "route",
@@ -43,7 +43,7 @@ pub(crate) struct NetworkConfig {
 #[derive(Debug, Args)]
 pub(crate) struct NetworkConfigEdit {
     #[command(flatten)]
-    pub(crate) own: NetworkConfig,
+    pub(crate) own: NetworkConfigFlags,
     /// Remove a parameter; may be repeated
     #[arg(long = "remove-parameter", value_name = "KEY")]
     pub(crate) parameters_removed: Vec<String>,
@@ -77,7 +77,7 @@ impl NetworkConfigField {
     }
 }
 
-impl NetworkConfig {
+impl NetworkConfigFlags {
     pub(crate) fn routes(&self) -> Option<Vec<Route>> {
         (self.no_routes || !self.routes.is_empty()).then(|| self.routes.clone())
     }

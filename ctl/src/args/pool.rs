@@ -9,7 +9,7 @@ use clap::Args;
 use ctl_core::args::{
     DryRun, Family, MetadataFlags, ReclaimPolicy, Strategy, name, pair, pool_ref, to_api_enum, word,
 };
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::values::{duration, prefix_length};
 use serde_json::{Map, Value, json};
@@ -19,7 +19,7 @@ use super::edit::{
     MetadataEditFlags, OptionalLimit, add_map_patch, insert_if_some, metadata_patch,
     parse_optional_duration, parse_optional_length, parse_optional_limit,
 };
-use super::network_config::{NetworkConfig, NetworkConfigEdit};
+use super::network_config::{NetworkConfigEdit, NetworkConfigFlags};
 
 /// Whether a pool allocates addresses that no host can use, such as the network and broadcast addresses.
 #[derive(Debug, Clone, Copy, Args)]
@@ -100,7 +100,7 @@ pub(crate) struct PoolCreate {
     #[arg(long, value_name = "GATEWAY")]
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
-    pub(crate) network_config: NetworkConfig,
+    pub(crate) network_config: NetworkConfigFlags,
     /// Grace period: how long a released block stays reserved for its last holder
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) grace: Option<u32>,
@@ -242,7 +242,7 @@ pub(crate) struct PoolEdit {
 }
 
 /// The request that `pool create` sends. With `--parent`, `--cidr` is the child's own block.
-pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, Failure> {
+pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, CliError> {
     let (cidr, cidrs) = match (&create.parent, create.cidr.as_slice()) {
         (Some(_), [cidr]) => (Some(cidr.clone()), Vec::new()),
         (_, cidrs) => (
@@ -317,7 +317,7 @@ fn allocates_hosts(create: &PoolCreate) -> bool {
 }
 
 /// The merge patch that `pool edit` sends.
-pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure> {
+pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError> {
     let mut patch = metadata_patch(&edit.about);
     let lengths = [
         ("minPrefixLength", edit.min_length),
@@ -379,7 +379,7 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, Failure>
 fn add_network_config_patch(
     patch: &mut Map<String, Value>,
     edit: &NetworkConfigEdit,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     insert_if_some(patch, "routes", edit.own.routes());
     insert_if_some(patch, "dns", edit.own.dns());
     insert_if_some(patch, "mtu", edit.own.mtu);
@@ -393,7 +393,7 @@ fn add_network_config_patch(
         let field = part.field();
         if patch.get(field).is_some_and(|stated| !stated.is_null()) {
             let reason = format!("--inherit {field} cannot be combined with a value for {field}");
-            return Err(Failure::Usage(reason));
+            return Err(CliError::Usage(reason));
         }
         patch.insert(field.to_owned(), Value::Null);
     }

@@ -162,7 +162,7 @@ fn every_example_is_in_the_help_of_one_command() {
 }
 
 #[test]
-fn all_flags_of_one_kind_accept_the_same_values() {
+fn flags_with_the_same_value_type_accept_the_same_syntax() {
     // The value name, the words by which a flag's name reveals the kind, values that are accepted, and values that are not.
     let kinds = [
         (

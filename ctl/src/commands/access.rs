@@ -6,7 +6,7 @@ use api::views::{RoleRequest, WhoAmI};
 use client::Filter;
 use ctl_core::args::{Format, filter};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, roles};
 
 use crate::args::{AuditArguments, BindingCommand, TokenCommand};
@@ -15,7 +15,7 @@ use crate::confirm::confirm;
 pub(super) async fn run_token_command(
     context: &Context,
     command: TokenCommand,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     match command {
         TokenCommand::Create {
             name,
@@ -31,7 +31,7 @@ pub(super) async fn run_token_command(
                 .any(|role| role.role == "node" && role.node.is_none())
             {
                 let reason = "a token with the role node is for one host: add --node NAME";
-                return Err(Failure::Usage(reason.to_owned()));
+                return Err(CliError::Usage(reason.to_owned()));
             }
             let wanted = TokenCreate {
                 name,
@@ -65,7 +65,7 @@ pub(super) async fn run_token_command(
 pub(super) async fn run_binding_command(
     context: &Context,
     command: BindingCommand,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     match command {
         BindingCommand::Create {
             name,
@@ -127,7 +127,7 @@ fn print_warnings(warnings: &[String]) {
     }
 }
 
-pub(super) async fn whoami(context: &Context) -> Result<(), Failure> {
+pub(super) async fn whoami(context: &Context) -> Result<(), CliError> {
     let known = context.client.whoami_show().await?.body;
     let name = known.actor.clone().unwrap_or_default();
     context
@@ -152,7 +152,7 @@ fn format_whoami(known: &WhoAmI) -> String {
 pub(super) async fn run_audit_command(
     context: &Context,
     command: AuditArguments,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.settings.optional_tenant();
     let tenant = tenant.filter(|_| !command.all_tenants);
     let filter = filter([

@@ -8,13 +8,16 @@ use api::views::Lookup;
 use client::Filter;
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable};
 
 use crate::args::{AllocationCommand, AllocationList};
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, command: AllocationCommand) -> Result<(), Failure> {
+pub(super) async fn run_allocation_command(
+    context: &Context,
+    command: AllocationCommand,
+) -> Result<(), CliError> {
     match command {
         AllocationCommand::List(asked) => allocation_list(context, asked).await,
         AllocationCommand::Show { cidr, space } => {
@@ -31,7 +34,7 @@ pub(super) async fn run(context: &Context, command: AllocationCommand) -> Result
     }
 }
 
-async fn allocation_list(context: &Context, asked: AllocationList) -> Result<(), Failure> {
+async fn allocation_list(context: &Context, asked: AllocationList) -> Result<(), CliError> {
     let (client, filter) = (&context.client, asked.filter());
     if asked.all_tenants {
         let page = |filter: Filter| async move { client.allocation_list_all(&filter).await };
@@ -50,7 +53,7 @@ async fn allocation_reclaim(
     space: Option<&Name>,
     generation: Option<u64>,
     destroy: ConfirmFlags,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let shown = context.client.allocation_show(tenant, cidr, space).await?;
     let kept = shown.body;
@@ -75,7 +78,7 @@ async fn allocation_reclaim(
     let answer = writer.allocation_reclaim(tenant, &asked).await;
     let answer = answer.map_err(|error| {
         let generation = asked.generation;
-        Failure::fenced(error, || {
+        CliError::fenced(error, || {
             format!("add --generation {generation} to repeat exactly this run")
         })
     })?;
@@ -83,12 +86,12 @@ async fn allocation_reclaim(
 }
 
 /// Shows the current holder, or the holder at a past time.
-pub(super) async fn lookup(
+pub(super) async fn run_lookup_command(
     context: &Context,
     cidr: Prefix,
     space: Option<&Name>,
     at: Option<&str>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     let found = match at {
         Some(at) => client.lookup_at(tenant, cidr, space, at).await?.body,
@@ -106,7 +109,7 @@ pub(super) async fn lookup(
             .is_empty()
         {
             let text = format!("tenant {tenant} has no space {space}: no pool is in it");
-            return Err(Failure::NotFound(text));
+            return Err(CliError::NotFound(text));
         }
     }
     let holder = found

@@ -12,8 +12,8 @@ use api::problem::Code;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, PoolResize, TenantCreate};
 use client::{Answer, Client};
 use ctl_core::context::Context;
-use ctl_core::failure::{Failure, is_outage};
-use ctl_core::manifest::{self, Document, Key, Kind, resize};
+use ctl_core::failure::{CliError, is_outage};
+use ctl_core::manifest::{self, Key, Kind, ManifestDocument, resize};
 use ctl_core::output;
 use ctl_core::progress::Progress;
 use serde::Serialize;
@@ -28,16 +28,22 @@ use super::prune;
 use crate::args::{ApplyArguments, ManifestFlags};
 
 /// Applies the files, or shows what that would do.
-pub(super) async fn run(context: &Context, apply: &ApplyArguments) -> Result<(), Failure> {
+pub(super) async fn run_apply_command(
+    context: &Context,
+    apply: &ApplyArguments,
+) -> Result<(), CliError> {
     if apply.dry_run.dry_run {
-        return plan(context, &apply.manifests).await;
+        return run_plan_command(context, &apply.manifests).await;
     }
     let run = ApplyRun::new(context, &apply.manifests, false)?;
     run.apply_and_prune(&apply.manifests, apply.yes).await
 }
 
 /// Shows what applying the files would do.
-pub(super) async fn plan(context: &Context, manifests: &ManifestFlags) -> Result<(), Failure> {
+pub(super) async fn run_plan_command(
+    context: &Context,
+    manifests: &ManifestFlags,
+) -> Result<(), CliError> {
     let run = ApplyRun::new(context, manifests, true)?;
     run.apply_and_prune(manifests, true).await
 }
@@ -45,10 +51,10 @@ pub(super) async fn plan(context: &Context, manifests: &ManifestFlags) -> Result
 struct ApplyRun<'a> {
     context: &'a Context,
     is_plan: bool,
-    documents: Vec<Document>,
+    documents: Vec<ManifestDocument>,
     planned: PlannedObjects,
     steps: Vec<ApplyStep>,
-    failures: Vec<Failure>,
+    failures: Vec<CliError>,
     /// Documents that were not tried because the cluster became unavailable.
     untried_count: usize,
 }
@@ -58,11 +64,11 @@ impl<'a> ApplyRun<'a> {
         context: &'a Context,
         manifests: &ManifestFlags,
         is_plan: bool,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let loaded = manifest::load(&manifests.files, context.settings.optional_tenant())?;
         // An empty file usually comes from a failed script, so its objects must not be pruned.
         if manifests.prune && !loaded.empty.is_empty() {
-            return Err(Failure::File(format!(
+            return Err(CliError::File(format!(
                 "no document in {}: --prune would delete the objects that it described; if you intend that, delete the file or leave it out",
                 loaded.empty.join(", ")
             )));
@@ -82,7 +88,7 @@ impl<'a> ApplyRun<'a> {
         mut self,
         manifests: &ManifestFlags,
         yes: bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let targets = match &manifests.selector {
             None => prune::PruneTargets::default(),
             Some(selector) => {
@@ -156,10 +162,15 @@ impl<'a> ApplyRun<'a> {
         progress.end();
     }
 
-    async fn apply_document(&self, document: &Document) -> Result<ApplyStep, client::Error> {
+    async fn apply_document(
+        &self,
+        document: &ManifestDocument,
+    ) -> Result<ApplyStep, client::Error> {
         let client = &self.context.client;
         let before = fetch_object(client, &document.key).await?;
-        let plain = self.as_claim_of_pool(document, before.as_ref()).await?;
+        let plain = self
+            .fall_back_to_pool_claim(document, before.as_ref())
+            .await?;
         let document = plain.as_ref().unwrap_or(document);
         let Some(before) = before else {
             return self.create_or_plan_object(document).await;
@@ -179,7 +190,7 @@ impl<'a> ApplyRun<'a> {
     /// Resizes a pool, and then edits it. The edit may be valid only after the resize, so a plan does not try it.
     async fn resize_and_update_pool(
         &self,
-        document: &Document,
+        document: &ManifestDocument,
         request: &PoolResize,
         before: Value,
     ) -> Result<ApplyStep, client::Error> {
@@ -229,7 +240,7 @@ impl<'a> ApplyRun<'a> {
 
     async fn update_object(
         &self,
-        document: &Document,
+        document: &ManifestDocument,
         before: Value,
     ) -> Result<ApplyStep, client::Error> {
         let (client, key, patch) = (&self.context.client, &document.key, document.patch(&before));
@@ -257,11 +268,11 @@ impl<'a> ApplyRun<'a> {
     }
 
     /// A block from a running Milo becomes a claim of its pool if its class was not migrated.
-    async fn as_claim_of_pool(
+    async fn fall_back_to_pool_claim(
         &self,
-        document: &Document,
+        document: &ManifestDocument,
         before: Option<&Value>,
-    ) -> Result<Option<Document>, client::Error> {
+    ) -> Result<Option<ManifestDocument>, client::Error> {
         let Some((class, plain)) = document.without_class() else {
             return Ok(None);
         };
@@ -281,7 +292,10 @@ impl<'a> ApplyRun<'a> {
     }
 
     /// In a plan, a request that depends on an object that is only planned is not sent to the node.
-    async fn create_or_plan_object(&self, document: &Document) -> Result<ApplyStep, client::Error> {
+    async fn create_or_plan_object(
+        &self,
+        document: &ManifestDocument,
+    ) -> Result<ApplyStep, client::Error> {
         let mut step = ApplyStep::new(ApplyAction::Create, &document.key);
         if !self.is_plan {
             step.blocks = blocks_in_response(&create_object(&self.context.client, document).await?);
@@ -308,7 +322,12 @@ impl<'a> ApplyRun<'a> {
         }
     }
 
-    fn report_failure(&mut self, document: &Document, error: client::Error, progress: &Progress) {
+    fn report_failure(
+        &mut self,
+        document: &ManifestDocument,
+        error: client::Error,
+        progress: &Progress,
+    ) {
         match &error {
             client::Error::Refused(problem) => {
                 for error in manifest::errors(&document.location, &document.paths, problem) {
@@ -334,7 +353,7 @@ impl<'a> ApplyRun<'a> {
         self.failures.push(error.into());
     }
 
-    fn finish(self) -> Result<(), Failure> {
+    fn finish(self) -> Result<(), CliError> {
         let of = |action| {
             self.steps
                 .iter()
@@ -369,12 +388,12 @@ impl<'a> ApplyRun<'a> {
         let total = self.steps.len() + self.untried_count;
         match (self.failures.first(), self.untried_count) {
             (None, _) => Ok(()),
-            (Some(first), 0) => Err(Failure::Several {
+            (Some(first), 0) => Err(CliError::Several {
                 failed,
                 total,
                 code: first.exit_code(),
             }),
-            (Some(_), untried) => Err(Failure::Stopped { untried, total }),
+            (Some(_), untried) => Err(CliError::Stopped { untried, total }),
         }
     }
 }
@@ -408,7 +427,7 @@ async fn fetch_object(client: &Client, key: &Key) -> Result<Option<Value>, clien
     }
 }
 
-async fn create_object(client: &Client, asked: &Document) -> Result<Value, client::Error> {
+async fn create_object(client: &Client, asked: &ManifestDocument) -> Result<Value, client::Error> {
     let (key, fields) = (&asked.key, asked.creation());
     match key.kind {
         Kind::Tenant => response_to_json(

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::Problem;
 use api::problem::Code;
-use ctl_core::manifest::{Document, Key, Kind};
+use ctl_core::manifest::{Key, Kind, ManifestDocument};
 use ctl_core::output::{Column, Row, columns};
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -177,7 +177,7 @@ impl PlannedObjects {
     }
 
     /// Whether an earlier planned step explains why the node refuses to create this.
-    pub(super) fn explains_refusal(&self, document: &Document, problem: &Problem) -> bool {
+    pub(super) fn explains_refusal(&self, document: &ManifestDocument, problem: &Problem) -> bool {
         let Some(code) = problem.known_code() else {
             return false;
         };
@@ -274,7 +274,7 @@ impl PlannedObjects {
 }
 
 /// The class that a refusal names.
-fn class_in_refusal(document: &Document, problem: &Problem) -> Option<Key> {
+fn class_in_refusal(document: &ManifestDocument, problem: &Problem) -> Option<Key> {
     let class = problem.facts.get("class")?.as_str()?;
     Some(Key {
         kind: Kind::Class,
@@ -283,7 +283,7 @@ fn class_in_refusal(document: &Document, problem: &Problem) -> Option<Key> {
 }
 
 /// Whether a claim's selector or class searches that tenant's pools.
-fn searches_pool_tenant(document: &Document, pool: &Key) -> bool {
+fn searches_pool_tenant(document: &ManifestDocument, pool: &Key) -> bool {
     if document.key.kind != Kind::Claim || document.fields.contains_key("nodeBlock") {
         return false;
     }

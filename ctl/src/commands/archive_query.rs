@@ -9,7 +9,7 @@ use api::scalar::Time;
 use api::views::Allocation;
 use ctl_archive::{HistoryFilter, LookupRequest, LookupResult};
 use ctl_core::args::Format;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, Output, shown};
 use ctl_core::settings::Settings;
 
@@ -21,14 +21,14 @@ pub(super) fn lookup_request(
     cidr: Prefix,
     space: Option<&Name>,
     at: &str,
-) -> Result<LookupRequest, Failure> {
+) -> Result<LookupRequest, CliError> {
     let time = || at.parse().map(|Time(ms)| Moment::Time(ms));
     let at = at
         .parse()
         .map(Moment::Revision)
         .or_else(|_| time())
         .map_err(|_| {
-            Failure::Usage(format!(
+            CliError::Usage(format!(
                 "--at {at} is neither a revision nor a time such as 2026-03-01T12:00:00Z"
             ))
         })?;
@@ -45,7 +45,7 @@ pub(super) async fn lookup_in_archive(
     output: Output,
     directory: PathBuf,
     lookup_request: LookupRequest,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let found = run_interruptible(move || ctl_archive::lookup(&directory, &lookup_request)).await?;
     let holder = found
         .lookup
@@ -67,7 +67,7 @@ pub(super) async fn history_from_archive(
     settings: &Settings,
     directory: PathBuf,
     asked: &HistoryArguments,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = (!asked.all_tenants).then(|| settings.tenant().cloned());
     let wanted = HistoryFilter {
         tenant: tenant.transpose()?,

@@ -5,7 +5,7 @@ use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::views::PoolCascaded;
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use super::owner::{as_of_retry_hint, resolve_fence_revision};
@@ -19,7 +19,7 @@ pub(super) async fn pool_delete_cascade(
     if_revision: Option<u64>,
     cascade: CascadeDeleteFlags,
     destroy: ConfirmFlags,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let as_of = resolve_fence_revision(context, tenant, cascade.as_of).await?;
     confirm(
@@ -31,7 +31,7 @@ pub(super) async fn pool_delete_cascade(
     let dry_run = destroy.dry_run.dry_run;
     let writer = context.writer(destroy.dry_run);
     let limit = Some(cascade.limit.unwrap_or(RELEASE_BLOCKS_MAX));
-    let unknown = |error| Failure::fenced(error, || as_of_retry_hint(as_of));
+    let unknown = |error| CliError::fenced(error, || as_of_retry_hint(as_of));
     let first = writer
         .pool_cascade(tenant, pool, as_of, limit, if_revision)
         .await;
@@ -58,7 +58,7 @@ pub(super) async fn pool_delete_cascade(
         .output
         .document(&sum, pool.as_str(), |_| format_cascade_result(&sum))?;
     if newer {
-        return Err(Failure::Partial(summary));
+        return Err(CliError::Partial(summary));
     }
     Ok(())
 }

@@ -7,20 +7,24 @@ use api::requests::{self, generated_name};
 use client::Filter;
 use ctl_core::args::to_api_enum;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use rand::Rng;
 
 use crate::args::{ClaimCommand, ClaimCreate, ClaimList, parse_scope_flags};
 
-pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), Failure> {
+pub(super) async fn run_claim_command(
+    context: &Context,
+    command: ClaimCommand,
+) -> Result<(), CliError> {
     // A list across all tenants needs no tenant.
     let tenant = context.tenant();
     match command {
         ClaimCommand::Create(create) => {
             let mut document = claim_create_request(&create)?;
             if let Some(cidr) = cidr_without_pool(&create)? {
-                document.pool = Some(super::pool_of_block::find(context, cidr).await?);
+                document.pool =
+                    Some(super::pool_of_block::find_pool_for_block(context, cidr).await?);
             }
             let answer = context
                 .writer(create.dry_run)
@@ -71,11 +75,13 @@ pub(super) async fn run(context: &Context, command: ClaimCommand) -> Result<(), 
             super::plan::claim_move(context, &claim, pool, cidr).await
         }
         ClaimCommand::Edit(edit) => super::edit::claim_edit(context, &edit).await,
-        ClaimCommand::Release(release) => super::release::run(context, &release).await,
+        ClaimCommand::Release(release) => {
+            super::release::run_claim_release(context, &release).await
+        }
     }
 }
 
-async fn claim_list(context: &Context, asked: ClaimList) -> Result<(), Failure> {
+async fn claim_list(context: &Context, asked: ClaimList) -> Result<(), CliError> {
     let ClaimList {
         class,
         blocks: asked,
@@ -94,20 +100,20 @@ async fn claim_list(context: &Context, asked: ClaimList) -> Result<(), Failure> 
 }
 
 /// `--cidr`, if no other flag selects the pool. `--family` alone selects the default class.
-fn cidr_without_pool(create: &ClaimCreate) -> Result<Option<&str>, Failure> {
+fn cidr_without_pool(create: &ClaimCreate) -> Result<Option<&str>, CliError> {
     let has_class = create.class.is_some() || create.family.is_some();
     if has_class || create.pool.is_some() || create.pool_selector.is_some() {
         return Ok(None);
     }
     if create.scope_range || !create.scope.is_empty() {
         let reason = "--scope and --scope-range need --class or --family";
-        return Err(Failure::Usage(reason.to_owned()));
+        return Err(CliError::Usage(reason.to_owned()));
     }
     Ok(create.cidr.as_deref())
 }
 
 /// An unnamed claim gets its name on the client, so that the name can be printed if the outcome is unknown.
-fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, Failure> {
+fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, CliError> {
     let name = create
         .name
         .clone()
@@ -119,7 +125,7 @@ fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, F
         family,
         ..selector
     });
-    let node_block = node_block(create);
+    let node_block = node_block_from_flags(create);
     let mut labels = create.about.labels();
     for (key, value) in create.host.labels(|key| labels.0.contains_key(key))? {
         labels.0.extend(value.map(|value| (key, value)));
@@ -149,7 +155,7 @@ fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, F
     })
 }
 
-fn node_block(create: &ClaimCreate) -> Option<NodeBlock> {
+fn node_block_from_flags(create: &ClaimCreate) -> Option<NodeBlock> {
     Some(NodeBlock {
         owner: create.node_block.clone()?,
         parent: create.pool.clone()?,

@@ -3,12 +3,15 @@
 use client::Filter;
 use ctl_core::args::filter;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::args::ClassCommand;
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, command: ClassCommand) -> Result<(), Failure> {
+pub(super) async fn run_class_command(
+    context: &Context,
+    command: ClassCommand,
+) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     match command {
         ClassCommand::Create(create) => {

@@ -10,9 +10,9 @@ use api::views::{Allocation, Pool};
 use client::Filter;
 use ctl_core::args::Format;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, Column, Row, columns, joined};
-use ctl_import::{Compare, Pipeline, Sighting, rows_for_import};
+use ctl_import::{Compare, ImportPipeline, Sighting, rows_for_import};
 use serde::Serialize;
 
 use super::inventory::Inventory;
@@ -76,9 +76,12 @@ impl Row for AddressDiscrepancy {
 /// The sightings in one pool, by address.
 type SightingsByAddress<'a> = BTreeMap<Address, Vec<&'a Sighting>>;
 
-pub(super) async fn run(context: &Context, compare: &Compare) -> Result<(), Failure> {
+pub(super) async fn run_compare_command(
+    context: &Context,
+    compare: &Compare,
+) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
-    let observed = Pipeline::new(context, &compare.as_import())
+    let observed = ImportPipeline::new(context, &compare.as_import())
         .await?
         .observe()
         .await?;
@@ -119,7 +122,7 @@ pub(super) async fn run(context: &Context, compare: &Compare) -> Result<(), Fail
     }
     // A failed scan must not pass for a network without differences.
     if seen.is_empty() {
-        return Err(Failure::File(
+        return Err(CliError::File(
             "nothing was compared: the files show no address of a pool in use".to_owned(),
         ));
     }
@@ -217,7 +220,7 @@ pub(super) async fn run(context: &Context, compare: &Compare) -> Result<(), Fail
     if let Some(path) = &compare.unknown {
         let what = format!("cannot write {}", path.display());
         std::fs::write(path, rows_for_import(unknown.into_iter()))
-            .map_err(|source| Failure::Local { what, source })?;
+            .map_err(|source| CliError::Local { what, source })?;
     }
     let summary = format!(
         "{} compared, {}",
@@ -225,7 +228,7 @@ pub(super) async fn run(context: &Context, compare: &Compare) -> Result<(), Fail
         counted(findings.len(), "finding")
     );
     if !findings.is_empty() {
-        return Err(Failure::Partial(summary));
+        return Err(CliError::Partial(summary));
     }
     output::note(&summary);
     Ok(())
@@ -236,7 +239,7 @@ pub(super) async fn run(context: &Context, compare: &Compare) -> Result<(), Fail
 async fn fetch_allocations_without_claim(
     context: &Context,
     pool: &Pool,
-) -> Result<BTreeMap<Address, Allocation>, Failure> {
+) -> Result<BTreeMap<Address, Allocation>, CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     let all = Filter::new().by("pool", pool.name.as_str());
     let filters = if pool.shared_with.is_empty() {

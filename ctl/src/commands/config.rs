@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use ctl_core::args::{Format, Global};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::text;
 use ctl_core::output::{self, Column, Output, Row, columns};
 use ctl_core::settings::config_path;
@@ -41,9 +41,9 @@ impl Row for ClusterRow {
     }
 }
 
-pub(super) fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure> {
+pub(super) fn run_config_command(global: &Global, command: ConfigCommand) -> Result<(), CliError> {
     let path = config_path().ok_or_else(|| {
-        Failure::Usage(
+        CliError::Usage(
             "cannot locate the configuration file: neither XDG_CONFIG_HOME nor HOME is set"
                 .to_owned(),
         )
@@ -61,7 +61,7 @@ pub(super) fn run(global: &Global, command: ConfigCommand) -> Result<(), Failure
             name,
             token_command,
         } => {
-            set_cluster(&mut file, &name, global, token_command)?;
+            set_config_context(&mut file, &name, global, token_command)?;
             write_config_file(&path, &file)?;
             output::note(&format!("cluster {name} saved in {}", path.display()));
         }
@@ -84,17 +84,17 @@ fn current_context(file: &DocumentMut) -> Option<&str> {
     file.get("context")?.as_str()
 }
 
-fn require_cluster(file: &DocumentMut, name: &str) -> Result<(), Failure> {
+fn require_cluster(file: &DocumentMut, name: &str) -> Result<(), CliError> {
     let contexts = file.get("contexts").and_then(Item::as_table_like);
     if contexts.is_some_and(|contexts| contexts.contains_key(name)) {
         return Ok(());
     }
     let reason =
         format!("there is no cluster {name} in the file; `ipamctl config list` shows them");
-    Err(Failure::NotFound(reason))
+    Err(CliError::NotFound(reason))
 }
 
-fn list_clusters(file: &DocumentMut, format: Format) -> Result<(), Failure> {
+fn list_clusters(file: &DocumentMut, format: Format) -> Result<(), CliError> {
     let contexts = file.get("contexts").and_then(Item::as_table_like);
     let text = |item: Option<&Item>| {
         let text = item.and_then(Item::as_str);
@@ -118,12 +118,12 @@ fn list_clusters(file: &DocumentMut, format: Format) -> Result<(), Failure> {
     Output::new(format).list(&listed, None)
 }
 
-fn set_cluster(
+fn set_config_context(
     file: &mut DocumentMut,
     name: &str,
     global: &Global,
     token_command: Option<String>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let is_first = !file.contains_key("contexts");
     let contexts = file.entry("contexts").or_insert_with(|| {
         let mut table = Table::new();
@@ -131,7 +131,7 @@ fn set_cluster(
         Item::Table(table)
     });
     let contexts = contexts.as_table_mut().ok_or_else(|| {
-        Failure::File("`contexts` in the configuration file is not a table".to_owned())
+        CliError::File("`contexts` in the configuration file is not a table".to_owned())
     })?;
     let context = contexts
         .entry(name)
@@ -160,7 +160,7 @@ fn set_cluster(
     Ok(())
 }
 
-fn read_config_file(path: &Path) -> Result<DocumentMut, Failure> {
+fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
     if path
         .metadata()
         .is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
@@ -170,7 +170,7 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, Failure> {
     let text = text::whole(path)?;
     text.parse().map_err(|error: TomlError| {
         let error = api::confusables::explain(&error.to_string(), &text, error.span());
-        Failure::File(format!(
+        CliError::File(format!(
             "{} is not a valid configuration file: {error}",
             path.display()
         ))
@@ -178,7 +178,7 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, Failure> {
 }
 
 /// Replaces the file atomically.
-fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), Failure> {
+fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
     let written = || {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder)?;
@@ -187,7 +187,7 @@ fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), Failure> {
         fs::write(&whole, file.to_string())?;
         fs::rename(&whole, path)
     };
-    written().map_err(|source| Failure::Local {
+    written().map_err(|source| CliError::Local {
         what: format!("cannot write {}", path.display()),
         source,
     })

@@ -10,7 +10,7 @@ use api::views::{Claim, Pool};
 use client::Answer;
 use ctl_core::args::{ConfirmFlags, DryRun, word};
 use ctl_core::context::Context;
-use ctl_core::failure::{Failure, is_outage};
+use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::Kind;
 use ctl_core::output::{self, Row};
 use ctl_core::progress::Progress;
@@ -28,7 +28,7 @@ pub(super) async fn tenant_edit(
     context: &Context,
     name: &Name,
     edit: &TenantEdit,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let mut patch = metadata_patch(&edit.about);
     let bounds = [
         ("pools", edit.quota_pools),
@@ -56,7 +56,7 @@ pub(super) async fn tenant_edit(
     print_edit_result(context, "tenant", &answer, edit.dry_run)
 }
 
-pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), Failure> {
+pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), CliError> {
     let patch = pool_patch(edit)?;
     let (client, tenant, name) = (context.writer(edit.dry_run), context.tenant()?, &edit.name);
     let patch_sets_gateway = patch
@@ -99,7 +99,7 @@ pub(super) async fn replace_pool_cidrs(
     (name, revision): (&Name, u64),
     cidrs: Vec<PoolCidr>,
     dry_run: DryRun,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let patch = json!({ "cidrs": cidrs });
     let answer = context
         .writer(dry_run)
@@ -113,7 +113,7 @@ pub(super) async fn set_pool_draining(
     name: &Name,
     drain: bool,
     dry_run: DryRun,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let patch = json!({ "drain": drain });
     let client = context.writer(dry_run);
     let answer = client
@@ -122,7 +122,7 @@ pub(super) async fn set_pool_draining(
     print_edit_result(context, "pool", &answer, dry_run)
 }
 
-pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<(), Failure> {
+pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<(), CliError> {
     let mut patch = metadata_patch(&edit.about);
     for (field, seconds) in [("ttlSeconds", edit.ttl), ("graceSeconds", edit.grace)] {
         insert_if_some(&mut patch, field, seconds.map(|seconds| seconds.0));
@@ -165,7 +165,7 @@ async fn claim_edit_by_selector(
     selector: &str,
     patch: &Map<String, Value>,
     flags: ConfirmFlags,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (client, tenant) = (context.writer(flags.dry_run), context.tenant()?);
     let claims = select_and_confirm(context, selector, "updated", flags).await?;
     let (mut edited, mut failed_names, mut failures) = (Vec::new(), Vec::new(), Vec::new());
@@ -180,7 +180,7 @@ async fn claim_edit_by_selector(
             Err(error) => {
                 let stops = is_outage(&error);
                 failed_names.push(&claim.name);
-                failures.push(Failure::from(error));
+                failures.push(CliError::from(error));
                 if stops {
                     break;
                 }
@@ -213,7 +213,7 @@ pub(super) async fn warn_of_same_mac(
     context: &Context,
     flags: &HostFlags,
     claim: &Claim,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if flags.sets_mac()
         && let Some(warning) = context
             .client
@@ -225,7 +225,7 @@ pub(super) async fn warn_of_same_mac(
     Ok(())
 }
 
-pub(super) async fn class_edit(context: &Context, edit: &ClassEdit) -> Result<(), Failure> {
+pub(super) async fn class_edit(context: &Context, edit: &ClassEdit) -> Result<(), CliError> {
     let patch = edit.patch();
     let (client, tenant, name) = (context.writer(edit.dry_run), context.tenant()?, &edit.name);
     let answer = if edit.about.editor {
@@ -250,24 +250,24 @@ async fn edit_in_editor<T: Serialize, F: Future<Output = Result<Answer<T>, clien
     shown: &T,
     dry_run: DryRun,
     send: impl FnOnce(Map<String, Value>) -> F,
-) -> Result<Answer<T>, Failure> {
+) -> Result<Answer<T>, CliError> {
     let shown = serde_json::to_value(shown).map_err(client::Error::Unwritable)?;
     let draft = EditorDraft::write_temp_file(kind, name.as_str(), &shown)?;
     let outcome = match draft.run_editor().await {
-        Ok(patch) if patch.is_empty() => Err(Failure::Aborted),
-        Ok(patch) => send(patch).await.map_err(Failure::from),
+        Ok(patch) if patch.is_empty() => Err(CliError::Aborted),
+        Ok(patch) => send(patch).await.map_err(CliError::from),
         Err(failure) => Err(failure),
     };
     draft.clean_up(outcome, dry_run)
 }
 
 /// Refuses `--editor` together with flags that change fields.
-fn require_no_field_flags(patch: &Map<String, Value>) -> Result<(), Failure> {
+fn require_no_field_flags(patch: &Map<String, Value>) -> Result<(), CliError> {
     if patch.is_empty() {
         return Ok(());
     }
     let reason = "--editor cannot be combined with other changes";
-    Err(Failure::Usage(reason.to_owned()))
+    Err(CliError::Usage(reason.to_owned()))
 }
 
 /// Prints the result of an edit.
@@ -276,7 +276,7 @@ fn print_edit_result<T: Row>(
     kind: &str,
     answer: &Answer<T>,
     dry_run: DryRun,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let name = answer.body.name();
     if dry_run.dry_run {
         output::note(&format!("{kind} {name} would be updated (dry run)"));
@@ -286,9 +286,9 @@ fn print_edit_result<T: Row>(
     context.output.one(&answer.body)
 }
 
-fn require_changes(patch: &Map<String, Value>) -> Result<(), Failure> {
+fn require_changes(patch: &Map<String, Value>) -> Result<(), CliError> {
     if patch.is_empty() {
-        return Err(Failure::Usage(
+        return Err(CliError::Usage(
             "nothing to edit: specify at least one change".to_owned(),
         ));
     }

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{self, Command};
 
 use ctl_core::args::DryRun;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::{Tree, from_yaml};
 use ctl_core::manifest::Kind;
 use ctl_core::output;
@@ -32,11 +32,11 @@ pub(super) struct EditorDraft {
 
 impl EditorDraft {
     /// Writes the document, without server-assigned fields, to a temporary file.
-    pub(super) fn write_temp_file(kind: Kind, name: &str, shown: &Value) -> Result<Self, Failure> {
+    pub(super) fn write_temp_file(kind: Kind, name: &str, shown: &Value) -> Result<Self, CliError> {
         let mut shown = shown.as_object().cloned().unwrap_or_default();
         shown.remove("status");
         let text = serde_saphyr::to_string(&shown)
-            .map_err(|error| Failure::File(format!("cannot write YAML: {error}")))?;
+            .map_err(|error| CliError::File(format!("cannot write YAML: {error}")))?;
         let path = env::temp_dir().join(safe_temp_file_name(kind.word(), name, process::id()));
         let mut new = OpenOptions::new();
         new.write(true).create_new(true);
@@ -55,12 +55,12 @@ impl EditorDraft {
     }
 
     /// Runs the editor, and returns the changes when it exits.
-    pub(super) async fn run_editor(&self) -> Result<Map<String, Value>, Failure> {
+    pub(super) async fn run_editor(&self) -> Result<Map<String, Value>, CliError> {
         let editor = ["VISUAL", "EDITOR"]
             .into_iter()
             .filter_map(|name| env::var(name).ok())
             .find(|command| !command.trim().is_empty())
-            .ok_or_else(|| Failure::Usage("no editor: set VISUAL or EDITOR".to_owned()))?;
+            .ok_or_else(|| CliError::Usage("no editor: set VISUAL or EDITOR".to_owned()))?;
         let path = self.path.clone();
         // The variable may contain flags, so a shell parses it. The trap makes the shell wait for the editor after Ctrl-C; unlike
         // an ignored signal, it is not inherited.
@@ -78,14 +78,14 @@ impl EditorDraft {
         let ended = ended.unwrap_or_else(|error| Err(io::Error::other(error)));
         let status = ended.map_err(|source| file_io_failure("cannot edit", &self.path, source))?;
         if !status.success() {
-            return Err(Failure::Aborted);
+            return Err(CliError::Aborted);
         }
         let text = fs::read_to_string(&self.path);
         let text = text.map_err(|source| file_io_failure("cannot read", &self.path, source))?;
         match from_yaml(&text).as_deref() {
             Ok([Tree(Value::Object(edited))]) => Ok(self.kind.fields().patch(&self.shown, edited)),
-            Ok(_) => Err(Failure::File("the saved text is not an object".to_owned())),
-            Err(error) => Err(Failure::File(format!(
+            Ok(_) => Err(CliError::File("the saved text is not an object".to_owned())),
+            Err(error) => Err(CliError::File(format!(
                 "the saved text is not YAML: {error}"
             ))),
         }
@@ -94,12 +94,12 @@ impl EditorDraft {
     /// Removes the file, or prints its path if its changes were not applied.
     pub(super) fn clean_up<T>(
         self,
-        outcome: Result<T, Failure>,
+        outcome: Result<T, CliError>,
         dry_run: DryRun,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, CliError> {
         let settled = match &outcome {
             Ok(_) => !dry_run.dry_run,
-            Err(failure) => matches!(failure, Failure::Aborted | Failure::Usage(_)),
+            Err(failure) => matches!(failure, CliError::Aborted | CliError::Usage(_)),
         };
         if settled {
             // A leftover temporary file is harmless.
@@ -117,8 +117,8 @@ fn safe_temp_file_name(kind: &str, name: &str, process: u32) -> String {
     format!("ipamctl-{kind}-{}-{process}.yaml", name.replace(':', "_"))
 }
 
-fn file_io_failure(what: &str, path: &Path, source: io::Error) -> Failure {
-    Failure::Local {
+fn file_io_failure(what: &str, path: &Path, source: io::Error) -> CliError {
+    CliError::Local {
         what: format!("{what} {}", path.display()),
         source,
     }

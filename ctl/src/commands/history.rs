@@ -8,13 +8,16 @@ use api::views::{HistoryPage, List, ListOf};
 use client::{Answer, Error, Filter};
 use ctl_core::args::{Format, Paging, filter};
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, Row};
 
 use crate::args::HistoryArguments;
 
 /// Lists allocations with their start and end times.
-pub(super) async fn run(context: &Context, command: HistoryArguments) -> Result<(), Failure> {
+pub(super) async fn run_history_command(
+    context: &Context,
+    command: HistoryArguments,
+) -> Result<(), CliError> {
     let tenant = if command.all_tenants {
         None
     } else {
@@ -38,7 +41,7 @@ pub(super) async fn print_history_list<T: Row, F>(
     filter: Filter,
     paging: &Paging,
     page: impl Fn(Filter) -> F,
-) -> Result<(), Failure>
+) -> Result<(), CliError>
 where
     F: Future<Output = Result<Answer<HistoryPage<List<T>>>, Error>>,
 {

@@ -10,7 +10,7 @@ use api::requests::query::LIMIT_MAX;
 use api::views::{Claim, Pool};
 use client::{Client, Filter};
 use ctl_core::context::collect;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 /// The prefix of the names of the CNI plugin's claims.
 const CNI_CLAIM_NAME_PREFIX: &str = "cni.";
@@ -52,7 +52,7 @@ impl Inventory {
         client: &Client,
         tenant: &Name,
         restore_revision: u64,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let mut inventory = Self::load_pools_only(client, tenant).await?;
         inventory
             .load_matching_claims(client, tenant, Filter::new(), restore_revision, |_| true)
@@ -61,7 +61,7 @@ impl Inventory {
     }
 
     /// Lists only the pools.
-    pub(super) async fn load_pools_only(client: &Client, tenant: &Name) -> Result<Self, Failure> {
+    pub(super) async fn load_pools_only(client: &Client, tenant: &Name) -> Result<Self, CliError> {
         let page = |filter| async move { client.pool_list(tenant, &filter).await };
         let (pools, _) = collect(Filter::new(), None, page).await?;
         let pools = pools.into_iter().map(|pool| (pool.name.to_string(), pool));
@@ -81,7 +81,7 @@ impl Inventory {
         filter: Filter,
         restore_revision: u64,
         is_wanted: impl Fn(Prefix) -> bool,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut filter = filter.limit(LIMIT_MAX);
         loop {
             let page = client.claim_list(tenant, &filter).await?.body;
@@ -143,7 +143,7 @@ impl Inventory {
 
     /// The pool that an operator opens for a claim's sake: for a host's block, that is the parent.
     pub(super) fn pool_to_open(&self, pool: &str) -> String {
-        let block = self.pools.get(pool).filter(|pool| is_host_block(pool));
+        let block = self.pools.get(pool).filter(|pool| is_node_block_pool(pool));
         let parent = block.and_then(|block| block.parent.as_ref());
         parent.map_or_else(|| pool.to_owned(), PoolRef::to_string)
     }
@@ -183,6 +183,6 @@ impl ClaimSummary {
 }
 
 /// It is a block that a host has of its parent (`nodeBlock`).
-pub(super) fn is_host_block(pool: &Pool) -> bool {
+pub(super) fn is_node_block_pool(pool: &Pool) -> bool {
     pool.owner.is_some() && pool.keep_empty_seconds.is_some()
 }

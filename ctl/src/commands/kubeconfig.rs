@@ -6,18 +6,18 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ctl_core::args::Format;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use serde_json::json;
 
-pub(super) async fn run(context: &Context) -> Result<(), Failure> {
+pub(super) async fn run_kubeconfig_command(context: &Context) -> Result<(), CliError> {
     let (settings, tenant) = (&context.settings, context.tenant()?);
     let endpoint = settings.endpoints[0].trim_end_matches('/');
     // A wrong tenant or token is easier to understand now than in kubectl.
     let client = settings.client_of(&settings.endpoints[..1])?;
     client.tenant_show(tenant).await?;
     if settings.token.is_some() && endpoint.starts_with("http://") {
-        return Err(Failure::Usage(format!(
+        return Err(CliError::Usage(format!(
             "kubectl sends no token to {endpoint}; use an https:// endpoint, or no token if access control is off"
         )));
     }
@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context) -> Result<(), Failure> {
     match context.output.format() {
         Format::Json => output::write(&format!("{config:#}\n")),
         Format::Table | Format::Wide | Format::Yaml => output::write(&output::yaml(&config)?),
-        Format::Name => Err(Failure::Usage(
+        Format::Name => Err(CliError::Usage(
             "a kubeconfig is YAML or JSON: -o yaml or -o json".to_owned(),
         )),
     }

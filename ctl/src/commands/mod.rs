@@ -31,25 +31,25 @@ mod watch;
 
 use clap::CommandFactory;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, Output};
 use ctl_core::settings::Settings;
 
 use crate::args::{Cli, Command, HistoryArguments};
 
 /// Runs the subcommand.
-pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
+pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
     if let Command::Completion { shell } = cli.command {
         let mut script = Vec::new();
         clap_complete::generate(shell, &mut Cli::command(), "ipamctl", &mut script);
         return output::write(&String::from_utf8_lossy(&script));
     }
     if let Command::Runbook { alert } = &cli.command {
-        let missing = || Failure::NotFound(format!("alert {alert} has no runbook"));
+        let missing = || CliError::NotFound(format!("alert {alert} has no runbook"));
         return output::write(&crate::runbook::runbook_markdown(alert).ok_or_else(missing)?);
     }
     if let Command::Config(command) = cli.command {
-        return config::run(&cli.global, command);
+        return config::run_config_command(&cli.global, command);
     }
     let settings = Settings::load(&cli.global)?;
     // An archive is read without a client, whose certificates and token may be long gone.
@@ -89,37 +89,37 @@ pub(crate) async fn run(cli: Cli) -> Result<(), Failure> {
         settings,
     };
     match cli.command {
-        Command::Tenant(command) => tenant::run(&context, command).await,
-        Command::Pool(command) => pool::run(&context, command).await,
-        Command::Class(command) => class::run(&context, command).await,
-        Command::Claim(command) => claim::run(&context, command).await,
-        Command::Allocation(command) => allocation::run(&context, command).await,
-        Command::Owner(command) => owner::run(&context, command).await,
-        Command::Reconcile(asked) => reconcile::run(&context, asked).await,
+        Command::Tenant(command) => tenant::run_tenant_command(&context, command).await,
+        Command::Pool(command) => pool::run_pool_command(&context, command).await,
+        Command::Class(command) => class::run_class_command(&context, command).await,
+        Command::Claim(command) => claim::run_claim_command(&context, command).await,
+        Command::Allocation(command) => allocation::run_allocation_command(&context, command).await,
+        Command::Owner(command) => owner::run_owner_command(&context, command).await,
+        Command::Reconcile(asked) => reconcile::run_reconcile_command(&context, asked).await,
         Command::Lookup {
             cidr, space, at, ..
         } => {
             let at = at.map(|at| at.resolve("--at", output::note));
-            allocation::lookup(&context, cidr, space.as_ref(), at.as_deref()).await
+            allocation::run_lookup_command(&context, cidr, space.as_ref(), at.as_deref()).await
         }
         Command::Search {
             words,
             all_tenants,
             paging,
-        } => search::run(&context, &words, all_tenants, &paging).await,
-        Command::History(command) => history::run(&context, command).await,
+        } => search::run_search_command(&context, &words, all_tenants, &paging).await,
+        Command::History(command) => history::run_history_command(&context, command).await,
         Command::Archive(asked) => ctl_archive::run(&context, &asked.directory, asked.follow).await,
-        Command::Watch(command) => watch::run(&context, command).await,
-        Command::Apply(apply) => apply::run(&context, &apply).await,
-        Command::Plan(manifests) => apply::plan(&context, &manifests).await,
+        Command::Watch(command) => watch::run_watch_command(&context, command).await,
+        Command::Apply(apply) => apply::run_apply_command(&context, &apply).await,
+        Command::Plan(manifests) => apply::run_plan_command(&context, &manifests).await,
         Command::Export(export) => ctl_import::export(&context, &export).await,
         Command::Import(import) => ctl_import::import(&context, &import).await,
-        Command::Compare(asked) => compare::run(&context, &asked).await,
+        Command::Compare(asked) => compare::run_compare_command(&context, &asked).await,
         Command::Publish(asked) => ctl_publish::run(&context, &asked.config, asked.mode()).await,
-        Command::Cluster(command) => cluster::run(&context, command).await,
+        Command::Cluster(command) => cluster::run_cluster_command(&context, command).await,
         Command::Token(command) => access::run_token_command(&context, command).await,
         Command::Binding(command) => access::run_binding_command(&context, command).await,
-        Command::Kubeconfig => kubeconfig::run(&context).await,
+        Command::Kubeconfig => kubeconfig::run_kubeconfig_command(&context).await,
         Command::Whoami => access::whoami(&context).await,
         Command::Audit(command) => access::run_audit_command(&context, command).await,
         Command::Completion { .. } | Command::Runbook { .. } | Command::Config(_) => {

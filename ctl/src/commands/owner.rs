@@ -5,19 +5,22 @@ use allocator::owners::RELEASE_BLOCKS_MAX;
 use api::requests;
 use api::views::OwnerReleased;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use crate::args::{OwnerCommand, OwnerRelease};
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, command: OwnerCommand) -> Result<(), Failure> {
+pub(super) async fn run_owner_command(
+    context: &Context,
+    command: OwnerCommand,
+) -> Result<(), CliError> {
     match command {
         OwnerCommand::Release(asked) => owner_release(context, asked).await,
     }
 }
 
-async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Failure> {
+async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let as_of_revision = resolve_fence_revision(context, tenant, asked.as_of).await?;
     let whose = if asked.prefix {
@@ -45,7 +48,7 @@ async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Fai
         holdings: None,
     };
     let writer = context.writer(asked.destroy.dry_run);
-    let unknown = |error| Failure::fenced(error, || as_of_retry_hint(as_of_revision));
+    let unknown = |error| CliError::fenced(error, || as_of_retry_hint(as_of_revision));
     let first = writer.owner_release(tenant, &request).await;
     let mut sum = first.map_err(unknown)?.body;
     // With `--limit` or `--dry-run`, send one batch. Otherwise continue until nothing is left.
@@ -71,7 +74,7 @@ async fn owner_release(context: &Context, asked: OwnerRelease) -> Result<(), Fai
 }
 
 /// Shows what was released and what is left.
-pub(super) fn print_release_result(context: &Context, sum: &OwnerReleased) -> Result<(), Failure> {
+pub(super) fn print_release_result(context: &Context, sum: &OwnerReleased) -> Result<(), CliError> {
     let ended = match sum.already_ended {
         0 => String::new(),
         ended => format!("Ended:      {ended}\n"),
@@ -91,7 +94,7 @@ pub(super) async fn resolve_fence_revision(
     context: &Context,
     tenant: &Name,
     stated: Option<u64>,
-) -> Result<u64, Failure> {
+) -> Result<u64, CliError> {
     if let Some(revision) = stated {
         return Ok(revision);
     }

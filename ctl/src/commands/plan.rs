@@ -8,13 +8,16 @@ use api::requests::{self, ClaimGrow, ClaimHandover, ClaimMove, ClaimRename};
 use api::views::{Claim, PlanChange, Pool};
 use client::{Answer, Consistency};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, joined};
 
 use crate::args::{AddressPlanCommand, ClaimGenerationFlags, PlanChangeFlags, PoolResize};
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, command: AddressPlanCommand) -> Result<(), Failure> {
+pub(super) async fn run_address_plan_command(
+    context: &Context,
+    command: AddressPlanCommand,
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let client = |preview: PlanChangeFlags| context.writer(preview.dry_run);
     let (name, done, preview, answer) = match command {
@@ -101,7 +104,7 @@ pub(super) async fn run(context: &Context, command: AddressPlanCommand) -> Resul
     print_plan_change(context, &name, done, preview, &answer.body)
 }
 
-async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), Failure> {
+async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliError> {
     let (tenant, name, preview) = (context.tenant()?, &asked.name, asked.preview);
     let mut request = requests::PoolResize {
         cidrs: asked.to,
@@ -119,7 +122,7 @@ async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), Failure
             .map(|cidr| cidr.0)
             .collect();
         if let Some(cidr) = asked.remove.iter().find(|cidr| !has.contains(cidr)) {
-            return Err(Failure::Usage(format!(
+            return Err(CliError::Usage(format!(
                 "{cidr} is not a CIDR of pool {name}"
             )));
         }
@@ -148,7 +151,7 @@ async fn pool_merge(
     pools: Vec<String>,
     yes: bool,
     preview: PlanChangeFlags,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let at_revision = preview.at_revision;
     let mut request = requests::PoolMerge { pools, at_revision };
@@ -179,7 +182,7 @@ fn print_plan_change(
     done: &str,
     preview: PlanChangeFlags,
     change: &PlanChange,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let (is_dry_run, at) = (preview.dry_run.dry_run, change.at_revision);
     output::note(&match (change.after.is_empty(), is_dry_run) {
         (true, _) => format!("pool {name} unchanged: it already matches the request"),
@@ -215,7 +218,7 @@ pub(super) async fn claim_grow(
     context: &Context,
     claim: &ClaimGenerationFlags,
     length: u8,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let request = ClaimGrow {
         prefix_length: length,
         generation: resolve_claim_generation(context, claim).await?,
@@ -224,14 +227,14 @@ pub(super) async fn claim_grow(
     let answer = client
         .claim_grow(context.tenant()?, &claim.name, &request)
         .await?;
-    print_next_generation(context, claim, &answer, request.generation, "grown")
+    print_claim_change(context, claim, &answer, request.generation, "grown")
 }
 
 pub(super) async fn claim_handover(
     context: &Context,
     claim: &ClaimGenerationFlags,
     owner: String,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let request = ClaimHandover {
         owner,
         generation: resolve_claim_generation(context, claim).await?,
@@ -240,14 +243,14 @@ pub(super) async fn claim_handover(
     let answer = client
         .claim_handover(context.tenant()?, &claim.name, &request)
         .await?;
-    print_next_generation(context, claim, &answer, request.generation, "handed over")
+    print_claim_change(context, claim, &answer, request.generation, "handed over")
 }
 
 pub(super) async fn claim_rename(
     context: &Context,
     claim: &ClaimGenerationFlags,
     name: String,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let request = ClaimRename {
         name,
         generation: resolve_claim_generation(context, claim).await?,
@@ -258,7 +261,7 @@ pub(super) async fn claim_rename(
         .claim_rename(context.tenant()?, &claim.name, &request)
         .await?;
     let done = format!("renamed from {}", claim.name);
-    print_next_generation(context, claim, &answer, request.generation, &done)
+    print_claim_change(context, claim, &answer, request.generation, &done)
 }
 
 pub(super) async fn claim_move(
@@ -266,7 +269,7 @@ pub(super) async fn claim_move(
     claim: &ClaimGenerationFlags,
     pool: Option<PoolRef>,
     cidr: Option<String>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let request = ClaimMove {
         pool,
         cidr,
@@ -276,17 +279,17 @@ pub(super) async fn claim_move(
     let answer = client
         .claim_move(context.tenant()?, &claim.name, &request)
         .await?;
-    print_next_generation(context, claim, &answer, request.generation, "moved")
+    print_claim_change(context, claim, &answer, request.generation, "moved")
 }
 
 /// Shows the result of a change that starts a new generation unless there was nothing to do.
-fn print_next_generation(
+fn print_claim_change(
     context: &Context,
     claim: &ClaimGenerationFlags,
     answer: &Answer<Claim>,
     generation: u64,
     done: &str,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if answer.body.status.generation != generation {
         return context.changed("claim", answer, done, claim.dry_run);
     }
@@ -301,7 +304,7 @@ fn print_next_generation(
 async fn resolve_claim_generation(
     context: &Context,
     claim: &ClaimGenerationFlags,
-) -> Result<u64, Failure> {
+) -> Result<u64, CliError> {
     if let Some(generation) = claim.generation {
         return Ok(generation);
     }

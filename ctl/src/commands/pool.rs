@@ -3,13 +3,16 @@
 use allocator::name::Name;
 use client::{Filter, FreeBlocks};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, TreeRows, column, table};
 
 use crate::args::{PoolCommand, PoolList, pool_request};
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), Failure> {
+pub(super) async fn run_pool_command(
+    context: &Context,
+    command: PoolCommand,
+) -> Result<(), CliError> {
     // A list across all tenants needs no tenant.
     let tenant = context.tenant();
     match command {
@@ -53,7 +56,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
             show_free_blocks(context, tenant?, &name, which).await
         }
         PoolCommand::Edit(edit) => super::edit::pool_edit(context, &edit).await,
-        PoolCommand::Plan(command) => super::plan::run(context, command).await,
+        PoolCommand::Plan(command) => super::plan::run_address_plan_command(context, command).await,
         PoolCommand::Drain { name, end, dry_run } => {
             super::edit::set_pool_draining(context, &name, !end, dry_run).await
         }
@@ -87,7 +90,7 @@ pub(super) async fn run(context: &Context, command: PoolCommand) -> Result<(), F
     }
 }
 
-async fn pool_list(context: &Context, asked: PoolList) -> Result<(), Failure> {
+async fn pool_list(context: &Context, asked: PoolList) -> Result<(), CliError> {
     let (client, filter) = (&context.client, asked.filter());
     if asked.all_tenants {
         let page = |filter: Filter| async move { client.pool_list_all(&filter).await };
@@ -103,7 +106,7 @@ async fn show_free_blocks(
     tenant: &Name,
     pool: &Name,
     which: FreeBlocks,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let free = context.client.pool_free(tenant, pool, which).await?.body;
     if let (true, Some(count)) = (which.count, free.count) {
         return context
@@ -130,7 +133,7 @@ async fn show_pool_map(
     tenant: &Name,
     pool: &Name,
     length: Option<u8>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let mut map = context
         .client
         .pool_map(tenant, pool, length, None)

@@ -7,13 +7,16 @@ use api::views::Pool;
 use client::Filter;
 use ctl_core::args::block;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 /// The only pool from which the tenant can claim the block.
-pub(super) async fn find(context: &Context, cidr: &str) -> Result<PoolRef, Failure> {
+pub(super) async fn find_pool_for_block(
+    context: &Context,
+    cidr: &str,
+) -> Result<PoolRef, CliError> {
     let tenant = context.tenant()?;
-    let block = block(cidr).map_err(Failure::Usage)?;
+    let block = block(cidr).map_err(CliError::Usage)?;
     let pools = usable_pools_containing(context, tenant, block).await?;
     let owner = |pool: &Pool| pool.tenant.as_ref().unwrap_or(tenant).to_string();
     let is_parent = |pool: &Pool, child: &Pool| {
@@ -32,7 +35,7 @@ pub(super) async fn find(context: &Context, cidr: &str) -> Result<PoolRef, Failu
         .filter(|pool| !pools.iter().any(|child| is_parent(pool, child)))
         .collect();
     match candidates.as_slice() {
-        [] => Err(Failure::NotFound(format!(
+        [] => Err(CliError::NotFound(format!(
             "no pool of tenant {tenant} contains {block}; name another tenant's shared pool with --pool TENANT/NAME"
         ))),
         [pool] => {
@@ -48,7 +51,7 @@ pub(super) async fn find(context: &Context, cidr: &str) -> Result<PoolRef, Failu
                 )
             };
             let choices: String = several.iter().map(choice).collect();
-            Err(Failure::Usage(format!(
+            Err(CliError::Usage(format!(
                 "several pools contain {block}; choose one:{choices}"
             )))
         }
@@ -60,13 +63,13 @@ async fn usable_pools_containing(
     context: &Context,
     tenant: &Name,
     block: Prefix,
-) -> Result<Vec<Pool>, Failure> {
+) -> Result<Vec<Pool>, CliError> {
     let client = &context.client;
     let filter = Filter::new().by("contains", block.first().to_string());
     let of_all = |filter: Filter| async move { client.pool_list_all(&filter).await };
     let of_tenant = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
     let (mut pools, _) = match collect(filter.clone(), None, of_all).await {
-        Err(Failure::Client(client::Error::Refused(problem))) if problem.status == 403 => {
+        Err(CliError::Client(client::Error::Refused(problem))) if problem.status == 403 => {
             collect(filter, None, of_tenant).await?
         }
         listed => listed?,

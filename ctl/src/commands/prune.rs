@@ -8,7 +8,7 @@ use allocator::name::Name;
 use api::fields::ClaimTarget;
 use client::Filter;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::{Failure, is_outage};
+use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::{Key, Kind};
 use ctl_core::output;
 use ctl_core::progress::Progress;
@@ -25,7 +25,7 @@ pub(super) async fn find_prune_targets(
     context: &Context,
     selector: &str,
     kept: BTreeSet<Key>,
-) -> Result<PruneTargets, Failure> {
+) -> Result<PruneTargets, CliError> {
     let stated = context.settings.optional_tenant();
     let tenants: BTreeSet<Name> = kept
         .iter()
@@ -103,7 +103,7 @@ impl PruneTargets {
     }
 
     /// Lists the objects, and asks the user to confirm by typing their number.
-    pub(super) async fn confirm(&self, yes: bool) -> Result<(), Failure> {
+    pub(super) async fn confirm(&self, yes: bool) -> Result<(), CliError> {
         if self.is_empty() || yes {
             return Ok(());
         }

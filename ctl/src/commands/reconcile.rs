@@ -12,7 +12,7 @@ use api::requests::{HoldingRef, OwnerRelease, OwnersReconcile, ReconcileScope};
 use api::views::{OwnerReleased, Reconciled, ReleasedHolding};
 use ctl_core::clock;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::{list, text};
 use ctl_core::output::{self, column, shown, table};
 use serde::{Deserialize, Serialize};
@@ -34,11 +34,14 @@ struct ReconcileReport {
     reconciled: Reconciled,
 }
 
-pub(super) async fn run(context: &Context, asked: ReconcileArguments) -> Result<(), Failure> {
+pub(super) async fn run_reconcile_command(
+    context: &Context,
+    asked: ReconcileArguments,
+) -> Result<(), CliError> {
     match (&asked.live, &asked.apply) {
         (Some(live), _) => reconcile_with_live_owners(context, &asked, live).await,
         (None, Some(report)) => release_from_report(context, &asked, report).await,
-        (None, None) => Err(Failure::Usage("--live or --apply is needed".to_owned())),
+        (None, None) => Err(CliError::Usage("--live or --apply is needed".to_owned())),
     }
 }
 
@@ -47,7 +50,7 @@ async fn reconcile_with_live_owners(
     context: &Context,
     asked: &ReconcileArguments,
     live: &Path,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let live = read_live_owners(asked, live)?;
     output::note(&match live.len() {
@@ -108,7 +111,7 @@ async fn reconcile_with_live_owners(
     let writer = context.writer(asked.destroy.dry_run);
     let found = writer.owners_reconcile(tenant, &request).await;
     let found = found.map_err(|error| {
-        Failure::fenced(error, || {
+        CliError::fenced(error, || {
             format!("add --epoch {epoch} to repeat exactly this run")
         })
     })?;
@@ -152,14 +155,14 @@ fn require_any_matching_owner(
     asked: &ReconcileArguments,
     request: &OwnersReconcile,
     found: &Reconciled,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let listed = request.live.iter().chain(&request.live_claims).flatten();
     let missing: BTreeSet<&String> = found.missing.iter().collect();
     let is_known = listed.clone().any(|one| !missing.contains(one));
     let is_harmless = found.released.is_empty() && found.suspects_total == 0;
     match listed.clone().next() {
         Some(first) if !is_known && !is_harmless && !asked.none_live => {
-            Err(Failure::File(format!(
+            Err(CliError::File(format!(
                 "no entry in the file holds a block, not even {first:?}, so everything in the scope would be released; add --none-live if you intend that"
             )))
         }
@@ -172,12 +175,12 @@ async fn release_from_report(
     context: &Context,
     asked: &ReconcileArguments,
     path: &Path,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let report: ReconcileReport = serde_json::from_str(&text::whole(path)?)
-        .map_err(|error| Failure::File(format!("{} is not a report: {error}", path.display())))?;
+        .map_err(|error| CliError::File(format!("{} is not a report: {error}", path.display())))?;
     if let Some(other) = report.tenant.filter(|other| other != tenant) {
-        return Err(Failure::File(format!(
+        return Err(CliError::File(format!(
             "{} is a report of tenant {other}",
             path.display()
         )));
@@ -217,7 +220,7 @@ fn to_allocation_ref(one: &ReleasedHolding) -> HoldingRef {
 }
 
 /// Reads the live owners. An invalid or out-of-scope entry suggests a wrong or misread file, so the whole file is refused.
-fn read_live_owners(asked: &ReconcileArguments, path: &Path) -> Result<Vec<String>, Failure> {
+fn read_live_owners(asked: &ReconcileArguments, path: &Path) -> Result<Vec<String>, CliError> {
     let prefix = asked
         .prefix
         .as_deref()
@@ -243,7 +246,7 @@ fn read_live_owners(asked: &ReconcileArguments, path: &Path) -> Result<Vec<Strin
     })?;
     // This applies to a dry run too: its report can be applied later without this check.
     if entries.is_empty() && !asked.none_live {
-        return Err(Failure::File(format!(
+        return Err(CliError::File(format!(
             "{} has no entries, so everything in the scope would be released; add --none-live if you intend that",
             text::named(path)
         )));
@@ -269,7 +272,7 @@ struct ReportFile {
 }
 
 impl ReportFile {
-    fn open(path: &Path) -> Result<Self, Failure> {
+    fn open(path: &Path) -> Result<Self, CliError> {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(false).open(path);
         match file {
@@ -281,9 +284,9 @@ impl ReportFile {
         }
     }
 
-    fn write(mut self, report: &ReconcileReport) -> Result<(), Failure> {
+    fn write(mut self, report: &ReconcileReport) -> Result<(), CliError> {
         let mut text = serde_json::to_string_pretty(report)
-            .map_err(|error| Failure::File(format!("cannot write JSON: {error}")))?;
+            .map_err(|error| CliError::File(format!("cannot write JSON: {error}")))?;
         text.push('\n');
         // A terminal or a pipe cannot be truncated.
         let emptied = match self.file.metadata() {
@@ -296,16 +299,16 @@ impl ReportFile {
     }
 
     /// Writes nothing for a repeated epoch, whose response does not list what was released.
-    fn not_written_error(self) -> Failure {
+    fn not_written_error(self) -> CliError {
         let path = self.path.display();
-        Failure::Partial(format!(
+        CliError::Partial(format!(
             "{path} was not written: this epoch was used before, and a repeat does not list what was released"
         ))
     }
 }
 
-fn report_write_error(path: &Path, source: io::Error) -> Failure {
-    Failure::Local {
+fn report_write_error(path: &Path, source: io::Error) -> CliError {
+    CliError::Local {
         what: format!("cannot write {}", path.display()),
         source,
     }

@@ -6,7 +6,7 @@ use allocator::name::Name;
 use api::views::Claim;
 use client::{Answer, Client};
 use ctl_core::context::Context;
-use ctl_core::failure::{Failure, is_outage};
+use ctl_core::failure::{CliError, is_outage};
 use ctl_core::output;
 use ctl_core::progress::Progress;
 
@@ -24,7 +24,7 @@ struct ReleaseTarget {
 #[derive(Default)]
 struct ReleaseOutcomes {
     released: Vec<Answer<Claim>>,
-    failures: Vec<Failure>,
+    failures: Vec<CliError>,
     /// Claims that were not tried because the cluster became unavailable.
     untried: usize,
 }
@@ -33,7 +33,7 @@ impl ReleaseOutcomes {
     /// Counts a failure, and returns whether to try the next claim.
     fn record_failure(&mut self, error: client::Error, again: impl FnOnce() -> String) -> bool {
         let goes_on = !is_outage(&error);
-        self.failures.push(Failure::fenced(error, again));
+        self.failures.push(CliError::fenced(error, again));
         goes_on
     }
 
@@ -42,7 +42,10 @@ impl ReleaseOutcomes {
     }
 }
 
-pub(super) async fn run(context: &Context, release: &ClaimRelease) -> Result<(), Failure> {
+pub(super) async fn run_claim_release(
+    context: &Context,
+    release: &ClaimRelease,
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     match &release.selector {
         Some(selector) => release_by_selector(context, tenant, release, selector).await,
@@ -56,9 +59,9 @@ async fn release_by_name(
     context: &Context,
     tenant: &Name,
     release: &ClaimRelease,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if release.generation.is_some() && release.names.len() > 1 {
-        return Err(Failure::Usage(
+        return Err(CliError::Usage(
             "--generation applies only to a single claim".to_owned(),
         ));
     }
@@ -85,13 +88,13 @@ async fn release_by_name(
             Err(error) => {
                 if !outcomes.record_failure(error, String::new) {
                     outcomes.untried = release.names.len() - outcomes.failures.len();
-                    return print_outcomes(context, release, outcomes);
+                    return print_release_outcomes(context, release, outcomes);
                 }
             }
         }
     }
     release_targets(context, tenant, release, targets, &mut outcomes).await;
-    print_outcomes(context, release, outcomes)
+    print_release_outcomes(context, release, outcomes)
 }
 
 async fn fetch_claim_generation(
@@ -111,7 +114,7 @@ async fn release_by_selector(
     tenant: &Name,
     release: &ClaimRelease,
     selector: &str,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let claims = select_and_confirm(context, selector, "released", release.destroy).await?;
     let targets = claims.into_iter().map(|claim| ReleaseTarget {
         name: claim.name,
@@ -119,7 +122,7 @@ async fn release_by_selector(
     });
     let mut outcomes = ReleaseOutcomes::default();
     release_targets(context, tenant, release, targets.collect(), &mut outcomes).await;
-    print_outcomes(context, release, outcomes)
+    print_release_outcomes(context, release, outcomes)
 }
 
 /// Releases the claims one by one. Stops if the cluster becomes unavailable.
@@ -154,11 +157,11 @@ async fn release_targets(
 
 /// Prints the released claims and each failure, and fails if any release did. A single named claim is printed as an object; any
 /// other selection as a list, whatever its length.
-fn print_outcomes(
+fn print_release_outcomes(
     context: &Context,
     release: &ClaimRelease,
     mut outcomes: ReleaseOutcomes,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let total = outcomes.total();
     if release.selector.is_none() && total == 1 {
         return match (outcomes.released.pop(), outcomes.failures.pop()) {

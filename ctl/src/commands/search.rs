@@ -3,14 +3,14 @@
 use client::Filter;
 use ctl_core::args::Paging;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
-pub(super) async fn run(
+pub(super) async fn run_search_command(
     context: &Context,
     words: &[String],
     all_tenants: bool,
     paging: &Paging,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let words = words.join(" ");
     let (client, words) = (&context.client, words.as_str());
     if all_tenants {

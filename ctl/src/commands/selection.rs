@@ -6,7 +6,7 @@ use api::views::List;
 use client::{Answer, Filter};
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::confirm::confirm;
 
@@ -23,7 +23,7 @@ pub(super) async fn select_and_confirm(
     selector: &str,
     done: &str,
     flags: ConfirmFlags,
-) -> Result<Vec<SelectedClaim>, Failure> {
+) -> Result<Vec<SelectedClaim>, CliError> {
     let tenant = context.tenant()?;
     let filter = Filter::new().by("labelSelector", selector);
     let page = |filter: Filter| async move {
@@ -54,17 +54,17 @@ pub(super) async fn select_and_confirm(
 
 /// Fails if any of `total` changes did. `untried` counts those that an outage prevented.
 pub(super) fn require_no_failures(
-    failures: &[Failure],
+    failures: &[CliError],
     untried: usize,
     total: usize,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     match (failures.first(), untried) {
         (None, _) => Ok(()),
-        (Some(first), 0) => Err(Failure::Several {
+        (Some(first), 0) => Err(CliError::Several {
             failed: failures.len(),
             total,
             code: first.exit_code(),
         }),
-        (Some(_), untried) => Err(Failure::Stopped { untried, total }),
+        (Some(_), untried) => Err(CliError::Stopped { untried, total }),
     }
 }

@@ -3,14 +3,17 @@
 use api::requests::SettingsPatch;
 use api::views::Settings;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
-use crate::args::ClusterSettings;
+use crate::args::ClusterSettingsFlags;
 use crate::confirm::confirm;
 
 /// Applies the requested changes, if any, and prints the settings.
-pub(super) async fn run(context: &Context, command: ClusterSettings) -> Result<(), Failure> {
+pub(super) async fn run_settings_command(
+    context: &Context,
+    command: ClusterSettingsFlags,
+) -> Result<(), CliError> {
     let patch = SettingsPatch {
         events_max_age_seconds: command.events_max_age,
         events_max_count: command.events_max_count,

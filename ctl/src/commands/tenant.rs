@@ -3,13 +3,16 @@
 use api::requests::{self, Quota};
 use ctl_core::args::filter;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::args::{TenantCommand, TenantCreate};
 use crate::confirm::confirm;
 use client::Filter;
 
-pub(super) async fn run(context: &Context, command: TenantCommand) -> Result<(), Failure> {
+pub(super) async fn run_tenant_command(
+    context: &Context,
+    command: TenantCommand,
+) -> Result<(), CliError> {
     match command {
         TenantCommand::Create(create) => {
             let answer = context

@@ -3,13 +3,16 @@
 use api::views::{WatchEvent, WatchObject, WatchType};
 use ctl_core::args::{Format, filter, word};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable, shown};
 
 use crate::args::WatchArguments;
 
 /// Prints one line per event, until it is interrupted or stdout is closed.
-pub(super) async fn run(context: &Context, command: WatchArguments) -> Result<(), Failure> {
+pub(super) async fn run_watch_command(
+    context: &Context,
+    command: WatchArguments,
+) -> Result<(), CliError> {
     let tenant = if command.all_tenants {
         None
     } else {
@@ -42,8 +45,8 @@ pub(super) async fn run(context: &Context, command: WatchArguments) -> Result<()
     Ok(())
 }
 
-fn format_event(event: &WatchEvent, format: Format, all_tenants: bool) -> Result<String, Failure> {
-    let unwritable = |what: String| Failure::File(format!("cannot write an event: {what}"));
+fn format_event(event: &WatchEvent, format: Format, all_tenants: bool) -> Result<String, CliError> {
+    let unwritable = |what: String| CliError::File(format!("cannot write an event: {what}"));
     Ok(match format {
         Format::Json => {
             serde_json::to_string(event).map_err(|error| unwritable(error.to_string()))? + "\n"

@@ -4,14 +4,14 @@ use expect_test::expect;
 use serde_json::{Value, json};
 
 use crate::mock_node::MockNode;
-use crate::{LINEARIZABLE_QUERY, claim, run, tenant};
+use crate::{LINEARIZABLE_QUERY, claim_json, run_ipamctl, tenant_json};
 
 fn list_response(items: &[Value]) -> Value {
     json!({ "items": items, "revision": 9 })
 }
 
 fn claim_list_response() -> Value {
-    let (mut own, mut guest) = (claim("web-1", 17), claim("web-1", 18));
+    let (mut own, mut guest) = (claim_json("web-1", 17), claim_json("web-1", 18));
     own["tenant"] = "acme".into();
     guest["tenant"] = "umbrella".into();
     guest["status"]["pool"] = json!({ "tenant": "acme", "name": "p" });
@@ -51,7 +51,7 @@ async fn all_tenants_list_has_tenant_as_first_column() {
         (held.as_str(), 200, allocation_list_response()),
     ])
     .await;
-    let shown = run(&node.url, "claim list -A --pool p", &[]).await;
+    let shown = run_ipamctl(&node.url, "claim list -A --pool p", &[]).await;
     assert_eq!((shown.code, shown.stderr.as_str()), (0, ""));
     expect![[r#"
         TENANT     NAME    POOL     BLOCK         OWNER   PHASE       EXPIRES   AGE
@@ -59,12 +59,12 @@ async fn all_tenants_list_has_tenant_as_first_column() {
         umbrella   web-1   acme/p   10.0.0.7/32   -       Allocated   -         0s
     "#]]
     .assert_eq(&shown.stdout);
-    let names = run(&node.url, "claim list -A --pool p -o name", &[]).await;
+    let names = run_ipamctl(&node.url, "claim list -A --pool p -o name", &[]).await;
     assert_eq!(names.stdout, "acme/web-1\numbrella/web-1\n");
-    let document = run(&node.url, "claim list --all-tenants --pool p -o json", &[]).await;
+    let document = run_ipamctl(&node.url, "claim list --all-tenants --pool p -o json", &[]).await;
     let document: Value = serde_json::from_str(&document.stdout).unwrap();
     assert_eq!(document, claim_list_response());
-    let shown = run(&node.url, "allocation list -A", &[]).await;
+    let shown = run_ipamctl(&node.url, "allocation list -A", &[]).await;
     expect![[r#"
         TENANT     BLOCK         POOL   PURPOSE       HOLDER   OWNER   PHASE       GENERATION   AGE
         acme       10.0.0.7/32   p      Reservation   -        -       Allocated   17           0s
@@ -108,7 +108,7 @@ async fn list_filter_flags_become_query_parameters() {
         .map(|line| (line.as_str(), 200, list_response(&[])));
     let node = MockNode::start(answers).await;
     for (command, _) in &table {
-        let shown = run(&node.url, command, &[]).await;
+        let shown = run_ipamctl(&node.url, command, &[]).await;
         assert_eq!(
             (shown.code, shown.stderr.as_str()),
             (0, "nothing found\n"),
@@ -118,9 +118,9 @@ async fn list_filter_flags_become_query_parameters() {
     assert_eq!(node.requests(), lines);
     let labelled =
         format!("GET /v1/tenants?labelSelector=env%3Dprod&limit=1000&{LINEARIZABLE_QUERY}");
-    let found = list_response(&[tenant("acme")]);
+    let found = list_response(&[tenant_json("acme")]);
     let node = MockNode::start([(labelled.as_str(), 200, found)]).await;
-    let shown = run(&node.url, "tenant list -l env=prod -o name", &[]).await;
+    let shown = run_ipamctl(&node.url, "tenant list -l env=prod -o name", &[]).await;
     assert_eq!(shown.stdout, "acme\n");
 }
 
@@ -156,7 +156,7 @@ async fn membership_changes_support_dry_run() {
         ("promote 4", "member 4 would be promoted"),
         ("remove 4", "member 4 would be removed"),
     ] {
-        let tried = run(&node.url, &format!("cluster {command} --dry-run"), &[]).await;
+        let tried = run_ipamctl(&node.url, &format!("cluster {command} --dry-run"), &[]).await;
         assert_eq!(
             (tried.code, tried.stderr),
             (0, format!("{told} (dry run)\n")),

@@ -8,9 +8,9 @@ use expect_test::expect;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-use super::edits::pool;
+use super::edits::pool_json;
 use super::mock_node::MockNode;
-use super::{claim, problem_json, run, run_as_acme, tenant};
+use super::{claim_json, problem_json, run_as_acme, run_ipamctl, tenant_json};
 
 const LINEARIZABLE_QUERY: &str = "consistency=linearizable";
 
@@ -39,7 +39,7 @@ fn not_found_problem(code: Code) -> Value {
 }
 
 fn relabelled_claim() -> Value {
-    let mut claim = claim("web", 7);
+    let mut claim = claim_json("web", 7);
     claim["labels"]["app"] = "api".into();
     claim
 }
@@ -51,20 +51,24 @@ async fn start_mock_node() -> MockNode {
     let pools =
         format!("GET /v1/tenants/acme/pools?labelSelector=app&limit=1000&{LINEARIZABLE_QUERY}");
     let list = |items: Value| json!({ "items": items, "revision": 9 });
-    let (mut child, mut parent) = (pool(), pool());
+    let (mut child, mut parent) = (pool_json(), pool_json());
     (parent["name"], child["name"], child["parent"]) =
         ("old".into(), "old-child".into(), "old".into());
     MockNode::start([
-        (show("").as_str(), 200, tenant("acme")),
-        ("PATCH /v1/tenants/acme?dryRun=true", 200, tenant("acme")),
+        (show("").as_str(), 200, tenant_json("acme")),
+        (
+            "PATCH /v1/tenants/acme?dryRun=true",
+            200,
+            tenant_json("acme"),
+        ),
         (
             show("/pools/p").as_str(),
             404,
             not_found_problem(Code::PoolNotFound),
         ),
-        ("POST /v1/tenants/acme/pools", 201, pool()),
-        ("POST /v1/tenants/acme/pools?dryRun=true", 201, pool()),
-        (show("/claims/web").as_str(), 200, claim("web", 7)),
+        ("POST /v1/tenants/acme/pools", 201, pool_json()),
+        ("POST /v1/tenants/acme/pools?dryRun=true", 201, pool_json()),
+        (show("/claims/web").as_str(), 200, claim_json("web", 7)),
         (
             "PATCH /v1/tenants/acme/claims/web?dryRun=true",
             200,
@@ -74,16 +78,16 @@ async fn start_mock_node() -> MockNode {
         (
             claims.as_str(),
             200,
-            list(json!([claim("gone", 3), claim("web", 7)])),
+            list(json!([claim_json("gone", 3), claim_json("web", 7)])),
         ),
         (pools.as_str(), 200, list(json!([parent, child]))),
         (
             "DELETE /v1/tenants/acme/claims/gone?generation=3",
             200,
-            claim("gone", 3),
+            claim_json("gone", 3),
         ),
-        ("DELETE /v1/tenants/acme/pools/old", 200, pool()),
-        ("DELETE /v1/tenants/acme/pools/old-child", 200, pool()),
+        ("DELETE /v1/tenants/acme/pools/old", 200, pool_json()),
+        ("DELETE /v1/tenants/acme/pools/old-child", 200, pool_json()),
     ])
     .await
 }
@@ -221,7 +225,7 @@ async fn immutable_field_fails_its_document_and_prevents_pruning() {
         format!("GET /v1/tenants/acme/pools?labelSelector=app&limit=1000&{LINEARIZABLE_QUERY}");
     let list = |items: Value| json!({ "items": items, "revision": 9 });
     let node = MockNode::start([
-        (show("a").as_str(), 200, claim("a", 7)),
+        (show("a").as_str(), 200, claim_json("a", 7)),
         (
             "PATCH /v1/tenants/acme/claims/a?dryRun=true",
             422,
@@ -232,8 +236,8 @@ async fn immutable_field_fails_its_document_and_prevents_pruning() {
             404,
             not_found_problem(Code::ClaimNotFound),
         ),
-        ("POST /v1/tenants/acme/claims", 201, claim("b", 8)),
-        (claims.as_str(), 200, list(json!([claim("gone", 3)]))),
+        ("POST /v1/tenants/acme/claims", 201, claim_json("b", 8)),
+        (claims.as_str(), 200, list(json!([claim_json("gone", 3)]))),
         (pools.as_str(), 200, list(json!([]))),
     ])
     .await;
@@ -271,7 +275,7 @@ async fn plan_tolerates_missing_objects_that_it_would_create() {
     let show = |what: &str| format!("GET /v1/tenants/new{what}?{LINEARIZABLE_QUERY}");
     let node = MockNode::start([
         (show("").as_str(), 404, no_tenant()),
-        ("POST /v1/tenants?dryRun=true", 201, tenant("new")),
+        ("POST /v1/tenants?dryRun=true", 201, tenant_json("new")),
         (show("/pools/p").as_str(), 404, no_tenant()),
         ("POST /v1/tenants/new/pools?dryRun=true", 404, no_tenant()),
         (show("/claims/c").as_str(), 404, no_tenant()),
@@ -286,7 +290,7 @@ async fn plan_tolerates_missing_objects_that_it_would_create() {
     .await;
     let text = "kind: Tenant\nname: new\n---\nkind: Pool\ntenant: new\nname: p\ncidrs: [10.0.0.0/8]\n---\nkind: Claim\ntenant: new\nname: c\npool: p\n";
     let whole = write_temp_file(text);
-    let outcome = run(
+    let outcome = run_ipamctl(
         &node.url,
         &format!("plan -f {} -o name", whole.path().display()),
         &[],
@@ -299,7 +303,7 @@ async fn plan_tolerates_missing_objects_that_it_would_create() {
         outcome.stderr
     );
     let outcome_unknown = write_temp_file("kind: Claim\ntenant: old\nname: d\npool: p\n");
-    let outcome = run(
+    let outcome = run_ipamctl(
         &node.url,
         &format!("plan -f {}", outcome_unknown.path().display()),
         &[],
@@ -324,7 +328,7 @@ async fn plan_exit_code_after_edit(
     }
     let (status, refusal) = (refusal.status, problem_json(&refusal));
     // The edit's response has every field that the test cases set.
-    let (mut edited_tenant, mut edited_pool) = (tenant("acme"), pool());
+    let (mut edited_tenant, mut edited_pool) = (tenant_json("acme"), pool_json());
     if edit.contains("labels") {
         edited_tenant["labels"]["a"] = "b".into();
         edited_pool["labels"]["a"] = "b".into();
@@ -346,9 +350,9 @@ async fn plan_exit_code_after_edit(
     }
     let missing_claim = not_found_problem(Code::ClaimNotFound);
     let node = MockNode::start([
-        (show("").as_str(), 200, tenant("acme")),
+        (show("").as_str(), 200, tenant_json("acme")),
         ("PATCH /v1/tenants/acme?dryRun=true", 200, edited_tenant),
-        (show("/pools/p").as_str(), 200, pool()),
+        (show("/pools/p").as_str(), 200, pool_json()),
         (
             "PATCH /v1/tenants/acme/pools/p?dryRun=true",
             200,

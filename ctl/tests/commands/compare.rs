@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use super::import_cases::{lan_pool, list_response};
 use super::import_export::write_temp_file;
 use super::mock_node::MockNode;
-use super::{CommandOutput, claim, run_as_acme};
+use super::{CommandOutput, claim_json, run_as_acme};
 
 /// Has claims for .1 to .4, each with a MAC address, and .5 in its grace period.
-async fn compare(text: &str, flags: &str) -> CommandOutput {
+async fn run_compare(text: &str, flags: &str) -> CommandOutput {
     let claims = [1, 2, 3, 4].map(|host| {
-        let mut claim = claim(&format!("h{host}"), 1);
+        let mut claim = claim_json(&format!("h{host}"), 1);
         claim["labels"] = json!({ "mac": format!("02-00-00-00-00-0{host}") });
         claim["status"]["pool"] = json!("lan");
         claim["status"]["allocatedCIDR"] = json!(format!("10.82.0.{host}/32"));
@@ -48,8 +48,8 @@ async fn compare(text: &str, flags: &str) -> CommandOutput {
 }
 
 /// The kind and the last octet of each finding.
-async fn findings(text: &str, flags: &str) -> String {
-    let outcome = compare(text, &format!("{flags} -o json")).await;
+async fn run_compare_findings(text: &str, flags: &str) -> String {
+    let outcome = run_compare(text, &format!("{flags} -o json")).await;
     let result: Value = serde_json::from_str(&outcome.stdout).expect(&outcome.stderr);
     let items = result["items"].as_array().unwrap();
     assert_eq!(outcome.code, if items.is_empty() { 0 } else { 5 });
@@ -64,11 +64,11 @@ async fn findings(text: &str, flags: &str) -> String {
 }
 
 #[tokio::test]
-async fn every_kind_of_finding_is_listed_and_free_addresses_are_written_as_rows() {
+async fn compare_lists_all_discrepancy_kinds_and_saves_unclaimed_addresses() {
     let lines = [(1, 1), (2, 9), (3, 3), (3, 9), (5, 5), (6, 6)]
         .map(|(host, mac)| format!("10.82.0.{host} dev eth0 lladdr 02:00:00:00:00:0{mac} STALE\n"));
     let unknown = write_temp_file("");
-    let outcome = compare(
+    let outcome = run_compare(
         &lines.concat(),
         &format!("--unseen --unknown {}", unknown.path().display()),
     )
@@ -89,7 +89,7 @@ async fn every_kind_of_finding_is_listed_and_free_addresses_are_written_as_rows(
 }
 
 #[tokio::test]
-async fn tables_json_leases_and_scans_are_compared() {
+async fn compare_accepts_csv_json_lease_files_and_scans() {
     for (text, flags, expected) in [
         ("IP,MAC\n10.82.0.1,0200.0000.0001\n", "", ""),
         (
@@ -113,18 +113,18 @@ async fn tables_json_leases_and_scans_are_compared() {
             "unseen .2",
         ),
     ] {
-        assert_eq!(findings(text, flags).await, expected, "{text}");
+        assert_eq!(run_compare_findings(text, flags).await, expected, "{text}");
     }
 }
 
 #[tokio::test]
-async fn file_without_addresses_of_a_pool_is_an_error() {
+async fn compare_fails_if_no_address_is_in_a_pool() {
     for text in [
         "",
         "[]",
         "192.0.2.1 dev eth0 lladdr 02:00:00:00:00:01 STALE",
     ] {
-        let outcome = compare(text, "--unseen").await;
+        let outcome = run_compare(text, "--unseen").await;
         assert_eq!((outcome.code, outcome.stdout.as_str()), (1, ""));
         outcome.assert_stderr("nothing was compared");
     }

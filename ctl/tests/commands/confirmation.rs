@@ -47,7 +47,7 @@ async fn claim_release_requires_confirmation() {
 }
 
 #[tokio::test]
-async fn tenant_flag_with_a_role_for_all_tenants_warns() {
+async fn granting_all_tenant_role_warns_that_tenant_flag_does_not_limit_it() {
     let node = MockNode::start([]).await;
     for command in [
         "token create t",

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::mock_node::MockNode;
-use super::run;
+use super::run_ipamctl;
 
 #[tokio::test]
 async fn digests_are_compared_over_all_endpoints() {
@@ -25,11 +25,11 @@ async fn digests_are_compared_over_all_endpoints() {
         MockNode::start(table("b")).await,
     );
     let both = format!("{},{}", one.url, same.url);
-    let alike = run(&both, "cluster digest -o name", &[]).await;
+    let alike = run_ipamctl(&both, "cluster digest -o name", &[]).await;
     assert_eq!((alike.code, alike.stdout.lines().count()), (0, 2));
     assert_eq!(same.requests(), ["GET /v1/cluster/digest?revision=9"]);
     let both = format!("{},{}", one.url, other.url);
-    let apart = run(&both, "cluster digest -o name", &[]).await;
+    let apart = run_ipamctl(&both, "cluster digest -o name", &[]).await;
     assert_eq!(apart.code, 1);
     apart.assert_stderr("do not have the same state");
 }
@@ -54,19 +54,19 @@ async fn single_endpoint_compares_digests_of_all_members() {
     };
     let second = json!({ "id": 2, "role": "voter", "address": "b:1", "httpUrl": other.url });
     let node = MockNode::start(table(cluster(std::slice::from_ref(&second)))).await;
-    let outcome = run(&node.url, "cluster digest -o name", &[]).await;
+    let outcome = run_ipamctl(&node.url, "cluster digest -o name", &[]).await;
     assert_eq!((outcome.code, outcome.stderr.as_str()), (0, ""));
     assert_eq!(outcome.stdout.lines().count(), 2);
 
     let alone = MockNode::start(table(cluster(&[]))).await;
-    let outcome = run(&alone.url, "cluster digest -o name", &[]).await;
+    let outcome = run_ipamctl(&alone.url, "cluster digest -o name", &[]).await;
     assert_eq!((outcome.code, outcome.stdout.lines().count()), (0, 1));
     assert!(outcome.stderr.contains("nothing was compared"));
 
     let gone =
         json!({ "id": 3, "role": "voter", "address": "c:1", "httpUrl": "http://127.0.0.1:1" });
     let node = MockNode::start(table(cluster(&[gone, second]))).await;
-    let outcome = run(&node.url, "--timeout 1 cluster digest -o json", &[]).await;
+    let outcome = run_ipamctl(&node.url, "--timeout 1 cluster digest -o json", &[]).await;
     assert_eq!(outcome.code, 8, "{}", outcome.stderr);
     let shown: Value = serde_json::from_str(&outcome.stdout).unwrap();
     let (one, unreachable, two) = (&shown["items"][0], &shown["items"][1], &shown["items"][2]);

@@ -6,29 +6,29 @@ use expect_test::expect;
 use serde_json::{Value, json};
 
 use super::mock_node::MockNode;
-use super::{claim, problem_json, run_as_acme};
+use super::{claim_json, problem_json, run_as_acme};
 
 /// A node with the claims `a`, `b` and `c`, which refuses the edit of `b`.
-async fn node_that_refuses_b(problem: &Problem) -> MockNode {
-    let items: Vec<Value> = ["a", "b", "c"].map(|name| claim(name, 1)).into();
+async fn start_node_refusing_claim_b(problem: &Problem) -> MockNode {
+    let items: Vec<Value> = ["a", "b", "c"].map(|name| claim_json(name, 1)).into();
     let page = json!({ "items": items, "revision": 9 });
     MockNode::start([
         ("GET /v1/tenants/acme/claims?*", 200, page),
-        ("PATCH /v1/tenants/acme/claims/a", 200, claim("a", 1)),
+        ("PATCH /v1/tenants/acme/claims/a", 200, claim_json("a", 1)),
         (
             "PATCH /v1/tenants/acme/claims/b",
             problem.status,
             problem_json(problem),
         ),
-        ("PATCH /v1/tenants/acme/claims/c", 200, claim("c", 1)),
+        ("PATCH /v1/tenants/acme/claims/c", 200, claim_json("c", 1)),
     ])
     .await
 }
 
 #[tokio::test]
-async fn a_refused_claim_is_named_and_the_others_are_edited() {
+async fn edit_by_selector_reports_refused_claim_and_continues() {
     let stale = Problem::new(Code::RevisionMismatch, "The revision is 12, not 9.");
-    let node = node_that_refuses_b(&stale).await;
+    let node = start_node_refusing_claim_b(&stale).await;
     let outcome = run_as_acme(&node, "claim edit -l app=web --ttl 1h --yes -o name").await;
     assert_eq!((outcome.code, outcome.stdout.as_str()), (5, "a\nc\n"));
     expect![[r#"
@@ -43,8 +43,8 @@ async fn a_refused_claim_is_named_and_the_others_are_edited() {
 }
 
 #[tokio::test]
-async fn an_outage_stops_the_edits() {
-    let node = node_that_refuses_b(&Problem::no_leader()).await;
+async fn edit_by_selector_stops_when_cluster_becomes_unavailable() {
+    let node = start_node_refusing_claim_b(&Problem::no_leader()).await;
     let line = "claim edit -l app=web --ttl 1h --yes -o name --timeout 1s";
     let outcome = run_as_acme(&node, line).await;
     assert_eq!((outcome.code, outcome.stdout.as_str()), (8, "a\n"));
@@ -53,7 +53,7 @@ async fn an_outage_stops_the_edits() {
 
 #[tokio::test]
 async fn nothing_is_edited_without_confirmation_or_a_change() {
-    let node = node_that_refuses_b(&Problem::no_leader()).await;
+    let node = start_node_refusing_claim_b(&Problem::no_leader()).await;
     for (line, reason) in [
         ("claim edit -l app=web --ttl 1h", "3 claims will be updated"),
         ("claim edit -l app=web --yes", "nothing to edit"),

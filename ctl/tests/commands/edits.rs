@@ -4,9 +4,9 @@ use api::Problem;
 use serde_json::{Value, json};
 
 use super::mock_node::MockNode;
-use super::{CommandOutput, claim, problem_json, run, run_as_acme, tenant};
+use super::{CommandOutput, claim_json, problem_json, run_as_acme, run_ipamctl, tenant_json};
 
-pub(crate) fn pool() -> Value {
+pub(crate) fn pool_json() -> Value {
     json!({
         "name": "p", "cidrs": ["10.0.0.0/24", { "cidr": "10.0.1.0/24", "gateway": "last" }], "labels": {},
         "status": {
@@ -73,9 +73,13 @@ async fn edit_sends_only_the_given_fields() {
     ];
     for (line, request, patch) in table {
         let answers = [
-            (POOL_PATCH_REQUEST, 200, pool()),
-            ("PATCH /v1/tenants/acme", 200, tenant("acme")),
-            ("PATCH /v1/tenants/acme/claims/web", 200, claim("web", 7)),
+            (POOL_PATCH_REQUEST, 200, pool_json()),
+            ("PATCH /v1/tenants/acme", 200, tenant_json("acme")),
+            (
+                "PATCH /v1/tenants/acme/claims/web",
+                200,
+                claim_json("web", 7),
+            ),
         ];
         let node = MockNode::start(answers).await;
         let outcome = run_as_acme(&node, line).await;
@@ -96,7 +100,11 @@ async fn edit_sends_only_the_given_fields() {
 #[tokio::test]
 async fn resize_adds_and_removes_cidrs_of_the_current_list() {
     let show = "GET /v1/tenants/acme/pools/p?consistency=linearizable";
-    let node = MockNode::start([(show, 200, pool()), (POOL_PATCH_REQUEST, 200, pool())]).await;
+    let node = MockNode::start([
+        (show, 200, pool_json()),
+        (POOL_PATCH_REQUEST, 200, pool_json()),
+    ])
+    .await;
     let outcome = run_as_acme(
         &node,
         "pool resize p --add 10.0.2.0/24 --remove 10.0.0.0/24",
@@ -155,7 +163,7 @@ async fn run_with_editor(
         ("TMPDIR", folder.path().to_str().unwrap()),
     ];
     let line = format!("--tenant acme {line}");
-    let outcome = run(&node.url, &line, &environment).await;
+    let outcome = run_ipamctl(&node.url, &line, &environment).await;
     let left = std::fs::read_dir(folder.path()).unwrap();
     let left = left.map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap());
     (outcome, left.collect())
@@ -164,8 +172,8 @@ async fn run_with_editor(
 #[tokio::test]
 async fn editor_changes_are_sent_as_patch() {
     let node = MockNode::start([
-        (POOL_GET_REQUEST, 200, pool()),
-        (POOL_PATCH_REQUEST, 200, pool()),
+        (POOL_GET_REQUEST, 200, pool_json()),
+        (POOL_PATCH_REQUEST, 200, pool_json()),
     ])
     .await;
     let editor = "sed -i -e 's/^labels: .*/labels: {a: b}/' -e '/^drain/d' -e '$a description: x'";
@@ -180,7 +188,7 @@ async fn editor_changes_are_sent_as_patch() {
 #[tokio::test]
 async fn unchanged_or_failed_editor_aborts_and_rejected_draft_is_kept() {
     let node = MockNode::start([
-        (POOL_GET_REQUEST, 200, pool()),
+        (POOL_GET_REQUEST, 200, pool_json()),
         (
             POOL_PATCH_REQUEST,
             422,
@@ -217,8 +225,8 @@ async fn unchanged_or_failed_editor_aborts_and_rejected_draft_is_kept() {
 #[tokio::test]
 async fn ctrl_c_is_ignored_while_editor_runs() {
     let node = MockNode::start([
-        (POOL_GET_REQUEST, 200, pool()),
-        (POOL_PATCH_REQUEST, 200, pool()),
+        (POOL_GET_REQUEST, 200, pool_json()),
+        (POOL_PATCH_REQUEST, 200, pool_json()),
     ])
     .await;
     // Signal the editor's shell and ipamctl, as a terminal does; the editor continues.
@@ -239,9 +247,9 @@ async fn editor_draft_is_private_and_kept_after_dry_run() {
     let long = "n".repeat(253);
     let of_long = POOL_GET_REQUEST.replace("pools/p", &format!("pools/{long}"));
     let node = MockNode::start([
-        (POOL_GET_REQUEST, 200, pool()),
-        (dry.as_str(), 200, pool()),
-        (of_long.as_str(), 200, pool()),
+        (POOL_GET_REQUEST, 200, pool_json()),
+        (dry.as_str(), 200, pool_json()),
+        (of_long.as_str(), 200, pool_json()),
     ])
     .await;
     let editor =
@@ -386,10 +394,10 @@ async fn lowering_event_retention_requires_confirmation() {
 }
 
 #[tokio::test]
-async fn node_blocks_and_empty_pools_have_flags() {
+async fn node_block_and_keep_empty_flags_become_request_fields() {
     let node = MockNode::start([
-        ("POST /v1/tenants/acme/claims", 201, claim("pod", 1)),
-        ("POST /v1/tenants/acme/pools", 201, pool()),
+        ("POST /v1/tenants/acme/claims", 201, claim_json("pod", 1)),
+        ("POST /v1/tenants/acme/pools", 201, pool_json()),
     ])
     .await;
     for line in [

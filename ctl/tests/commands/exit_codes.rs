@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use super::mock_node::MockNode;
-use super::{problem_json, run, run_as_acme, tenant};
+use super::{problem_json, run_as_acme, run_ipamctl, tenant_json};
 
 #[tokio::test]
 async fn every_exit_code_except_abort_is_produced() {
@@ -19,7 +19,7 @@ async fn every_exit_code_except_abort_is_produced() {
         (refusal.status, problem_json(&refusal))
     };
     let table = [
-        (0, (200, tenant("acme"))),
+        (0, (200, tenant_json("acme"))),
         (1, refused(Code::InternalError)),
         (3, refused(Code::QuotaExceeded)),
         (4, refused(Code::TenantNotFound)),
@@ -33,7 +33,7 @@ async fn every_exit_code_except_abort_is_produced() {
         let outcome = run_as_acme(&node, "--timeout 1 tenant show acme").await;
         assert_eq!(outcome.code, code, "{}", outcome.stderr);
     }
-    let usage = run("http://127.0.0.1:1", "tenant show", &[]).await;
+    let usage = run_ipamctl("http://127.0.0.1:1", "tenant show", &[]).await;
     assert_eq!(usage.code, 2, "{}", usage.stderr);
 }
 

@@ -2,16 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::import_cases::{import_text, lan_pool, list_response};
+use super::import_cases::{dry_run_import_text, lan_pool, list_response};
 use super::import_export::write_temp_file;
 use super::mock_node::MockNode;
-use super::{claim, run_as_acme};
+use super::{claim_json, run_as_acme};
 
 const MAC: &str = "02:00:5e:aa:00:01";
 
 /// A node on which the claim `web` has the MAC address, and a search gets this answer.
-async fn node_with_search(status: u16, answer: Value) -> MockNode {
-    let mut web = claim("web", 1);
+async fn start_node_with_search(status: u16, answer: Value) -> MockNode {
+    let mut web = claim_json("web", 1);
     web["labels"] = json!({ "mac": MAC });
     let mut elsewhere = lan_pool("10.0.0.0/24");
     elsewhere["status"]["space"] = json!("blue");
@@ -34,12 +34,12 @@ async fn node_with_search(status: u16, answer: Value) -> MockNode {
     .await
 }
 
-fn body_of(request: &str) -> Value {
+fn request_body_json(request: &str) -> Value {
     serde_json::from_str(request.splitn(3, ' ').nth(2).unwrap()).unwrap()
 }
 
 #[tokio::test]
-async fn flags_send_the_stored_notation() {
+async fn dns_name_and_mac_flags_are_sent_as_normalized_labels() {
     for (line, labels) in [
         (
             "create web --pool p --dns-name Web.Example.ORG. --mac 0200.5EAA.0001 --label a=b",
@@ -54,17 +54,21 @@ async fn flags_send_the_stored_notation() {
             json!({ "mac": "unchecked" }),
         ),
     ] {
-        let node = node_with_search(200, list_response(&[])).await;
+        let node = start_node_with_search(200, list_response(&[])).await;
         let outcome = run_as_acme(&node, &format!("claim {line}")).await;
         assert_eq!(outcome.code, 0, "{}", outcome.stderr);
         assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
-        assert_eq!(body_of(&node.requests()[0])["labels"], labels, "{line}");
+        assert_eq!(
+            request_body_json(&node.requests()[0])["labels"],
+            labels,
+            "{line}"
+        );
     }
 }
 
 #[tokio::test]
-async fn invalid_or_contradictory_flags_send_nothing() {
-    let node = node_with_search(200, list_response(&[])).await;
+async fn invalid_or_conflicting_dns_name_and_mac_flags_send_no_request() {
+    let node = start_node_with_search(200, list_response(&[])).await;
     for (line, message) in [
         ("create web --pool p --dns-name web", "add the domain"),
         ("edit web --mac 02:00", "twelve hexadecimal digits"),
@@ -89,7 +93,7 @@ async fn invalid_or_contradictory_flags_send_nothing() {
 }
 
 #[tokio::test]
-async fn same_mac_warns_only_of_other_claims_in_the_subnet_and_space() {
+async fn duplicate_mac_warning_lists_only_claims_in_same_subnet_and_space() {
     let hits = [
         ("web", "p", "10.0.0.7/32", MAC),
         ("twin", "p", "10.0.0.8/32", "02-00-5E-AA-00-01"),
@@ -101,7 +105,7 @@ async fn same_mac_warns_only_of_other_claims_in_the_subnet_and_space() {
     .map(|(name, pool, cidr, mac)| {
         json!({ "kind": "Claim", "tenant": "acme", "name": name, "pool": pool, "cidrs": [cidr], "labels": { "mac": mac } })
     });
-    let node = node_with_search(200, list_response(&hits)).await;
+    let node = start_node_with_search(200, list_response(&hits)).await;
     for command in ["create web --pool p", "edit web"] {
         let outcome = run_as_acme(&node, &format!("claim {command} --mac {MAC}")).await;
         assert_eq!(outcome.code, 0, "{}", outcome.stderr);
@@ -114,14 +118,14 @@ async fn same_mac_warns_only_of_other_claims_in_the_subnet_and_space() {
 #[tokio::test]
 async fn failed_search_for_the_mac_warns_and_keeps_the_claim() {
     let refusal = super::problem_json(&api::Problem::not_found("/search"));
-    let node = node_with_search(404, refusal).await;
+    let node = start_node_with_search(404, refusal).await;
     let outcome = run_as_acme(&node, &format!("claim create web --pool p --mac {MAC}")).await;
     assert_eq!(outcome.code, 0, "{}", outcome.stderr);
     outcome.assert_stderr("warning: could not check");
 }
 
 #[tokio::test]
-async fn export_of_ipamd_keeps_its_labels_as_they_are() {
+async fn import_of_native_export_does_not_normalize_labels() {
     for labels in [
         json!({ "dns-name": "Not A Name", "mac": "02-00-5E-AA-00-01" }),
         json!({ "mac": "?" }),
@@ -132,9 +136,9 @@ async fn export_of_ipamd_keeps_its_labels_as_they_are() {
         );
         let json = json!({ "name": "web.example.org", "pool": "lan", "cidr": "10.82.0.5/32", "labels": labels });
         for text in [csv, json.to_string()] {
-            let (outcome, requests) = import_text(&text, "").await;
+            let (outcome, requests) = dry_run_import_text(&text, "").await;
             assert_eq!(outcome.code, 0, "{}", outcome.stderr);
-            let sent = &body_of(requests.last().unwrap())["operations"][0]["createClaim"];
+            let sent = &request_body_json(requests.last().unwrap())["operations"][0]["createClaim"];
             assert_eq!(
                 (&sent["labels"], &sent["annotations"]),
                 (&labels, &Value::Null)
@@ -144,8 +148,8 @@ async fn export_of_ipamd_keeps_its_labels_as_they_are() {
 }
 
 #[tokio::test]
-async fn update_from_a_sheet_without_labels_adds_the_name_and_keeps_other_labels() {
-    let mut web = claim("web.example.org", 1);
+async fn import_update_adds_dns_name_label_and_keeps_other_labels() {
+    let mut web = claim_json("web.example.org", 1);
     web["status"]["pool"] = json!("lan");
     let results = json!({ "results": [{ "status": 200, "body": web }] });
     let node = MockNode::start([
@@ -168,7 +172,7 @@ async fn update_from_a_sheet_without_labels_adds_the_name_and_keeps_other_labels
     let outcome = run_as_acme(&node, &line).await;
     assert_eq!(outcome.code, 0, "{}", outcome.stderr);
     assert_eq!(
-        body_of(node.requests().last().unwrap()),
+        request_body_json(node.requests().last().unwrap()),
         json!({ "labels": { "dns-name": "web.example.org" } })
     );
 }

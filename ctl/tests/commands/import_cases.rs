@@ -7,7 +7,7 @@ use super::{CommandOutput, run_as_acme};
 
 /// The pool `lan`.
 pub(crate) fn lan_pool(cidr: &str) -> Value {
-    let mut pool = super::edits::pool();
+    let mut pool = super::edits::pool_json();
     (pool["name"], pool["cidrs"]) = (json!("lan"), json!([cidr]));
     pool["status"]["allocatedCIDRs"] = json!([cidr]);
     pool
@@ -27,7 +27,11 @@ pub(crate) async fn start_mock_node(pools: &[Value]) -> MockNode {
             200,
             list_response(&[]),
         ),
-        ("POST /v1/tenants/acme/pools?*", 201, super::edits::pool()),
+        (
+            "POST /v1/tenants/acme/pools?*",
+            201,
+            super::edits::pool_json(),
+        ),
         (
             "POST /v1/tenants/acme/batch?*",
             200,
@@ -38,7 +42,7 @@ pub(crate) async fn start_mock_node(pools: &[Value]) -> MockNode {
 }
 
 /// A dry run of sample files, with the pool 10.82.0.0/24. Also returns the requests.
-pub(crate) async fn import(files: &str, flags: &str) -> (CommandOutput, Vec<String>) {
+pub(crate) async fn dry_run_import_files(files: &str, flags: &str) -> (CommandOutput, Vec<String>) {
     let node = start_mock_node(&[lan_pool("10.82.0.0/24")]).await;
     let paths: Vec<String> = files
         .split(' ')
@@ -150,7 +154,7 @@ const IMPORT_CASES: &[(&str, &str, &str, &str)] = &[
 #[tokio::test]
 async fn unusual_tables_yield_all_their_pools_and_claims() {
     for (files, pools, claims, part) in IMPORT_CASES {
-        let (outcome, requests) = import(files, "").await;
+        let (outcome, requests) = dry_run_import_files(files, "").await;
         let all = format!("{files}\n{}\n{}", outcome.stderr, requests.join("\n"));
         let found = ["pool", "claim"].map(|kind| imported_blocks(&outcome, kind).join(" "));
         assert_eq!(
@@ -191,7 +195,7 @@ async fn damaged_or_contradictory_files_stop_the_import_and_name_the_cell() {
         ),
         ("repeated-cells.ods", "more than 1 GiB of cells"),
     ] {
-        let (outcome, requests) = import(file, "").await;
+        let (outcome, requests) = dry_run_import_files(file, "").await;
         outcome.assert_stderr(message);
         assert_eq!(outcome.code, 1, "{file}");
         assert!(
@@ -202,8 +206,8 @@ async fn damaged_or_contradictory_files_stop_the_import_and_name_the_cell() {
 }
 
 #[tokio::test]
-async fn loopback_addresses_ask_for_a_pool_instead_of_becoming_pools() {
-    let (outcome, _) = import("loopbacks.csv", "").await;
+async fn import_refuses_router_loopbacks_that_are_in_no_pool() {
+    let (outcome, _) = dry_run_import_files("loopbacks.csv", "").await;
     assert_eq!(
         (outcome.code, imported_blocks(&outcome, "pool")),
         (4, vec!["10.84.1.0/30"])
@@ -214,7 +218,7 @@ async fn loopback_addresses_ask_for_a_pool_instead_of_becoming_pools() {
 }
 
 #[tokio::test]
-async fn refusal_of_a_text_suggests_from_text_which_holds_its_addresses() {
+async fn non_table_file_is_refused_with_hint_and_imports_as_free_text() {
     for (file, claims, name) in [
         (
             "dhcpd.conf",
@@ -230,7 +234,7 @@ async fn refusal_of_a_text_suggests_from_text_which_holds_its_addresses() {
         ("inventory.ini", "10.82.0.11/32 10.82.0.12/32", "shop-2"),
         ("inventory.yml", "10.82.0.11/32 10.82.0.12/32", "shop-2"),
     ] {
-        let (refused, _) = import(file, "").await;
+        let (refused, _) = dry_run_import_files(file, "").await;
         if file != "inventory.yml" {
             refused.assert_stderr("--from text");
             assert!(
@@ -239,7 +243,7 @@ async fn refusal_of_a_text_suggests_from_text_which_holds_its_addresses() {
                 refused.stderr
             );
         }
-        let (outcome, _) = import(file, "--from text").await;
+        let (outcome, _) = dry_run_import_files(file, "--from text").await;
         assert_eq!(
             (outcome.code, &*imported_blocks(&outcome, "claim").join(" ")),
             (0, claims),
@@ -251,7 +255,7 @@ async fn refusal_of_a_text_suggests_from_text_which_holds_its_addresses() {
 }
 
 /// A dry run of a text, with the pool 10.82.0.0/24.
-pub(crate) async fn import_text(text: &str, flags: &str) -> (CommandOutput, Vec<String>) {
+pub(crate) async fn dry_run_import_text(text: &str, flags: &str) -> (CommandOutput, Vec<String>) {
     let (node, file) = (
         start_mock_node(&[lan_pool("10.82.0.0/24")]).await,
         super::import_export::write_temp_file(text),
@@ -265,8 +269,8 @@ pub(crate) async fn import_text(text: &str, flags: &str) -> (CommandOutput, Vec<
 }
 
 #[tokio::test]
-async fn configuration_with_one_cell_of_addresses_is_not_a_table() {
-    let (outcome, _) = import_text(
+async fn config_file_with_one_address_list_is_not_mistaken_for_csv() {
+    let (outcome, _) = dry_run_import_text(
         "host a 10.82.0.5;\nhost b 10.82.0.6;\ndns 192.0.2.1, 192.0.2.2",
         "",
     )
@@ -276,7 +280,7 @@ async fn configuration_with_one_cell_of_addresses_is_not_a_table() {
 }
 
 #[tokio::test]
-async fn item_that_no_row_receives_stops_the_import() {
+async fn import_stops_if_an_address_or_network_would_be_lost() {
     for (text, message) in [
         (
             "Host,IP,Uplink\na,10.82.0.5,10.9.0.0/24\n",
@@ -287,7 +291,7 @@ async fn item_that_no_row_receives_stops_the_import() {
             "line 1: 10.82.0.6 would be lost",
         ),
     ] {
-        let (outcome, _) = import_text(text, "").await;
+        let (outcome, _) = dry_run_import_text(text, "").await;
         outcome.assert_stderr(message);
         assert_eq!(outcome.code, 1);
     }

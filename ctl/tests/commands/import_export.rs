@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::mock_node::MockNode;
-use super::{claim, problem_json, run_as_acme};
+use super::{claim_json, problem_json, run_as_acme};
 
 const LINEARIZABLE_QUERY: &str = "consistency=linearizable";
 const BATCH_REQUEST: &str = "POST /v1/tenants/acme/batch";
@@ -25,12 +25,12 @@ fn batch_response(results: &[Value]) -> Value {
     json!({ "results": results })
 }
 
-fn created_result(name: &str) -> Value {
-    json!({ "status": 201, "body": claim(name, 7) })
+fn claim_created_result(name: &str) -> Value {
+    json!({ "status": 201, "body": claim_json(name, 7) })
 }
 
 /// The request for the tenant's pools, with an empty result.
-fn no_pools() -> (&'static str, u16, Value) {
+fn empty_pool_list_route() -> (&'static str, u16, Value) {
     let line = "GET /v1/tenants/acme/pools?limit=1000&consistency=linearizable";
     (line, 200, json!({ "items": [], "revision": 9 }))
 }
@@ -51,8 +51,8 @@ async fn an_export_writes_page_after_page_to_stdout() {
     let released = format!(
         "GET /v1/tenants/acme/claims?owner=n&pool=p&phase=Released&limit=1000&{LINEARIZABLE_QUERY}"
     );
-    let first_page = json!({ "items": [claim("a", 1)], "nextPageToken": "x", "revision": 9 });
-    let last_page = json!({ "items": [claim("b", 2)], "revision": 9 });
+    let first_page = json!({ "items": [claim_json("a", 1)], "nextPageToken": "x", "revision": 9 });
+    let last_page = json!({ "items": [claim_json("b", 2)], "revision": 9 });
     let first = first.replace("pool=p&owner=n", "owner=n&pool=p");
     let node = MockNode::start([
         (first.as_str(), 200, first_page),
@@ -77,7 +77,7 @@ async fn an_export_writes_page_after_page_to_stdout() {
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
-    let mut expected = claim("b", 2);
+    let mut expected = claim_json("b", 2);
     expected["kind"] = "Claim".into();
     assert_eq!((rows.len(), &rows[1]), (2, &expected));
 }
@@ -86,13 +86,13 @@ async fn an_export_writes_page_after_page_to_stdout() {
 async fn rows_are_sent_in_one_batch_and_reported_by_line() {
     let taken = problem_json(&Problem::new(Code::AddressTaken, "10.0.0.9/32 is held."));
     let node = MockNode::start([
-        no_pools(),
+        empty_pool_list_route(),
         (
             BATCH_REQUEST,
             200,
             batch_response(&[
-                created_result("web"),
-                json!({ "status": 200, "body": claim("db", 8) }),
+                claim_created_result("web"),
+                json!({ "status": 200, "body": claim_json("db", 8) }),
                 json!({ "status": 409, "problem": taken }),
             ]),
         ),
@@ -137,16 +137,16 @@ async fn rows_are_sent_in_one_batch_and_reported_by_line() {
 
 #[tokio::test]
 async fn row_without_pool_uses_innermost_containing_pool() {
-    let mut inner = super::edits::pool();
+    let mut inner = super::edits::pool_json();
     (inner["name"], inner["status"]["allocatedCIDRs"]) = ("inner".into(), json!(["10.0.0.0/28"]));
     let pools = format!("GET /v1/tenants/acme/pools?space=default&limit=1000&{LINEARIZABLE_QUERY}");
-    let page = json!({ "items": [super::edits::pool(), inner], "revision": 9 });
+    let page = json!({ "items": [super::edits::pool_json(), inner], "revision": 9 });
     let node = MockNode::start([
         (pools.as_str(), 200, page),
         (
             &format!("{BATCH_REQUEST}?dryRun=true"),
             200,
-            batch_response(&[created_result("a"), created_result("b")]),
+            batch_response(&[claim_created_result("a"), claim_created_result("b")]),
         ),
     ])
     .await;
@@ -188,7 +188,7 @@ async fn a_batch_holds_at_most_a_thousand_rows() {
     let node = MockNode::start([(
         BATCH_REQUEST,
         200,
-        batch_response(&vec![created_result("a"); 1_000]),
+        batch_response(&vec![claim_created_result("a"); 1_000]),
     )])
     .await;
     let mut text = "cidr,pool\n".to_owned();
@@ -222,7 +222,7 @@ async fn a_batch_holds_at_most_a_thousand_rows() {
 async fn failed_batch_stops_import_and_names_the_line() {
     let rows = write_temp_file("name,cidr,pool\na,10.0.0.1,p\n");
     let import = format!("--timeout 1 import {}", rows.path().display());
-    let outcome = super::run(
+    let outcome = super::run_ipamctl(
         "http://127.0.0.1:1",
         &format!("--tenant acme {import}"),
         &[],
@@ -261,11 +261,11 @@ async fn failed_batch_stops_import_and_names_the_line() {
 #[tokio::test]
 async fn kubectl_output_is_imported_with_line_numbers() {
     let node = MockNode::start([
-        no_pools(),
+        empty_pool_list_route(),
         (
             BATCH_REQUEST,
             200,
-            batch_response(&[created_result("red.worker-1")]),
+            batch_response(&[claim_created_result("red.worker-1")]),
         ),
     ])
     .await;
@@ -302,8 +302,12 @@ async fn unsupported_export_format_is_a_usage_error() {
 
 #[tokio::test]
 async fn milo_claim_keeps_its_selector_unless_pool_flag_is_given() {
-    let node =
-        MockNode::start([(BATCH_REQUEST, 200, batch_response(&[created_result("db")]))]).await;
+    let node = MockNode::start([(
+        BATCH_REQUEST,
+        200,
+        batch_response(&[claim_created_result("db")]),
+    )])
+    .await;
     let printed = write_temp_file(
         r#"{"kind": "IPClaim", "metadata": {"name": "db"}, "status": {"allocatedCIDR": "10.1.0.0/24"},
             "spec": {"ipFamily": "IPv4", "prefixLength": 24, "reclaimPolicy": "Retain", "poolSelector": {"matchLabels": {"a": "b"}}}}"#,
@@ -318,9 +322,9 @@ async fn milo_claim_keeps_its_selector_unless_pool_flag_is_given() {
 }
 
 #[tokio::test]
-async fn row_of_corrected_sheet_matches_existing_claim_by_address() {
+async fn reimported_row_with_new_name_matches_existing_claim_by_address() {
     let pools = format!("GET /v1/tenants/acme/pools?space=default&limit=1000&{LINEARIZABLE_QUERY}");
-    let page = json!({ "items": [super::edits::pool()], "revision": 9 });
+    let page = json!({ "items": [super::edits::pool_json()], "revision": 9 });
     let show = |name: &str| format!("GET /v1/tenants/acme/claims/{name}?{LINEARIZABLE_QUERY}");
     let held = json!({ "claim": "srv", "cidr": "10.0.0.7/32" });
     let taken = Problem::new(Code::AddressTaken, "It is held by claim srv.").with("held", held);
@@ -330,20 +334,20 @@ async fn row_of_corrected_sheet_matches_existing_claim_by_address() {
     );
     let refused =
         |problem: &Problem| json!({ "status": 409, "problem": super::problem_json(problem) });
-    let mut appended = claim("srv-10.0.0.7", 8);
+    let mut appended = claim_json("srv-10.0.0.7", 8);
     appended["annotations"] = json!({ "writtenName": "srv" });
     for (text, answers, called, there) in [
         // A second row has the same name, so the first gets an address suffix.
         (
             "IP,Hostname\n10.0.0.7,srv\n10.0.0.8,srv\n",
-            vec![refused(&taken), created_result("srv-10.0.0.8")],
+            vec![refused(&taken), claim_created_result("srv-10.0.0.8")],
             "srv",
-            claim("srv", 7),
+            claim_json("srv", 7),
         ),
         // The first of two rows was deleted.
         (
             "IP,Hostname\n10.0.0.7,srv\n10.0.0.8,other\n",
-            vec![refused(&differs), created_result("other")],
+            vec![refused(&differs), claim_created_result("other")],
             "srv-10.0.0.7",
             appended,
         ),
@@ -373,20 +377,24 @@ async fn milo_scope_maps_to_space() {
     let pools = |space: &str| {
         format!("GET /v1/tenants/acme/pools?space={space}&limit=1000&{LINEARIZABLE_QUERY}")
     };
-    let mut of_a = super::edits::pool();
+    let mut of_a = super::edits::pool_json();
     of_a["name"] = "a-root".into();
     let page = |items: Value| json!({ "items": items, "revision": 9 });
     let node = MockNode::start([
         (pools("vpc-a").as_str(), 200, page(json!([of_a]))),
-        (&pools("vpc-b"), 200, page(json!([super::edits::pool()]))),
+        (
+            &pools("vpc-b"),
+            200,
+            page(json!([super::edits::pool_json()])),
+        ),
         (&pools("vpc-c"), 200, page(json!([]))),
         (
             BATCH_REQUEST,
             200,
             batch_response(&[
-                created_result("a"),
-                created_result("b"),
-                created_result("c"),
+                claim_created_result("a"),
+                claim_created_result("b"),
+                claim_created_result("c"),
             ]),
         ),
     ])
@@ -417,11 +425,11 @@ async fn overlapping_kubeslice_subnets_suggest_separate_spaces() {
     let taken = Problem::new(Code::AddressTaken, "10.1.0.0/24 is held.");
     let taken = json!({ "status": 409, "problem": problem_json(&taken) });
     let node = MockNode::start([
-        no_pools(),
+        empty_pool_list_route(),
         (
             BATCH_REQUEST,
             200,
-            batch_response(&[created_result("one.red.w"), taken]),
+            batch_response(&[claim_created_result("one.red.w"), taken]),
         ),
     ])
     .await;

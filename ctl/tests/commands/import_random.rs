@@ -102,7 +102,7 @@ impl RandomFileGenerator {
 }
 
 #[tokio::test]
-async fn every_address_is_held_or_listed_as_skipped_or_the_import_stops() {
+async fn import_of_random_files_never_drops_an_address_silently() {
     let files =
         std::env::var("IPAM_TESTS_FILES").map_or(RANDOM_FILE_COUNT, |count| count.parse().unwrap());
     let (node, mut imported) = (start_mock_node(&[lan_pool("10.82.0.0/24")]).await, [0; 3]);

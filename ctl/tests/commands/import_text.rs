@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::import_cases::import_text;
+use super::import_cases::dry_run_import_text;
 
 /// The block, name and MAC address of each claim, without the pool's prefix and the generated names.
 async fn claims_from_text(text: &str) -> String {
-    let (outcome, requests) = import_text(text, "--from text").await;
+    let (outcome, requests) = dry_run_import_text(text, "--from text").await;
     assert_eq!(outcome.code, 0, "{text}: {}", outcome.stderr);
     assert!(
         !requests
@@ -37,7 +37,7 @@ async fn claims_from_text(text: &str) -> String {
 }
 
 #[tokio::test]
-async fn address_gets_the_only_name_and_mac_of_its_line_or_element() {
+async fn text_import_takes_unambiguous_name_and_mac_from_line_or_element() {
     for (text, expected) in [
         (
             "web (10.82.0.5) at 2:0:0:0:0:5 on en0\n? (10.82.0.6) at <incomplete> on en0",
@@ -76,7 +76,7 @@ async fn address_gets_the_only_name_and_mac_of_its_line_or_element() {
 }
 
 #[tokio::test]
-async fn ranges_and_roles_are_recognized() {
+async fn text_import_recognizes_range_and_address_role_keywords() {
     for (text, expected) in [
         ("ip dhcp excluded-address 10.82.0.8 10.82.0.15", ".8/29"),
         ("dhcp-range=lan,10.82.0.8,10.82.0.15,12h", ".8/29"),
@@ -155,8 +155,8 @@ async fn ranges_and_roles_are_recognized() {
 }
 
 #[tokio::test]
-async fn two_addresses_of_one_pool_without_roles_stop_the_import() {
-    let (outcome, _) = import_text(
+async fn text_import_stops_at_two_addresses_that_may_be_a_range() {
+    let (outcome, _) = dry_run_import_text(
         "nat 10.82.0.5 192.0.2.1\nlease 10.82.0.8 10.82.0.15",
         "--from text",
     )
@@ -172,9 +172,9 @@ async fn two_addresses_of_one_pool_without_roles_stop_the_import() {
 }
 
 #[tokio::test]
-async fn networks_are_listed_as_rows_and_the_line_is_the_description() {
+async fn text_import_prints_networks_and_uses_source_line_as_description() {
     let text = "permit ip 10.7.0.0 0.0.255.255 any\nip route 10.9.0.0  255.255.255.0 10.82.0.1";
-    let (outcome, requests) = import_text(text, "--from text").await;
+    let (outcome, requests) = dry_run_import_text(text, "--from text").await;
     outcome.assert_stderr("\nSubnet\n10.7.0.0/16\n10.9.0.0/24\n");
     assert!(
         requests
@@ -184,7 +184,7 @@ async fn networks_are_listed_as_rows_and_the_line_is_the_description() {
 }
 
 #[tokio::test]
-async fn text_that_can_be_read_only_in_part_is_refused() {
+async fn text_import_refuses_partly_parsable_input() {
     for (text, reason) in [
         (
             r#"<nmaprun><host><address addr="10.82.0.5"/></host>"#,
@@ -215,7 +215,7 @@ async fn text_that_can_be_read_only_in_part_is_refused() {
             "line 2: this $GENERATE",
         ),
     ] {
-        let (outcome, _) = import_text(text, "--from text").await;
+        let (outcome, _) = dry_run_import_text(text, "--from text").await;
         assert_eq!(outcome.code, 1);
         outcome.assert_stderr(reason);
     }
@@ -223,6 +223,6 @@ async fn text_that_can_be_read_only_in_part_is_refused() {
 
 #[tokio::test]
 async fn column_without_a_heading_is_reported_as_ignored() {
-    let (outcome, _) = import_text("10.7.0.0/24,London\n10.7.1.0/24,Paris\n", "").await;
+    let (outcome, _) = dry_run_import_text("10.7.0.0/24,London\n10.7.1.0/24,Paris\n", "").await;
     outcome.assert_stderr("ignored columns: column 2");
 }

@@ -44,7 +44,7 @@ impl CommandOutput {
     }
 }
 
-async fn run(endpoint: &str, line: &str, environment: &[(&str, &str)]) -> CommandOutput {
+async fn run_ipamctl(endpoint: &str, line: &str, environment: &[(&str, &str)]) -> CommandOutput {
     let words: Vec<&str> = line.split_whitespace().collect();
     run_with_arguments(endpoint, &words, environment).await
 }
@@ -74,10 +74,10 @@ async fn run_with_arguments(
 }
 
 async fn run_as_acme(node: &MockNode, line: &str) -> CommandOutput {
-    run(&node.url, &format!("--tenant acme {line}"), &[]).await
+    run_ipamctl(&node.url, &format!("--tenant acme {line}"), &[]).await
 }
 
-fn tenant(name: &str) -> Value {
+fn tenant_json(name: &str) -> Value {
     json!({
         "name": name, "labels": {}, "quota": {},
         "status": {
@@ -87,7 +87,7 @@ fn tenant(name: &str) -> Value {
     })
 }
 
-fn claim(name: &str, generation: u64) -> Value {
+fn claim_json(name: &str, generation: u64) -> Value {
     json!({
         "name": name, "pool": "p", "labels": { "app": "web" },
         "status": {
@@ -144,7 +144,7 @@ async fn unavailable_cluster_exits_8_with_reason() {
         .unwrap()
         .local_addr()
         .unwrap();
-    let outcome = run(&format!("http://{closed}"), "--timeout 1 tenant list", &[]).await;
+    let outcome = run_ipamctl(&format!("http://{closed}"), "--timeout 1 tenant list", &[]).await;
     assert_eq!(outcome.code, 8);
     assert!(
         outcome.stderr.contains("no endpoint could be reached") && outcome.stderr.contains("hint:")
@@ -162,7 +162,7 @@ async fn usage_error_exits_2_without_requests() {
         "--tenant acme claim release a",
         "--tenant acme claim release a b",
     ] {
-        let outcome = run(&node.url, line, &[]).await;
+        let outcome = run_ipamctl(&node.url, line, &[]).await;
         assert_eq!(
             (outcome.code, outcome.stdout.as_str()),
             (2, ""),
@@ -170,7 +170,7 @@ async fn usage_error_exits_2_without_requests() {
             outcome.stderr
         );
     }
-    let outcome = run("ftp://node", "tenant list", &[]).await;
+    let outcome = run_ipamctl("ftp://node", "tenant list", &[]).await;
     assert_eq!(outcome.code, 2, "{}", outcome.stderr);
     assert_eq!(node.requests(), Vec::<String>::new());
 }
@@ -178,25 +178,29 @@ async fn usage_error_exits_2_without_requests() {
 #[tokio::test]
 async fn destructive_commands_need_terminal_or_yes() {
     let node = MockNode::start([
-        ("DELETE /v1/tenants/acme", 200, tenant("acme")),
-        ("DELETE /v1/tenants/acme?dryRun=true", 200, tenant("acme")),
+        ("DELETE /v1/tenants/acme", 200, tenant_json("acme")),
+        (
+            "DELETE /v1/tenants/acme?dryRun=true",
+            200,
+            tenant_json("acme"),
+        ),
     ])
     .await;
-    let outcome = run(&node.url, "tenant delete acme", &[]).await;
+    let outcome = run_ipamctl(&node.url, "tenant delete acme", &[]).await;
     assert_eq!(outcome.code, 2);
     outcome.assert_stderr("--yes");
     assert_eq!(node.requests(), Vec::<String>::new());
 
-    let outcome = run(&node.url, "tenant delete acme --dry-run -o name", &[]).await;
+    let outcome = run_ipamctl(&node.url, "tenant delete acme --dry-run -o name", &[]).await;
     assert_eq!((outcome.code, outcome.stdout.as_str()), (0, "acme\n"));
     assert_eq!(outcome.stderr, "tenant acme would be deleted (dry run)\n");
 
-    let outcome = run(&node.url, "tenant delete acme --yes -o name", &[]).await;
+    let outcome = run_ipamctl(&node.url, "tenant delete acme --yes -o name", &[]).await;
     assert_eq!(
         (outcome.code, outcome.stderr.as_str()),
         (0, "tenant acme deleted\n")
     );
-    let outcome = run(&node.url, "cluster remove 2", &[]).await;
+    let outcome = run_ipamctl(&node.url, "cluster remove 2", &[]).await;
     assert_eq!(outcome.code, 2);
     outcome.assert_stderr("--yes");
     assert_eq!(
@@ -210,7 +214,8 @@ async fn destructive_commands_need_terminal_or_yes() {
 
 #[tokio::test]
 async fn claim_create_sends_flags_and_prints_only_result_to_stdout() {
-    let node = MockNode::start([("POST /v1/tenants/acme/claims", 201, claim("web-1", 17))]).await;
+    let node =
+        MockNode::start([("POST /v1/tenants/acme/claims", 201, claim_json("web-1", 17))]).await;
     let line = "claim create web-1 --pool shared/p --length 32 --owner node-7/eth0 --label app=web --family IPv4";
     let outcome = run_as_acme(&node, &format!("{line} -o name")).await;
     assert_eq!((outcome.code, outcome.stdout.as_str()), (0, "web-1\n"));
@@ -247,11 +252,11 @@ async fn pool_flags_become_request_fields() {
 async fn release_looks_up_generation_unless_given() {
     let show = format!("GET /v1/tenants/acme/claims/web-1?{LINEARIZABLE_QUERY}");
     let node = MockNode::start([
-        (show.as_str(), 200, claim("web-1", 17)),
+        (show.as_str(), 200, claim_json("web-1", 17)),
         (
             "DELETE /v1/tenants/acme/claims/web-1?generation=17",
             200,
-            claim("web-1", 17),
+            claim_json("web-1", 17),
         ),
     ])
     .await;
@@ -275,7 +280,7 @@ async fn release_by_selector_uses_listed_generations() {
     let list = format!(
         "GET /v1/tenants/acme/claims?labelSelector=app%3Dweb&limit=1000&{LINEARIZABLE_QUERY}"
     );
-    let page = json!({ "items": [claim("a", 1), claim("b", 2)], "revision": 9 });
+    let page = json!({ "items": [claim_json("a", 1), claim_json("b", 2)], "revision": 9 });
     let stale = problem_json(&Problem::new(
         Code::GenerationStale,
         "Generation 2 has ended.",
@@ -285,7 +290,7 @@ async fn release_by_selector_uses_listed_generations() {
         (
             "DELETE /v1/tenants/acme/claims/a?generation=1",
             200,
-            claim("a", 1),
+            claim_json("a", 1),
         ),
         ("DELETE /v1/tenants/acme/claims/b?generation=2", 412, stale),
     ])
@@ -312,27 +317,27 @@ async fn release_prints_list_for_selector_and_object_for_one_name() {
     let show = format!("GET /v1/tenants/acme/claims/a?{LINEARIZABLE_QUERY}");
     let page = |items: Value| json!({ "items": items, "revision": 9 });
     let node = MockNode::start([
-        (list.as_str(), 200, page(json!([claim("a", 1)]))),
+        (list.as_str(), 200, page(json!([claim_json("a", 1)]))),
         (empty.as_str(), 200, page(json!([]))),
-        (show.as_str(), 200, claim("a", 1)),
+        (show.as_str(), 200, claim_json("a", 1)),
         (
             "DELETE /v1/tenants/acme/claims/a?generation=1",
             200,
-            claim("a", 1),
+            claim_json("a", 1),
         ),
     ])
     .await;
     for (line, expected) in [
         (
             "claim release -l app=web --yes",
-            json!({ "items": [claim("a", 1)] }),
+            json!({ "items": [claim_json("a", 1)] }),
         ),
         ("claim release -l app=db --yes", json!({ "items": [] })),
         (
             "claim release a a --yes",
-            json!({ "items": [claim("a", 1), claim("a", 1)] }),
+            json!({ "items": [claim_json("a", 1), claim_json("a", 1)] }),
         ),
-        ("claim release a --yes", claim("a", 1)),
+        ("claim release a --yes", claim_json("a", 1)),
     ] {
         let outcome = run_as_acme(&node, &format!("{line} -o json")).await;
         assert_eq!(outcome.code, 0, "{line}: {}", outcome.stderr);
@@ -355,12 +360,20 @@ async fn a_list_is_read_page_after_page() {
         page
     };
     let node = MockNode::start([
-        (first.as_str(), 200, page(json!([claim("a", 1)]), Some("t"))),
-        (second.as_str(), 200, page(json!([claim("b", 2)]), None)),
+        (
+            first.as_str(),
+            200,
+            page(json!([claim_json("a", 1)]), Some("t")),
+        ),
+        (
+            second.as_str(),
+            200,
+            page(json!([claim_json("b", 2)]), None),
+        ),
         (
             limited.as_str(),
             200,
-            page(json!([claim("a", 1)]), Some("t")),
+            page(json!([claim_json("a", 1)]), Some("t")),
         ),
     ])
     .await;
@@ -379,11 +392,11 @@ async fn a_list_is_read_page_after_page() {
 #[tokio::test]
 async fn json_and_yaml_output_match_api_response() {
     let line = format!("GET /v1/tenants/acme/claims/web-1?{LINEARIZABLE_QUERY}");
-    let node = MockNode::start([(line.as_str(), 200, claim("web-1", 17))]).await;
+    let node = MockNode::start([(line.as_str(), 200, claim_json("web-1", 17))]).await;
     let outcome = run_as_acme(&node, "claim show web-1 -o json").await;
     assert_eq!(
         serde_json::from_str::<Value>(&outcome.stdout).unwrap(),
-        claim("web-1", 17)
+        claim_json("web-1", 17)
     );
     expect![[r#"
         name: web-1
@@ -469,7 +482,7 @@ async fn ipamctl_takes_endpoints_and_tenant_from_environment_or_config_file() {
 async fn closed_stdout_pipe_is_not_an_error() {
     let line = format!("GET /v1/tenants?limit=1000&{LINEARIZABLE_QUERY}");
     let items: Vec<Value> = (0..1_000)
-        .map(|number| tenant(&format!("tenant-{number}")))
+        .map(|number| tenant_json(&format!("tenant-{number}")))
         .collect();
     let node =
         MockNode::start([(line.as_str(), 200, json!({ "items": items, "revision": 9 }))]).await;
@@ -494,7 +507,7 @@ async fn closed_stdout_pipe_is_not_an_error() {
 #[tokio::test]
 async fn completion_sends_no_request() {
     for shell in ["bash", "zsh", "fish"] {
-        let outcome = run("http://127.0.0.1:1", &format!("completion {shell}"), &[]).await;
+        let outcome = run_ipamctl("http://127.0.0.1:1", &format!("completion {shell}"), &[]).await;
         assert_eq!(outcome.code, 0);
         assert!(outcome.stdout.contains("ipamctl"));
     }

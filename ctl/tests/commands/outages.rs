@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::mock_node::MockNode;
-use super::{LINEARIZABLE_QUERY, claim, problem_json, run_as_acme};
+use super::{LINEARIZABLE_QUERY, claim_json, problem_json, run_as_acme};
 
-fn no_leader() -> Value {
+fn no_leader_problem() -> Value {
     problem_json(&Problem::no_leader())
 }
 
@@ -26,10 +26,13 @@ async fn apply_stops_when_cluster_becomes_unavailable() {
     let show = |name: &str| format!("GET /v1/tenants/acme/claims/{name}?{LINEARIZABLE_QUERY}");
     let missing = problem_json(&Problem::new(Code::ClaimNotFound, "it is not there"));
     // A timeout, or a response from something other than ipamd.
-    for (status, answer) in [(503, no_leader()), (200, json!({ "surprise": true }))] {
+    for (status, answer) in [
+        (503, no_leader_problem()),
+        (200, json!({ "surprise": true })),
+    ] {
         let node = MockNode::start([
             (show("a").as_str(), 404, missing.clone()),
-            ("POST /v1/tenants/acme/claims", 201, claim("a", 7)),
+            ("POST /v1/tenants/acme/claims", 201, claim_json("a", 7)),
             (show("b").as_str(), status, answer),
             (show("c").as_str(), 404, missing.clone()),
         ])
@@ -60,7 +63,7 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
         format!("GET /v1/tenants/acme/pools?labelSelector=app&limit=1000&{LINEARIZABLE_QUERY}");
     let show = |name: &str| format!("GET /v1/tenants/acme/claims/{name}?{LINEARIZABLE_QUERY}");
     let delete = |name: &str| format!("DELETE /v1/tenants/acme/claims/{name}?generation=7");
-    let claims: Vec<Value> = ["a", "b", "c", "d"].map(|name| claim(name, 7)).into();
+    let claims: Vec<Value> = ["a", "b", "c", "d"].map(|name| claim_json(name, 7)).into();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("tenant.yaml");
     std::fs::write(&file, "kind: Tenant\nname: acme\n").unwrap();
@@ -74,12 +77,12 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
             (
                 format!("GET /v1/tenants/acme?{LINEARIZABLE_QUERY}").as_str(),
                 200,
-                super::tenant("acme"),
+                super::tenant_json("acme"),
             ),
             (
                 "PATCH /v1/tenants/acme?dryRun=true",
                 200,
-                super::tenant("acme"),
+                super::tenant_json("acme"),
             ),
             (
                 list.as_str(),
@@ -87,12 +90,12 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
                 json!({ "items": claims, "revision": 9 }),
             ),
             (pools.as_str(), 200, json!({ "items": [], "revision": 9 })),
-            (show("a").as_str(), 200, claim("a", 7)),
-            (show("b").as_str(), 200, claim("b", 7)),
-            (show("c").as_str(), 200, claim("c", 7)),
-            (show("d").as_str(), 200, claim("d", 7)),
-            (delete("a").as_str(), 200, claim("a", 7)),
-            (delete("b").as_str(), 503, no_leader()),
+            (show("a").as_str(), 200, claim_json("a", 7)),
+            (show("b").as_str(), 200, claim_json("b", 7)),
+            (show("c").as_str(), 200, claim_json("c", 7)),
+            (show("d").as_str(), 200, claim_json("d", 7)),
+            (delete("a").as_str(), 200, claim_json("a", 7)),
+            (delete("b").as_str(), 503, no_leader_problem()),
         ])
         .await;
         let outcome = run_as_acme(&node, &format!("--timeout 1 {line} -o name")).await;
@@ -107,8 +110,8 @@ async fn release_and_prune_stop_when_cluster_becomes_unavailable() {
     }
     // An outage during the lookup of a claim also stops the release.
     let node = MockNode::start([
-        (show("a").as_str(), 200, claim("a", 7)),
-        (show("b").as_str(), 503, no_leader()),
+        (show("a").as_str(), 200, claim_json("a", 7)),
+        (show("b").as_str(), 503, no_leader_problem()),
     ])
     .await;
     let outcome = run_as_acme(&node, "--timeout 1 claim release a b c --yes").await;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::mock_node::MockNode;
-use super::{LINEARIZABLE_QUERY, run_as_acme, tenant};
+use super::{LINEARIZABLE_QUERY, run_as_acme, tenant_json};
 
 const OWNER_RELEASE_REQUEST: &str = "POST /v1/tenants/acme/owners/release";
 
@@ -37,7 +37,7 @@ async fn owner_release_is_fenced_by_current_revision() {
     ];
     for (line, request, document) in table {
         let answers = [
-            (show.as_str(), 200, tenant("acme")),
+            (show.as_str(), 200, tenant_json("acme")),
             (OWNER_RELEASE_REQUEST, 200, owner_release_response(4, 0)),
             (dry.as_str(), 200, owner_release_response(4, 0)),
         ];
@@ -140,7 +140,7 @@ async fn cascade_deletes_pool_with_claims_and_children() {
     for (line, rest, answer, code, message) in table {
         let request = format!("{pool}={rest}");
         let answers = [
-            (show.as_str(), 200, tenant("acme")),
+            (show.as_str(), 200, tenant_json("acme")),
             (request.as_str(), 200, answer.clone()),
         ];
         let node = MockNode::start(answers).await;

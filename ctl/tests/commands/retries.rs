@@ -5,10 +5,10 @@ use api::Problem;
 use serde_json::{Value, json};
 
 use super::mock_node::MockNode;
-use super::{LINEARIZABLE_QUERY, claim, problem_json, run_as_acme, tenant};
+use super::{LINEARIZABLE_QUERY, claim_json, problem_json, run_as_acme, tenant_json};
 
 /// The response for a request whose outcome is unknown.
-fn outcome_unknown() -> (u16, Value) {
+fn outcome_unknown_response() -> (u16, Value) {
     (504, problem_json(&Problem::outcome_unknown()))
 }
 
@@ -61,10 +61,10 @@ async fn fencing_value_is_printed_before_request_and_after_unknown_outcome() {
     });
     let show = |what: &str| format!("GET /v1/tenants/acme{what}?{LINEARIZABLE_QUERY}");
     for (line, before, after) in table {
-        let (status, body) = outcome_unknown();
+        let (status, body) = outcome_unknown_response();
         let answers = [
-            (show(""), 200, tenant("acme")),
-            (show("/claims/web"), 200, claim("web", 17)),
+            (show(""), 200, tenant_json("acme")),
+            (show("/claims/web"), 200, claim_json("web", 17)),
             (show("/allocations/10.0.0.7/32"), 200, allocation.clone()),
         ];
         let writes = [

@@ -31,13 +31,13 @@ fn main() -> Result<()> {
         }
         let mut command = command.disable_help_subcommand(true);
         command.build();
-        write_pages(&command, &man)?;
+        write_man_pages(&command, &man)?;
     }
     Ok(())
 }
 
 /// Writes one page for the command and one for each subcommand, such as `ipamctl-pool-create.1`.
-fn write_pages(command: &Command, directory: &Path) -> Result<()> {
+fn write_man_pages(command: &Command, directory: &Path) -> Result<()> {
     // The default footer names the subcommand and has no version.
     let page = Man::new(command.clone()).source(concat!("ipamd ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
@@ -55,5 +55,5 @@ fn write_pages(command: &Command, directory: &Path) -> Result<()> {
     }
     fs::write(directory.join(page.get_filename()), text)?;
     let mut visible = command.get_subcommands().filter(|one| !one.is_hide_set());
-    visible.try_for_each(|subcommand| write_pages(subcommand, directory))
+    visible.try_for_each(|subcommand| write_man_pages(subcommand, directory))
 }

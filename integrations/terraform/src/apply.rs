@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, differing_attributes};
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::existing::{require_adoptable, require_matches_plan};
 use crate::marker::{self, ObjectOwnership};
 use crate::refresh::{lease_warning, without_gateway_adjustments};
@@ -16,7 +16,7 @@ use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attrib
 use crate::value::is_unknown;
 
 /// How often to read and write again after a concurrent change or a lost response.
-const ATTEMPTS_MAX: u32 = 10;
+const WRITE_ATTEMPTS_MAX: u32 = 10;
 
 /// Fills in what the provider chooses for a new resource: its marker, and the name and owner for a `name_prefix`.
 pub(crate) fn with_generated_identity(
@@ -41,13 +41,13 @@ pub(crate) fn with_generated_identity(
 
 /// Creates the object of a resource that has been [`with_generated_identity`], and returns its state. It may take over the object with the
 /// identity `replaces`.
-pub(crate) async fn create(
+pub(crate) async fn create_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     planned: &Value,
     replaces: &Value,
     warnings: &mut Vec<Diagnostic>,
-) -> Result<Value, Failure> {
+) -> Result<Value, ProviderError> {
     let remote = RemoteObject::from_attributes(session, kind, planned)?;
     let mut request = convert::build_create_request(kind, planned);
     if planned["parent"].is_string() && planned["space"].is_string() {
@@ -71,7 +71,7 @@ pub(crate) async fn create(
     let object = loop {
         match create_or_take_over(session, &remote, planned, &request, replaces, warnings).await {
             Ok(Some(object)) => break object,
-            Ok(None) if attempt < ATTEMPTS_MAX => attempt += 1,
+            Ok(None) if attempt < WRITE_ATTEMPTS_MAX => attempt += 1,
             Ok(None) => return Err(retries_exhausted_error(&remote)),
             Err(failure) => return Err(failure),
         }
@@ -104,7 +104,7 @@ async fn create_or_take_over(
     request: &Value,
     replaces: &Value,
     warnings: &mut Vec<Diagnostic>,
-) -> Result<Option<Value>, Failure> {
+) -> Result<Option<Value>, ProviderError> {
     let (existing, is_match) = match remote.create(request.clone()).await {
         Ok(object) => (Some(object), true),
         Err(failure)
@@ -146,13 +146,13 @@ async fn create_or_take_over(
 }
 
 /// Edits the object of a resource, and returns its state. `known` starts as `prior`, and is the state after a failure.
-pub(crate) async fn update(
+pub(crate) async fn update_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     prior: &Value,
     planned: &Value,
     known: &mut Value,
-) -> Result<Value, Failure> {
+) -> Result<Value, ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, prior)?;
     let steps = reshape::plan_reshape_steps(kind, prior, planned);
     // A claim is also recognized by its owner and generation, which a step changes.
@@ -162,7 +162,7 @@ pub(crate) async fn update(
             _ => apply_reshape_step(&mut remote, step, known).await?,
         }
     }
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(&mut remote, known).await?;
         let current = remote.to_attributes(&without_gateway_adjustments(&object, prior));
         // A resize also adjusts exclusions, the subnet and the gateway.
@@ -193,9 +193,9 @@ async fn rename_claim(
     step: &ReshapeStep,
     name: &str,
     known: &mut Value,
-) -> Result<(), Failure> {
+) -> Result<(), ProviderError> {
     read_owned_object(remote, known).await?;
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         if let Some(generation) = none_if_retryable(remote.apply_step(step, known).await)? {
             known["name"] = name.into();
             remote.name = parse_name_attribute("name", &known["name"])?;
@@ -210,8 +210,8 @@ async fn apply_reshape_step(
     remote: &mut RemoteObject<'_>,
     step: &ReshapeStep,
     known: &mut Value,
-) -> Result<(), Failure> {
-    for _ in 0..ATTEMPTS_MAX {
+) -> Result<(), ProviderError> {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(remote, known).await?;
         if let ReshapeStep::Handover(owner) = step {
             let patch = json!({ "annotations": { marker::NEXT_OWNER_ANNOTATION: marker::truncate_next_owner(owner) } });
@@ -232,7 +232,10 @@ async fn apply_reshape_step(
     Err(retries_exhausted_error(remote))
 }
 
-async fn read_owned_object(remote: &mut RemoteObject<'_>, state: &Value) -> Result<Value, Failure> {
+async fn read_owned_object(
+    remote: &mut RemoteObject<'_>,
+    state: &Value,
+) -> Result<Value, ProviderError> {
     if let Some((object, ObjectOwnership::Own)) = remote.find_with_ownership(state).await? {
         return Ok(object);
     }
@@ -249,13 +252,13 @@ async fn read_owned_object(remote: &mut RemoteObject<'_>, state: &Value) -> Resu
 }
 
 /// Deletes the object of a resource, if it still belongs to that resource.
-pub(crate) async fn destroy(
+pub(crate) async fn destroy_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     prior: &Value,
-) -> Result<(), Failure> {
+) -> Result<(), ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, prior)?;
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let Some((object, ObjectOwnership::Own)) = remote.find_with_ownership(prior).await? else {
             return Ok(());
         };
@@ -289,7 +292,7 @@ fn build_object_patch(kind: ResourceKind, before: &Value, after: &Value, object:
 }
 
 /// `None` for a fenced write that should be tried again, after another read.
-fn none_if_retryable<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+fn none_if_retryable<T>(result: Result<T, ProviderError>) -> Result<Option<T>, ProviderError> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(failure) if failure.is_outcome_unknown() => Ok(None),
@@ -305,9 +308,9 @@ fn none_if_retryable<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure
     }
 }
 
-fn retries_exhausted_error(remote: &RemoteObject<'_>) -> Failure {
+fn retries_exhausted_error(remote: &RemoteObject<'_>) -> ProviderError {
     let detail = format!(
-        "{ATTEMPTS_MAX} attempts to change the {} {} met a concurrent change or got no response. Apply again.",
+        "{WRITE_ATTEMPTS_MAX} attempts to change the {} {} met a concurrent change or got no response. Apply again.",
         remote.kind.noun(),
         remote.id()
     );

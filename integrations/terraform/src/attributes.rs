@@ -55,7 +55,7 @@ const CLAIM_FIELDS: &[(AttributeRole, &str)] = &[
 ];
 
 /// The fields of a claim's status that the resource shows. The data source shows all of them.
-const CLAIM_OUTPUTS: &str = "address subnet gateway routes dns mtu parameters generation";
+const CLAIM_STATUS_FIELDS: &str = "address subnet gateway routes dns mtu parameters generation";
 
 impl ResourceKind {
     pub(crate) const ALL: [Self; 3] = [Self::Tenant, Self::Pool, Self::Claim];
@@ -140,8 +140,8 @@ fn pool_attributes() -> Vec<Attribute> {
 
 fn claim_attributes() -> Vec<Attribute> {
     let mut attributes = common_attributes("ClaimCreate", CLAIM_FIELDS);
-    attributes.extend(crate::host::attributes());
-    let outputs = CLAIM_OUTPUTS.split(' ');
+    attributes.extend(crate::host::host_attributes());
+    let outputs = CLAIM_STATUS_FIELDS.split(' ');
     attributes.extend(outputs.map(|field| Attribute::of_field("ClaimStatus", field, Output)));
     attributes.extend([
         tenant_name_attribute(),

@@ -19,7 +19,8 @@ pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Val
     for attribute in kind.attributes().iter().filter(|one| is_sent_to_api(one)) {
         let value = &resource[&attribute.name];
         if !value.is_null() && is_fully_known(value) {
-            document[&attribute.field] = to_api(&attribute.kind, &attribute.field, value);
+            document[&attribute.field] =
+                attribute_to_api_value(&attribute.kind, &attribute.field, value);
         }
     }
     for entry in items_mut(&mut document, "cidrs") {
@@ -41,7 +42,7 @@ pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Val
 /// The request that creates a resource. A generated configuration states the placement in several ways, and the API takes one.
 pub(crate) fn build_create_request(kind: ResourceKind, resource: &Value) -> Value {
     let mut document = attributes_to_request(kind, resource);
-    host::add_to_request(&mut document, resource);
+    host::add_host_labels(&mut document, resource);
     let has = |field: &str| !document[field].is_null();
     let redundant = [
         (
@@ -78,7 +79,7 @@ pub(crate) fn items_mut<'a>(
         .flatten()
 }
 
-fn to_api(kind: &AttributeType, field: &str, value: &Value) -> Value {
+fn attribute_to_api_value(kind: &AttributeType, field: &str, value: &Value) -> Value {
     match (kind, value) {
         (AttributeType::String, Value::String(text)) if ["pool", "parent"].contains(&field) => {
             match text.split_once('/') {
@@ -86,13 +87,14 @@ fn to_api(kind: &AttributeType, field: &str, value: &Value) -> Value {
                 None => value.clone(),
             }
         }
-        (AttributeType::List(item), Value::Array(all)) => {
-            all.iter().map(|one| to_api(item, field, one)).collect()
-        }
+        (AttributeType::List(item), Value::Array(all)) => all
+            .iter()
+            .map(|one| attribute_to_api_value(item, field, one))
+            .collect(),
         (AttributeType::Map(item), Value::Object(all)) => {
             let present = all.iter().filter(|(_, one)| !one.is_null());
             present
-                .map(|(key, one)| (key.clone(), to_api(item, "", one)))
+                .map(|(key, one)| (key.clone(), attribute_to_api_value(item, "", one)))
                 .collect()
         }
         (AttributeType::Object(attributes), Value::Object(_)) => {
@@ -101,7 +103,7 @@ fn to_api(kind: &AttributeType, field: &str, value: &Value) -> Value {
                 .map(|one| {
                     (
                         one.field.clone(),
-                        to_api(&one.kind, &one.field, &value[&one.name]),
+                        attribute_to_api_value(&one.kind, &one.field, &value[&one.name]),
                     )
                 })
                 .collect()
@@ -125,7 +127,7 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
         } else {
             value
         };
-        resource[&attribute.name] = from_api(&attribute.kind, value);
+        resource[&attribute.name] = api_value_to_attribute(&attribute.kind, value);
     }
     let annotations = resource["annotations"].as_object_mut();
     resource["marker"] = annotations
@@ -149,7 +151,7 @@ pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &V
             .as_str()
             .and_then(|cidr| cidr.split('/').next());
         resource["ip"] = ip.map(str::to_owned).into();
-        resource["pool"] = from_api(&AttributeType::String, &status["pool"]);
+        resource["pool"] = api_value_to_attribute(&AttributeType::String, &status["pool"]);
         resource["purpose"] = object["purpose"].as_str().unwrap_or("Claim").into();
         return resource;
     }
@@ -193,7 +195,7 @@ fn entry_details_by_key(list: &Value, key: &str, details: impl Fn(&Value) -> Val
 }
 
 /// A field's value as an attribute of that type.
-pub(crate) fn from_api(kind: &AttributeType, value: &Value) -> Value {
+pub(crate) fn api_value_to_attribute(kind: &AttributeType, value: &Value) -> Value {
     match (kind, value) {
         // The long form of a CIDR, an exclusion or a pool reference.
         (AttributeType::String, Value::Object(long)) => {
@@ -205,12 +207,18 @@ pub(crate) fn from_api(kind: &AttributeType, value: &Value) -> Value {
                 },
             }
         }
-        (AttributeType::List(item), Value::Array(all)) => {
-            all.iter().map(|one| from_api(item, one)).collect()
-        }
+        (AttributeType::List(item), Value::Array(all)) => all
+            .iter()
+            .map(|one| api_value_to_attribute(item, one))
+            .collect(),
         (AttributeType::Object(attributes), Value::Object(_)) => attributes
             .iter()
-            .map(|one| (one.name.clone(), from_api(&one.kind, &value[&one.field])))
+            .map(|one| {
+                (
+                    one.name.clone(),
+                    api_value_to_attribute(&one.kind, &value[&one.field]),
+                )
+            })
             .collect(),
         _ => value.clone(),
     }
@@ -272,7 +280,7 @@ pub(crate) fn differing_attributes(
             AttributeRole::ProviderOnly | AttributeRole::Output => one[name] != other[name],
             _ if name == "tenant" => one[name] != other[name],
             _ if host::is_host_attribute(name) => {
-                host::stored_value(one, name) != host::stored_value(other, name)
+                host::host_label_value(one, name) != host::host_label_value(other, name)
             }
             _ if ["pool", "parent"].contains(&name) => {
                 let tenant = one["tenant"].as_str().unwrap_or_default();
@@ -326,7 +334,7 @@ pub(crate) fn build_merge_patch(kind: ResourceKind, before: &Value, after: &Valu
     };
     let [before, after] = [before, after].map(|resource| {
         let mut request = attributes_to_request(kind, resource);
-        host::add_to_request(&mut request, resource);
+        host::add_host_labels(&mut request, resource);
         let fields = map_entries(&request).filter(|(field, _)| is_changed(field));
         fields
             .map(|(field, value)| (field.clone(), value.clone()))
@@ -375,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_patch_removes_keys_one_by_one_and_so_keeps_the_marker() {
+    fn merge_patch_removes_annotations_by_key_not_as_a_whole() {
         let before =
             json!({ "annotations": { "a": "1" }, "description": "same", "grace_seconds": 5 });
         let after = json!({ "annotations": {}, "description": "same" });

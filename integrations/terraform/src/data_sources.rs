@@ -5,8 +5,8 @@ use client::Filter;
 use serde_json::{Value, json};
 
 use crate::attributes::{ResourceKind, tenant_name_attribute};
-use crate::convert::{self, from_api, parse_cidr_or_address};
-use crate::diagnostic::Failure;
+use crate::convert::{self, api_value_to_attribute, parse_cidr_or_address};
+use crate::diagnostic::ProviderError;
 use crate::remote::{RemoteObject, response_to_json};
 use crate::schema::{Attribute, AttributeRole, AttributeType, OPENAPI_SCHEMAS};
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
@@ -71,7 +71,7 @@ impl DataSource {
                 }));
             }
             Self::List(kind, schema) => {
-                attributes.extend(list_filters(kind).map(|(name, _, description)| {
+                attributes.extend(list_filter_attributes(kind).map(|(name, _, description)| {
                     Attribute::new(
                         name,
                         AttributeType::String,
@@ -122,7 +122,7 @@ impl DataSource {
         self,
         session: &ProviderSession,
         config: &Value,
-    ) -> Result<Value, Failure> {
+    ) -> Result<Value, ProviderError> {
         let mut state = config.clone();
         state["tenant"] = session.tenant_of(config)?;
         match self {
@@ -150,7 +150,7 @@ impl DataSource {
                 state[format!("{}s", kind.noun())] = shown.collect();
             }
             Self::Lookup => {
-                let response = lookup(session, &state).await?;
+                let response = lookup_cidr(session, &state).await?;
                 self.fill_unconfigured_attributes(&mut state, &response, &Value::Null);
                 state["held_in_part"] = (response["heldInPart"] == true).into();
             }
@@ -168,17 +168,17 @@ impl DataSource {
                 state[&name] = flat
                     .get(&name)
                     .cloned()
-                    .unwrap_or_else(|| from_api(&kind, &response[&field]));
+                    .unwrap_or_else(|| api_value_to_attribute(&kind, &response[&field]));
             }
         }
         if let Self::Object(ResourceKind::Claim, _) = self {
-            crate::host::copy_from_labels(state);
+            crate::host::copy_labels_to_attributes(state);
         }
     }
 }
 
 /// The attribute, query parameter and description of each filter of a list.
-fn list_filters(kind: ResourceKind) -> [(&'static str, &'static str, &'static str); 4] {
+fn list_filter_attributes(kind: ResourceKind) -> [(&'static str, &'static str, &'static str); 4] {
     let source = if kind == ResourceKind::Pool {
         "parent"
     } else {
@@ -209,9 +209,9 @@ async fn list_objects(
     kind: ResourceKind,
     tenant: &Name,
     config: &Value,
-) -> Result<Vec<Value>, Failure> {
+) -> Result<Vec<Value>, ProviderError> {
     let mut filter = Filter::new().limit(PAGE_ITEMS_MAX);
-    for (name, parameter, _) in list_filters(kind) {
+    for (name, parameter, _) in list_filter_attributes(kind) {
         if let Some(value) = config[name].as_str() {
             let own = value
                 .strip_prefix(&format!("{tenant}/"))
@@ -239,7 +239,7 @@ async fn list_objects(
     }
 }
 
-async fn lookup(session: &ProviderSession, config: &Value) -> Result<Value, Failure> {
+async fn lookup_cidr(session: &ProviderSession, config: &Value) -> Result<Value, ProviderError> {
     let tenant = parse_name_attribute("tenant", &config["tenant"])?;
     let space = config["space"]
         .is_string()

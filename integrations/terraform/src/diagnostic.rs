@@ -19,7 +19,7 @@ pub(crate) struct Diagnostic {
 
 /// Why a call failed.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum ProviderError {
     /// The provider refused it.
     Provider(Vec<Diagnostic>),
     /// A request to ipamd failed.
@@ -41,25 +41,25 @@ impl Diagnostic {
     }
 }
 
-impl From<Diagnostic> for Failure {
+impl From<Diagnostic> for ProviderError {
     fn from(diagnostic: Diagnostic) -> Self {
         Self::Provider(vec![diagnostic])
     }
 }
 
-impl From<client::Error> for Failure {
+impl From<client::Error> for ProviderError {
     fn from(error: client::Error) -> Self {
         Self::Request(Box::new(error))
     }
 }
 
-impl From<Problem> for Failure {
+impl From<Problem> for ProviderError {
     fn from(problem: Problem) -> Self {
         client::Error::Refused(Box::new(problem)).into()
     }
 }
 
-impl Failure {
+impl ProviderError {
     /// ipamd's refusal.
     pub(crate) fn problem(&self) -> Option<&Problem> {
         match self {

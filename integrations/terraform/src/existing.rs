@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::attributes::ResourceKind;
 use crate::convert::differing_attributes;
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::notes::PlanToApplyNote;
 use crate::remote::RemoteObject;
@@ -22,7 +22,7 @@ pub(crate) async fn check_create_against_existing(
     planned: &Value,
     held: &[Value],
     warnings: &mut Vec<Diagnostic>,
-) -> Result<Value, Failure> {
+) -> Result<Value, ProviderError> {
     let (Ok(remote), true) = (
         RemoteObject::from_attributes(session, kind, planned),
         session.has_client(),
@@ -73,7 +73,7 @@ pub(crate) fn require_adoptable(
     current: &Value,
 ) -> Result<(), Diagnostic> {
     let (noun, id) = (remote.kind.noun(), remote.id());
-    let origin = match marker::workspace_of(current) {
+    let origin = match marker::creator_workspace(current) {
         None => "outside Terraform. Choose another name.".to_owned(),
         Some(other) if session.workspace != other => {
             format!("by the workspace {other:?}. Choose another name.")

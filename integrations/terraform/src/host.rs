@@ -34,7 +34,7 @@ const HOST_ATTRIBUTES: [HostAttribute; 2] = [
     },
 ];
 
-pub(crate) fn attributes() -> [Attribute; 2] {
+pub(crate) fn host_attributes() -> [Attribute; 2] {
     HOST_ATTRIBUTES.map(|one| Attribute {
         field: "labels".to_owned(),
         ..Attribute::new(
@@ -51,7 +51,7 @@ pub(crate) fn is_host_attribute(name: &str) -> bool {
 }
 
 /// Refuses an invalid value, and a label that is set in two ways.
-pub(crate) fn validate(config: &Value) -> Result<(), Diagnostic> {
+pub(crate) fn validate_host_attributes(config: &Value) -> Result<(), Diagnostic> {
     for HostAttribute {
         name, label, parse, ..
     } in HOST_ATTRIBUTES
@@ -72,23 +72,23 @@ pub(crate) fn validate(config: &Value) -> Result<(), Diagnostic> {
 }
 
 /// The label for a resource's attribute of that name. A value that another client has stored may be invalid, and stays as it is.
-pub(crate) fn stored_value(resource: &Value, name: &str) -> Option<String> {
+pub(crate) fn host_label_value(resource: &Value, name: &str) -> Option<String> {
     let attribute = HOST_ATTRIBUTES.iter().find(|one| one.name == name)?;
     let text = resource[name].as_str()?;
     Some((attribute.parse)(text).unwrap_or_else(|_| text.to_owned()))
 }
 
 /// Adds a resource's attributes to the labels of its request.
-pub(crate) fn add_to_request(request: &mut Value, resource: &Value) {
+pub(crate) fn add_host_labels(request: &mut Value, resource: &Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
-        if let Some(value) = stored_value(resource, name) {
+        if let Some(value) = host_label_value(resource, name) {
             request["labels"][label] = value.into();
         }
     }
 }
 
 /// Moves those labels of `current` into their attributes that `state` has there.
-pub(crate) fn move_from_labels(current: &mut Value, state: &Value) {
+pub(crate) fn move_labels_to_attributes(current: &mut Value, state: &Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
         if state[name].is_string() {
             let labels = current["labels"].as_object_mut();
@@ -98,7 +98,7 @@ pub(crate) fn move_from_labels(current: &mut Value, state: &Value) {
 }
 
 /// Shows the labels of a data source in their attributes, too.
-pub(crate) fn copy_from_labels(state: &mut Value) {
+pub(crate) fn copy_labels_to_attributes(state: &mut Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
         state[name] = state["labels"][label].clone();
     }
@@ -110,7 +110,8 @@ pub(crate) async fn same_mac_warning(
     prior: &Value,
     state: &Value,
 ) -> Option<Diagnostic> {
-    stored_value(state, "mac").filter(|mac| Some(mac) != stored_value(prior, "mac").as_ref())?;
+    host_label_value(state, "mac")
+        .filter(|mac| Some(mac) != host_label_value(prior, "mac").as_ref())?;
     let name_at = |attribute: &str| Name::new(state[attribute].as_str()?).ok();
     let (tenant, name) = (name_at("tenant")?, name_at("name")?);
     let problem = match client.claim_show(&tenant, &name).await {

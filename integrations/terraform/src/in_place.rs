@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, differing_attributes, tenant_qualified_name};
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::private::ResourcePrivateState;
 use crate::remote::RemoteObject;
 use crate::reshape::{self, POOL_PLACEMENT_ATTRIBUTES, ReshapeStep};
@@ -49,7 +49,7 @@ pub(crate) struct InPlaceChange<'a> {
 }
 
 impl InPlaceChange<'_> {
-    pub(crate) async fn plan(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn plan(&mut self) -> Result<(), ProviderError> {
         let mut placement = self.replace.iter().chain(&["cidrs"]);
         self.is_undecided = placement.any(|name| !is_fully_known(&self.state[*name]));
         let is_another_object = self.replace.iter().any(|name| match *name {
@@ -76,7 +76,7 @@ impl InPlaceChange<'_> {
         }
     }
 
-    async fn plan_pool(&mut self) -> Result<(), Failure> {
+    async fn plan_pool(&mut self) -> Result<(), ProviderError> {
         let (prior, config) = (self.prior, self.config);
         if self.follows_planned_pool_rename("parent") {
             self.allow_in_place(&["parent"]);
@@ -87,7 +87,7 @@ impl InPlaceChange<'_> {
         }
         self.refuse_undoing_drift()?;
         let held = reshape::parse_sorted_blocks(&prior["allocated_cidrs"]);
-        let wanted = reshape::wanted_blocks(prior, &self.state);
+        let wanted = reshape::planned_pool_cidrs(prior, &self.state);
         if wanted.is_some_and(|wanted| {
             !wanted
                 .iter()
@@ -139,7 +139,7 @@ impl InPlaceChange<'_> {
         Ok(())
     }
 
-    async fn plan_claim(&mut self) -> Result<(), Failure> {
+    async fn plan_claim(&mut self) -> Result<(), ProviderError> {
         let (prior, actual_pool) = (self.prior, &self.refreshed.pool);
         if self.allow_in_place(&["owner"]) {
             self.mark_unknown(&["generation"]);
@@ -212,7 +212,7 @@ impl InPlaceChange<'_> {
         *previous == self.prior["name"] || !is_fully_known(previous)
     }
 
-    async fn plan_claim_rename(&mut self) -> Result<(), Failure> {
+    async fn plan_claim_rename(&mut self) -> Result<(), ProviderError> {
         let id = tenant_qualified_name(self.remote.tenant.as_str(), &self.state["name"]);
         self.state["id"] = id.map_or_else(unknown_value, Value::from);
         self.mark_unknown(&["generation"]);
@@ -284,7 +284,7 @@ impl InPlaceChange<'_> {
         )
     }
 
-    async fn check_move(&self) -> Result<(), Failure> {
+    async fn check_move(&self) -> Result<(), ProviderError> {
         const MOVE_ERROR_SUMMARY: &str = "The pool cannot move";
         let advice =
             format!("`ipamctl pool move --resize-parents` may be able to move it. {RENUMBER_HINT}");
@@ -311,7 +311,7 @@ impl InPlaceChange<'_> {
         }
     }
 
-    async fn check_resize(&self) -> Result<(), Failure> {
+    async fn check_resize(&self) -> Result<(), ProviderError> {
         let attempt = match reshape::pool_resize_request(self.prior, &self.state) {
             _ if self.is_undecided => return Ok(()),
             Some(request) => {
@@ -336,11 +336,11 @@ impl InPlaceChange<'_> {
     /// Fails the plan if a dry run was refused, unless the plan's change to the pool in `source` may resolve that.
     fn require_dry_run_success(
         &self,
-        attempt: Result<(), Failure>,
+        attempt: Result<(), ProviderError>,
         source: &str,
         summary: &str,
         advice: &str,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ProviderError> {
         let Err(failure) = attempt else {
             return Ok(());
         };
@@ -369,7 +369,7 @@ impl InPlaceChange<'_> {
             summary.clone_into(&mut refusal.summary);
             refusal.detail = format!("{} {advice}", refusal.detail);
         }
-        Err(Failure::Provider(refusals))
+        Err(ProviderError::Provider(refusals))
     }
 
     fn warn_of_former_pool_name(&mut self, name: &str, actual: &Value) {
@@ -438,7 +438,7 @@ impl InPlaceChange<'_> {
     }
 
     /// Whether the configured parent is a former name of the pool's parent.
-    async fn is_former_name_of_parent(&self) -> Result<bool, Failure> {
+    async fn is_former_name_of_parent(&self) -> Result<bool, ProviderError> {
         if !self.state["parent"].is_string() || self.prior["parent"].is_null() {
             return Ok(false);
         }
@@ -450,7 +450,7 @@ impl InPlaceChange<'_> {
     }
 
     /// Whether ipamd would answer the configured choice of pools and ranges, and perhaps the size, with the existing claim.
-    async fn existing_claim_matches(&self, with_size: bool) -> Result<bool, Failure> {
+    async fn existing_claim_matches(&self, with_size: bool) -> Result<bool, ProviderError> {
         let stated = map_entries(self.config).filter(|(name, _)| {
             is_pool_selection_attribute(name)
                 || *name == "family"
@@ -488,7 +488,7 @@ fn is_pool_selection_attribute(name: &str) -> bool {
 }
 
 /// Whether a dry run succeeded. An outage or a missing role is an error, because it must not lead to a replacement.
-fn dry_run_succeeded<T>(result: Result<T, Failure>) -> Result<bool, Failure> {
+fn dry_run_succeeded<T>(result: Result<T, ProviderError>) -> Result<bool, ProviderError> {
     let Err(failure) = result else {
         return Ok(true);
     };

@@ -28,5 +28,5 @@ mod value;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    plugin::serve().await
+    plugin::serve_plugin().await
 }

@@ -43,7 +43,7 @@ pub(crate) fn random_suffix() -> String {
 }
 
 /// The workspace that created a resource's object, if any did.
-pub(crate) fn workspace_of(resource: &Value) -> Option<&str> {
+pub(crate) fn creator_workspace(resource: &Value) -> Option<&str> {
     Some(resource["marker"].as_str()?.split_once('/')?.0)
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn determine_ownership(
     current: &Value,
 ) -> ObjectOwnership {
     let same = |name: &str| state[name] == current[name];
-    let is_own = match workspace_of(current) {
+    let is_own = match creator_workspace(current) {
         Some(_) => same("marker"),
         // It was imported, or an edit has removed the annotation.
         None => same("generation") && same("created_at"),
@@ -85,7 +85,9 @@ pub(crate) fn determine_ownership(
         } else {
             ObjectOwnership::Foreign
         }
-    } else if workspace_of(current).is_some() && workspace_of(current) == workspace_of(state) {
+    } else if creator_workspace(current).is_some()
+        && creator_workspace(current) == creator_workspace(state)
+    {
         ObjectOwnership::TakenOver
     } else {
         ObjectOwnership::Foreign

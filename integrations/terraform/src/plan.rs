@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, differing_attributes};
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::in_place::{InPlaceChange, OtherResourceChanges};
 use crate::marker;
 use crate::notes::PlanToApplyNote;
@@ -17,14 +17,17 @@ use crate::value::{is_fully_known, list_items, map_entries, unknown_value};
 
 /// A planned change.
 #[derive(Debug)]
-pub(crate) struct Plan {
+pub(crate) struct ResourcePlan {
     pub(crate) state: Value,
     /// The attributes that force a replacement.
     pub(crate) replace: Vec<&'static str>,
 }
 
 /// Checks what can be checked without ipamd, so that a replacement does not fail after its destroy.
-pub(crate) fn validate(kind: ResourceKind, config: &Value) -> Result<(), Failure> {
+pub(crate) fn validate_config_offline(
+    kind: ResourceKind,
+    config: &Value,
+) -> Result<(), ProviderError> {
     // A generated configuration has both.
     let names = config["name"].as_str().zip(config["name_prefix"].as_str());
     let is_generated = names.is_some_and(|(name, prefix)| name.starts_with(prefix));
@@ -74,7 +77,7 @@ pub(crate) fn validate(kind: ResourceKind, config: &Value) -> Result<(), Failure
             return Err(invalid_attribute_error(&attribute.name, detail).into());
         }
     }
-    crate::host::validate(config)?;
+    crate::host::validate_host_attributes(config)?;
     let mut request = convert::build_create_request(kind, config);
     if request["name"].is_null() {
         request["name"] = json!("unknown");
@@ -115,7 +118,7 @@ fn valid_keys_of_empty_object(kind: &AttributeType, value: &Value) -> Option<Str
 }
 
 /// Plans a change. `refreshed` is from the refresh of `prior`.
-pub(crate) async fn plan(
+pub(crate) async fn plan_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     prior: &Value,
@@ -123,7 +126,7 @@ pub(crate) async fn plan(
     refreshed: &ResourcePrivateState,
     other_changes: &OtherResourceChanges,
     warnings: &mut Vec<Diagnostic>,
-) -> Result<Plan, Failure> {
+) -> Result<ResourcePlan, ProviderError> {
     if session.workspace.is_null() {
         let detail = "Set workspace in the provider block to a name that no other Terraform state uses, such as \
                       \"network-${terraform.workspace}\". The provider needs it to tell this state's objects from those of others.";
@@ -145,7 +148,7 @@ pub(crate) async fn plan(
         state["tenant"] = planned_tenant(session, prior, config)?;
     }
     if prior.is_null() {
-        return Ok(Plan {
+        return Ok(ResourcePlan {
             state,
             replace: Vec::new(),
         });
@@ -192,7 +195,7 @@ pub(crate) async fn plan(
     if (is_undecided || !is_fully_known(&session.tenant)) && replace.is_empty() && state != *prior {
         PlanToApplyNote::Undecided.write(kind, prior);
     }
-    Ok(Plan { state, replace })
+    Ok(ResourcePlan { state, replace })
 }
 
 /// An existing resource changes its tenant only if the configuration names another one.

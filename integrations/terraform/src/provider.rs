@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use serde_json::Value;
 
 use crate::attributes::ResourceKind;
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::in_place::OtherResourceChanges;
 use crate::notes::PlanToApplyNote;
-use crate::plan::{self, Plan};
+use crate::plan::{self, ResourcePlan};
 use crate::private::ResourcePrivateState;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
@@ -53,14 +53,14 @@ pub(crate) struct ProviderCallOutcome {
 }
 
 impl Provider {
-    pub(crate) fn configure(&self, config: &Value) -> Result<(), Failure> {
-        *lock(&self.session) = Some(Arc::new(ProviderSession::new(config)?));
-        *lock(&self.run) = TerraformRunState::default();
+    pub(crate) fn configure(&self, config: &Value) -> Result<(), ProviderError> {
+        *lock_mutex(&self.session) = Some(Arc::new(ProviderSession::new(config)?));
+        *lock_mutex(&self.run) = TerraformRunState::default();
         Ok(())
     }
 
     pub(crate) fn session(&self) -> Result<Arc<ProviderSession>, Diagnostic> {
-        let session = lock(&self.session).clone();
+        let session = lock_mutex(&self.session).clone();
         session.ok_or_else(|| {
             Diagnostic::new(
                 "The provider is not configured",
@@ -72,7 +72,7 @@ impl Provider {
     /// Records a resource of the state. Terraform shows each to the provider before it plans it, even a tainted one.
     pub(crate) fn record_resource_in_state(&self, kind: ResourceKind, state: &Value) {
         if let Some(id) = state["id"].as_str() {
-            let mut run = lock(&self.run);
+            let mut run = lock_mutex(&self.run);
             run.identities
                 .entry((kind, id.to_owned()))
                 .or_default()
@@ -86,11 +86,11 @@ impl Provider {
         kind: ResourceKind,
         state: &Value,
         outcome: &mut ProviderCallOutcome,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ProviderError> {
         outcome.state = state.clone();
         let session = self.session()?;
         (outcome.state, outcome.private) =
-            refresh::refresh(&session, kind, state, &mut outcome.warnings).await?;
+            refresh::refresh_state(&session, kind, state, &mut outcome.warnings).await?;
         // Only a plan refreshes, so such a note is from an earlier one.
         PlanToApplyNote::Undecided.take(kind, &outcome.state);
         Ok(())
@@ -103,7 +103,7 @@ impl Provider {
         config: &Value,
         private: &ResourcePrivateState,
         outcome: &mut ProviderCallOutcome,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ProviderError> {
         let replacement = private.ticket.clone().filter(|_| prior.is_null());
         let ticket = replacement.unwrap_or_else(marker::random_suffix);
         let held_id = prior["id"].as_str().filter(|_| private.lost.is_none());
@@ -132,8 +132,8 @@ impl Provider {
         if !has_id && !config["name"].is_null() {
             self.record_resource_without_id(kind, config["name"].as_str())?;
         }
-        let others = lock(&self.run).other_changes.clone();
-        let Plan { mut state, replace } = plan::plan(
+        let others = lock_mutex(&self.run).other_changes.clone();
+        let ResourcePlan { mut state, replace } = plan::plan_resource(
             &session,
             kind,
             prior,
@@ -155,7 +155,7 @@ impl Provider {
             }
             self.reserve_resource_id(kind, old, &ticket, id.as_deref() != Some(old))?;
             if kind == ResourceKind::Pool {
-                lock(&self.run)
+                lock_mutex(&self.run)
                     .other_changes
                     .replaced
                     .insert(old.to_owned(), ticket.clone());
@@ -163,7 +163,7 @@ impl Provider {
         }
         if let Some(id) = &id {
             self.reserve_resource_id(kind, id, &ticket, false)?;
-            let others = &mut lock(&self.run).other_changes;
+            let others = &mut lock_mutex(&self.run).other_changes;
             if kind != ResourceKind::Claim && state != *prior {
                 others.changing.insert(id.clone());
             }
@@ -180,7 +180,7 @@ impl Provider {
             );
         }
         if let Some(id) = id.filter(|_| prior.is_null()) {
-            let held = lock(&self.run)
+            let held = lock_mutex(&self.run)
                 .identities
                 .get(&(kind, id.clone()))
                 .cloned()
@@ -215,7 +215,7 @@ impl Provider {
         let Some(id) = id.filter(|_| prior["name_prefix"].is_null()) else {
             return Ok(());
         };
-        let mut run = lock(&self.run);
+        let mut run = lock_mutex(&self.run);
         run.deleted.insert((kind, id.to_owned()));
         let mut names = run.without_id.iter().filter(|(other, _)| *other == kind);
         names.try_for_each(|(_, name)| refuse_ambiguous_deletion(kind, id, name.as_deref()))
@@ -226,7 +226,7 @@ impl Provider {
         kind: ResourceKind,
         name: Option<&str>,
     ) -> Result<(), Diagnostic> {
-        let mut run = lock(&self.run);
+        let mut run = lock_mutex(&self.run);
         run.without_id.insert((kind, name.map(str::to_owned)));
         let mut ids = run.deleted.iter().filter(|(other, _)| *other == kind);
         ids.try_for_each(|(_, id)| refuse_ambiguous_deletion(kind, id, name))
@@ -244,7 +244,7 @@ impl Provider {
             ticket: ticket.to_owned(),
             deletes,
         };
-        let other = lock(&self.run)
+        let other = lock_mutex(&self.run)
             .planned
             .entry((kind, id.to_owned()))
             .or_insert(own)
@@ -275,16 +275,16 @@ impl Provider {
         planned: &Value,
         private: &ResourcePrivateState,
         outcome: &mut ProviderCallOutcome,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ProviderError> {
         outcome.state = prior.clone();
         let session = self.session()?;
         if planned.is_null() {
-            apply::destroy(&session, kind, prior).await?;
+            apply::destroy_resource(&session, kind, prior).await?;
             PlanToApplyNote::Replacing.take(kind, prior);
             outcome.state = Value::Null;
         } else if prior.is_null() {
             let named = apply::with_generated_identity(&session, planned)?;
-            match apply::create(
+            match apply::create_resource(
                 &session,
                 kind,
                 &named,
@@ -304,14 +304,14 @@ impl Provider {
             }
         } else {
             outcome.state =
-                apply::update(&session, kind, prior, planned, &mut outcome.state).await?;
+                apply::update_resource(&session, kind, prior, planned, &mut outcome.state).await?;
         }
         if let Ok(client) = session.client() {
             let warning = host::same_mac_warning(&client, prior, &outcome.state).await;
             outcome.warnings.extend(warning);
         }
         if let Some(id) = outcome.state["id"].as_str() {
-            let mut run = lock(&self.run);
+            let mut run = lock_mutex(&self.run);
             // The old object of a `create_before_destroy` is planned next.
             run.planned.remove(&(kind, id.to_owned()));
             if kind != ResourceKind::Claim {
@@ -339,6 +339,6 @@ fn refuse_ambiguous_deletion(
     Err(Diagnostic::new("A name is not known yet", detail))
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no holder of the lock panics")
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::{differing_attributes, items_mut};
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::private::ResourcePrivateState;
 use crate::remote::RemoteObject;
@@ -15,12 +15,12 @@ use crate::session::ProviderSession;
 use crate::value::list_items;
 
 /// Returns the new state, which is null if the object is gone, and what the plan needs to know besides.
-pub(crate) async fn refresh(
+pub(crate) async fn refresh_state(
     session: &ProviderSession,
     kind: ResourceKind,
     state: &Value,
     warnings: &mut Vec<Diagnostic>,
-) -> Result<(Value, ResourcePrivateState), Failure> {
+) -> Result<(Value, ResourcePrivateState), ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, state)?;
     let mut private = ResourcePrivateState::default();
     let Some((object, relation)) = remote.find_with_ownership(state).await? else {
@@ -31,7 +31,7 @@ pub(crate) async fn refresh(
         return Ok((state.clone(), private));
     }
     let mut current = remote.to_attributes(&without_gateway_adjustments(&object, state));
-    crate::host::move_from_labels(&mut current, state);
+    crate::host::move_labels_to_attributes(&mut current, state);
     warnings.extend(lease_warning(&object));
     let changed = differing_attributes(kind, state, &current);
     for attribute in kind.attributes() {
@@ -99,12 +99,12 @@ fn lost_ownership_error(
 }
 
 /// Reads the object with the ID `NAME` or `TENANT/NAME`.
-pub(crate) async fn import(
+pub(crate) async fn import_resource(
     session: &ProviderSession,
     kind: ResourceKind,
     id: &str,
     warnings: &mut Vec<Diagnostic>,
-) -> Result<Value, Failure> {
+) -> Result<Value, ProviderError> {
     let names = match (kind, id.split_once('/')) {
         (ResourceKind::Tenant, _) => json!({ "name": id }),
         (_, Some((tenant, name))) => json!({ "tenant": tenant, "name": name }),
@@ -115,7 +115,7 @@ pub(crate) async fn import(
     remote.refuse_former_pool_name(&object)?;
     let mut state = remote.to_attributes(&without_gateway_adjustments(&object, &Value::Null));
     if let Some(workspace) =
-        marker::workspace_of(&state).filter(|other| session.workspace != *other)
+        marker::creator_workspace(&state).filter(|other| session.workspace != *other)
     {
         let detail = format!(
             "Remove {id} from the state of the workspace {workspace:?}, or a destroy there will delete it."
@@ -127,7 +127,7 @@ pub(crate) async fn import(
     }
     let name = remote.name.as_str();
     let generated_owner =
-        marker::workspace_of(&state).map(|workspace| marker::generated_owner(workspace, name));
+        marker::creator_workspace(&state).map(|workspace| marker::generated_owner(workspace, name));
     if kind == ResourceKind::Claim && generated_owner.is_some_and(|owner| state["owner"] == owner) {
         state["name_prefix"] = name
             .get(..name.len().saturating_sub(marker::RANDOM_SUFFIX_DIGITS))

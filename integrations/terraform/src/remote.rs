@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert;
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
 use crate::reshape::ReshapeStep;
 use crate::session::{ProviderSession, parse_name_attribute};
@@ -58,7 +58,7 @@ impl<'a> RemoteObject<'a> {
         convert::object_to_attributes(self.kind, &self.tenant, object)
     }
 
-    pub(crate) async fn fetch(&self) -> Result<Value, Failure> {
+    pub(crate) async fn fetch(&self) -> Result<Value, ProviderError> {
         let (client, tenant, name) = (self.session.client()?, &self.tenant, &self.name);
         self.session.record_reachability(match self.kind {
             ResourceKind::Tenant => client.tenant_show(name).await.map(response_to_json),
@@ -68,7 +68,7 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// The object, or `None` if it certainly does not exist.
-    pub(crate) async fn fetch_if_exists(&self) -> Result<Option<Value>, Failure> {
+    pub(crate) async fn fetch_if_exists(&self) -> Result<Option<Value>, ProviderError> {
         let failure = match self.fetch().await {
             Ok(object) => return Ok(Some(object)),
             Err(failure) => failure,
@@ -93,11 +93,11 @@ impl<'a> RemoteObject<'a> {
         }
     }
 
-    pub(crate) async fn create(&self, request: Value) -> Result<Value, Failure> {
+    pub(crate) async fn create(&self, request: Value) -> Result<Value, ProviderError> {
         self.send_create(&self.session.client()?, request).await
     }
 
-    async fn send_create(&self, client: &Client, request: Value) -> Result<Value, Failure> {
+    async fn send_create(&self, client: &Client, request: Value) -> Result<Value, ProviderError> {
         let tenant = &self.tenant;
         convert::parse_create_request(self.kind, &request)?;
         self.session.record_reachability(match self.kind {
@@ -120,7 +120,7 @@ impl<'a> RemoteObject<'a> {
     pub(crate) async fn find_with_ownership(
         &mut self,
         state: &Value,
-    ) -> Result<Option<(Value, ObjectOwnership)>, Failure> {
+    ) -> Result<Option<(Value, ObjectOwnership)>, ProviderError> {
         let mut found = self.fetch_if_exists().await?;
         if let Some([renamed]) = found
             .as_ref()
@@ -167,13 +167,13 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// A dry run of [`RemoteObject::create`].
-    pub(crate) async fn dry_run_create(&self, request: Value) -> Result<Value, Failure> {
+    pub(crate) async fn dry_run_create(&self, request: Value) -> Result<Value, ProviderError> {
         self.send_create(&self.session.client()?.with_dry_run(), request)
             .await
     }
 
     /// A dry run of a pool's edit.
-    pub(crate) async fn dry_run_pool_edit(&self, patch: &Value) -> Result<(), Failure> {
+    pub(crate) async fn dry_run_pool_edit(&self, patch: &Value) -> Result<(), ProviderError> {
         let client = self.session.client()?.with_dry_run();
         self.session.record_reachability(
             client
@@ -188,7 +188,7 @@ impl<'a> RemoteObject<'a> {
         &self,
         step: &ReshapeStep,
         state: &Value,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ProviderError> {
         self.send_step(&self.session.client()?.with_dry_run(), step, state)
             .await
             .map(drop)
@@ -199,7 +199,7 @@ impl<'a> RemoteObject<'a> {
         &self,
         step: &ReshapeStep,
         state: &Value,
-    ) -> Result<Option<u64>, Failure> {
+    ) -> Result<Option<u64>, ProviderError> {
         self.send_step(&self.session.client()?, step, state).await
     }
 
@@ -208,10 +208,11 @@ impl<'a> RemoteObject<'a> {
         client: &Client,
         step: &ReshapeStep,
         state: &Value,
-    ) -> Result<Option<u64>, Failure> {
+    ) -> Result<Option<u64>, ProviderError> {
         let generation = state["generation"].as_u64().unwrap_or_default();
         // An imported claim keeps the marker of the workspace that created it, whose state may still have it.
-        let is_own = marker::workspace_of(state).is_some_and(|it| self.session.workspace == it);
+        let is_own =
+            marker::creator_workspace(state).is_some_and(|it| self.session.workspace == it);
         let marker = state["marker"].as_str().filter(|_| is_own);
         self.session.record_reachability(
             step.send(client, &self.tenant, &self.name, generation, marker)
@@ -220,7 +221,7 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// Edits the object, unless it has changed since it was read as `seen`.
-    pub(crate) async fn edit(&self, seen: &Value, patch: &Value) -> Result<Value, Failure> {
+    pub(crate) async fn edit(&self, seen: &Value, patch: &Value) -> Result<Value, ProviderError> {
         let (client, tenant, name) = (self.session.client()?, &self.tenant, &self.name);
         let revision = numeric_status_field(seen, "revision");
         self.session.record_reachability(match self.kind {
@@ -240,7 +241,7 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// Deletes the object, unless it has changed since it was read as `seen`.
-    pub(crate) async fn delete(&self, seen: &Value) -> Result<(), Failure> {
+    pub(crate) async fn delete(&self, seen: &Value) -> Result<(), ProviderError> {
         let (client, tenant, name) = (self.session.client()?, &self.tenant, &self.name);
         let revision = numeric_status_field(seen, "revision");
         self.session.record_reachability(match self.kind {
@@ -257,7 +258,7 @@ impl<'a> RemoteObject<'a> {
     }
 
     /// Frees blocks of a pool that were allocated when it was read as `seen`, and deletes the pool once it is empty.
-    pub(crate) async fn delete_cascade(&self, seen: &Value) -> Result<(), Failure> {
+    pub(crate) async fn delete_cascade(&self, seen: &Value) -> Result<(), ProviderError> {
         let revision = numeric_status_field(seen, "revision");
         let as_of = numeric_status_field(seen, "contentRevision").max(revision);
         let client = self.session.client()?;

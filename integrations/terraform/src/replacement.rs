@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, tenant_qualified_name};
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
@@ -47,7 +47,7 @@ pub(crate) async fn dry_run_replacement(
     prior: &Value,
     config: &Value,
     changing: &BTreeSet<String>,
-) -> Result<Option<Diagnostic>, Failure> {
+) -> Result<Option<Diagnostic>, ProviderError> {
     let mut trial = config.clone();
     trial["name"] = format!("dry-run-{}", marker::random_suffix()).into();
     trial["tenant"] = session

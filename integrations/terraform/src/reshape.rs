@@ -138,8 +138,8 @@ pub(crate) fn pool_move_request(prior: &Value, planned: &Value) -> Option<PoolMo
 /// The resize of a pool, unless its blocks stay or an edit can change them.
 pub(crate) fn pool_resize_request(prior: &Value, planned: &Value) -> Option<PoolResize> {
     let held = parse_sorted_blocks(&prior["allocated_cidrs"]);
-    let Some(wanted) = wanted_blocks(prior, planned) else {
-        let length = prefix_length_of(planned)
+    let Some(wanted) = planned_pool_cidrs(prior, planned) else {
+        let length = resource_prefix_length(planned)
             .filter(|length| !matches!(*held, [only] if only.length() == *length))?;
         return Some(PoolResize {
             prefix_length: Some(length),
@@ -160,7 +160,7 @@ pub(crate) fn pool_resize_request(prior: &Value, planned: &Value) -> Option<Pool
 }
 
 /// The blocks that a pool is to have, if its configuration lists them.
-pub(crate) fn wanted_blocks(prior: &Value, planned: &Value) -> Option<Vec<Prefix>> {
+pub(crate) fn planned_pool_cidrs(prior: &Value, planned: &Value) -> Option<Vec<Prefix>> {
     if !planned["cidrs"].is_null() {
         return is_fully_known(&planned["cidrs"]).then(|| parse_sorted_blocks(&planned["cidrs"]));
     }
@@ -173,11 +173,12 @@ pub(crate) fn wanted_blocks(prior: &Value, planned: &Value) -> Option<Vec<Prefix
 pub(crate) fn grown_block(prior: &Value, planned: &Value) -> Option<Prefix> {
     let held = parse_cidr_or_address(&prior["cidr"])?;
     let exact = parse_cidr_or_address(&planned["cidr"]).filter(|cidr| *cidr != held);
-    let wanted = exact.or_else(|| Prefix::around(held.first(), prefix_length_of(planned)?))?;
+    let wanted =
+        exact.or_else(|| Prefix::around(held.first(), resource_prefix_length(planned)?))?;
     (wanted != held && wanted.contains(held)).then_some(wanted)
 }
 
-fn prefix_length_of(resource: &Value) -> Option<u8> {
+fn resource_prefix_length(resource: &Value) -> Option<u8> {
     u8::try_from(resource["prefix_length"].as_u64()?).ok()
 }
 

@@ -9,14 +9,14 @@ use allocator::name::{NAME_ALLOWED, Name};
 use client::{Client, Consistency, InvalidOptions, Options, Trust};
 use serde_json::Value;
 
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::value::{is_fully_known, list_items};
 
 const TIMEOUT_DEFAULT_SECONDS: u64 = 30;
 const TIMEOUT_MAX_SECONDS: u64 = 3_600;
 /// The timeout once the cluster was unreachable. Terraform still tries every resource, which would otherwise take hours.
-const TIMEOUT_UNREACHABLE: Duration = Duration::from_secs(1);
+const TIMEOUT_AFTER_OUTAGE: Duration = Duration::from_secs(1);
 /// Leaves room for the rest of a marker in an annotation.
 const WORKSPACE_BYTES_MAX: usize = 200;
 
@@ -139,7 +139,7 @@ impl ProviderSession {
     pub(crate) fn client(&self) -> Result<Client, Diagnostic> {
         match &self.client {
             Some(client) if self.unreachable.load(Ordering::Relaxed) => {
-                Ok(client.with_deadline(TIMEOUT_UNREACHABLE))
+                Ok(client.with_deadline(TIMEOUT_AFTER_OUTAGE))
             }
             Some(client) => Ok(client.clone()),
             None => Err(Diagnostic::new(
@@ -153,7 +153,7 @@ impl ProviderSession {
     pub(crate) fn record_reachability<T>(
         &self,
         result: Result<T, client::Error>,
-    ) -> Result<T, Failure> {
+    ) -> Result<T, ProviderError> {
         let unreachable = matches!(result, Err(client::Error::Unreachable { .. }));
         self.unreachable.store(unreachable, Ordering::Relaxed);
         Ok(result?)

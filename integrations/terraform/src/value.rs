@@ -35,14 +35,14 @@ pub(crate) fn map_entries(value: &Value) -> impl Iterator<Item = (&String, &Valu
 }
 
 /// Decodes a value from the wire.
-pub(crate) fn decode(mut bytes: &[u8]) -> Result<Value, rmpv::decode::Error> {
+pub(crate) fn decode_msgpack(mut bytes: &[u8]) -> Result<Value, rmpv::decode::Error> {
     if bytes.is_empty() {
         return Ok(Value::Null);
     }
-    rmpv::decode::read_value(&mut bytes).map(from_wire)
+    rmpv::decode::read_value(&mut bytes).map(msgpack_to_json)
 }
 
-fn from_wire(value: rmpv::Value) -> Value {
+fn msgpack_to_json(value: rmpv::Value) -> Value {
     use rmpv::Value as Wire;
     match value {
         Wire::Nil => Value::Null,
@@ -55,10 +55,11 @@ fn from_wire(value: rmpv::Value) -> Value {
         Wire::F64(number) => number.into(),
         Wire::String(text) => text.into_str().into(),
         Wire::Binary(bytes) => String::from_utf8_lossy(&bytes).into(),
-        Wire::Array(items) => items.into_iter().map(from_wire).collect(),
+        Wire::Array(items) => items.into_iter().map(msgpack_to_json).collect(),
         Wire::Map(entries) => {
-            let entry =
-                |(key, value): (Wire, Wire)| Some((key.as_str()?.to_owned(), from_wire(value)));
+            let entry = |(key, value): (Wire, Wire)| {
+                Some((key.as_str()?.to_owned(), msgpack_to_json(value)))
+            };
             Value::Object(entries.into_iter().filter_map(entry).collect())
         }
         // Every extension type is an unknown value, with or without refinements.
@@ -67,13 +68,13 @@ fn from_wire(value: rmpv::Value) -> Value {
 }
 
 /// Encodes a value for the wire. Objects must have all attributes of their type.
-pub(crate) fn encode(value: &Value) -> Vec<u8> {
+pub(crate) fn encode_msgpack(value: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
-    rmpv::encode::write_value(&mut bytes, &to_wire(value)).expect("writing to memory");
+    rmpv::encode::write_value(&mut bytes, &json_to_msgpack(value)).expect("writing to memory");
     bytes
 }
 
-fn to_wire(value: &Value) -> rmpv::Value {
+fn json_to_msgpack(value: &Value) -> rmpv::Value {
     use rmpv::Value as Wire;
     match value {
         Value::Null => Wire::Nil,
@@ -84,13 +85,13 @@ fn to_wire(value: &Value) -> rmpv::Value {
             None => number.to_string().into(),
         },
         Value::String(text) => text.as_str().into(),
-        Value::Array(items) => Wire::Array(items.iter().map(to_wire).collect()),
+        Value::Array(items) => Wire::Array(items.iter().map(json_to_msgpack).collect()),
         Value::Object(_) if is_unknown(value) => Wire::Ext(0, vec![0]),
         Value::Object(entries) => {
             let entries = entries.iter();
             Wire::Map(
                 entries
-                    .map(|(key, value)| (key.as_str().into(), to_wire(value)))
+                    .map(|(key, value)| (key.as_str().into(), json_to_msgpack(value)))
                     .collect(),
             )
         }

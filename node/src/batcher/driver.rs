@@ -27,7 +27,7 @@ use super::queue::{BatchQueue, COMMANDS_PER_ENTRY_MAX, QueueItem};
 use super::{CommandResponse, ProposalError};
 use crate::clock::LogClock;
 use crate::consensus::route::{LeaderRoute, LeaderRouter};
-use crate::consensus::{Consensus, Leadership};
+use crate::consensus::{Consensus, LeadershipStatus};
 use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
@@ -49,7 +49,7 @@ const VERSION_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 const INTERNAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The driver's dependencies.
-pub(crate) struct DriverDependencies {
+pub(crate) struct BatcherDriverDependencies {
     /// This node.
     pub(crate) node_id: u64,
     /// Receives the entries.
@@ -68,7 +68,7 @@ pub(crate) struct DriverDependencies {
     pub(crate) leader_lease: Duration,
 }
 
-impl fmt::Debug for DriverDependencies {
+impl fmt::Debug for BatcherDriverDependencies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DriverParts").finish_non_exhaustive()
     }
@@ -77,7 +77,7 @@ impl fmt::Debug for DriverDependencies {
 /// The task that runs the queue.
 #[derive(Debug)]
 pub(crate) struct BatcherDriver {
-    dependencies: DriverDependencies,
+    dependencies: BatcherDriverDependencies,
     intake: Arc<SubmissionQueue>,
     /// Signals that the queue has work.
     wakeup: mpsc::Receiver<()>,
@@ -85,7 +85,7 @@ pub(crate) struct BatcherDriver {
     in_flight: FuturesUnordered<BoxFuture<'static, FinishedProposal>>,
     /// On a follower: the leader, and the number of forwarded messages in flight.
     forwards: ForwardWindow,
-    leadership: watch::Receiver<Leadership>,
+    leadership: watch::Receiver<LeadershipStatus>,
     /// The term in which this node is leader, if it is.
     leader_term: Option<u64>,
     /// When it last gained or lost leadership.
@@ -119,7 +119,7 @@ struct FinishedEntry {
 
 impl BatcherDriver {
     pub(super) fn new(
-        dependencies: DriverDependencies,
+        dependencies: BatcherDriverDependencies,
         intake: Arc<SubmissionQueue>,
         wakeup: mpsc::Receiver<()>,
         paused: Arc<AtomicBool>,
@@ -305,7 +305,7 @@ impl BatcherDriver {
     }
 
     fn push_internal(&mut self, command: Command) {
-        if let Some(item) = internal_command(command) {
+        if let Some(item) = internal_queue_item(command) {
             self.intake.lock_queue().push(Instant::now(), item);
         }
     }
@@ -369,7 +369,7 @@ impl BatcherDriver {
             let activated = rules::FIRST + 1..=version;
             let activated = activated.map(|version| Command::ActivateVersion { version });
             let forming = iter::once(Command::Form { cluster_id }).chain(activated);
-            let forming = forming.filter_map(internal_command).collect();
+            let forming = forming.filter_map(internal_queue_item).collect();
             self.intake
                 .lock_queue()
                 .record_entry_in_flight(Instant::now());
@@ -390,7 +390,8 @@ impl BatcherDriver {
             encoded.push(item.command.command);
             commands.push(item.command.result_sender);
         }
-        metrics::histogram!("ipam_raft_batch_commands").record(count_for_metric(encoded.len()));
+        metrics::histogram!("ipam_raft_batch_commands")
+            .record(count_to_histogram_value(encoded.len()));
         let payload = match Payload::join(&self.dependencies.clock.stamp(term), &encoded) {
             Ok(payload) => payload,
             Err(error) => {
@@ -506,7 +507,7 @@ impl QueuedCommand {
 }
 
 /// Wraps an internal command; `None` if it cannot be encoded, which should never happen.
-fn internal_command(command: Command) -> Option<QueueItem<QueuedCommand>> {
+fn internal_queue_item(command: Command) -> Option<QueueItem<QueuedCommand>> {
     let envelope = Envelope::of_node(command);
     let command = EncodedCommand::encode(&envelope)
         .inspect_err(|error| tracing::error!(%error, "an internal command could not be encoded"))
@@ -528,6 +529,6 @@ fn internal_command(command: Command) -> Option<QueueItem<QueuedCommand>> {
     clippy::cast_precision_loss,
     reason = "a metric; counts stay far below 2^52"
 )]
-fn count_for_metric(count: usize) -> f64 {
+fn count_to_histogram_value(count: usize) -> f64 {
     count as f64
 }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use super::completion::{CommandResult, ResultSender};
 use super::intake::QueuedCommand;
 use super::queue::{PIPELINE_DELAY, QueueItem};
-use super::{CommandResponse, ProposalError, REPLY_GRACE};
+use super::{CommandResponse, ProposalError, REPLY_GRACE_PER_HOP};
 use crate::metrics::stages;
 use crate::peers::wire::{ForwardReply, NotProposed, Proposal, Reply, Request};
 use crate::peers::{CallError, PeerLink};
@@ -122,10 +122,10 @@ impl ForwardedBatch {
         let started = Instant::now();
         let called = self
             .link
-            .call(&self.request, self.last_deadline + REPLY_GRACE);
+            .call(&self.request, self.last_deadline + REPLY_GRACE_PER_HOP);
         let called = called.await;
         let answered = stages::record_forward_round_trip(started);
-        let ended = results_from_reply(called, self.leader, self.result_senders.len());
+        let ended = forwarded_results_from_reply(called, self.leader, self.result_senders.len());
         let last = ended.iter().flatten().map(|answered| answered.index).max();
         if let Some(last) = last {
             wait_until_applied(&applied, last, answered + LOCAL_APPLY_TIMEOUT).await;
@@ -156,7 +156,7 @@ pub(crate) fn remaining_ms(deadline: Instant, now: Instant) -> u32 {
 }
 
 /// The result of each of `count` commands in the leader's reply.
-fn results_from_reply(
+fn forwarded_results_from_reply(
     reply: Result<Reply, CallError>,
     leader: u64,
     count: usize,
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     /// Sends as many messages as are allowed at once, and returns their number and token.
-    fn send_all(forwards: &mut ForwardWindow, now: Instant) -> Vec<u64> {
+    fn fill_forward_window(forwards: &mut ForwardWindow, now: Instant) -> Vec<u64> {
         let mut turns = Vec::new();
         while forwards.can_send(now) {
             turns.push(forwards.record_send(now));
@@ -228,12 +228,12 @@ mod tests {
         let now = Instant::now();
         let mut forwards = ForwardWindow::default();
         forwards.set_leader(1);
-        let before = send_all(&mut forwards, now);
+        let before = fill_forward_window(&mut forwards, now);
         assert_eq!(before.len(), FORWARD_BURST_MAX);
         forwards.set_leader(1);
         assert!(!forwards.can_send(now), "the same one still owes them");
         forwards.set_leader(2);
-        let after = send_all(&mut forwards, now);
+        let after = fill_forward_window(&mut forwards, now);
         assert_eq!(after.len(), FORWARD_BURST_MAX);
         for leader_epoch in before {
             forwards.record_reply(leader_epoch);
@@ -251,7 +251,7 @@ mod tests {
         let mut went = Vec::new();
         for millisecond in 0..100 {
             let at = now + Duration::from_millis(millisecond);
-            let turns = send_all(&mut forwards, at);
+            let turns = fill_forward_window(&mut forwards, at);
             went.extend(turns.iter().map(|_| millisecond));
         }
         assert_eq!(went.len(), FORWARDS_IN_FLIGHT_MAX);

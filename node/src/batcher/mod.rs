@@ -32,7 +32,7 @@ use crate::metrics::stages;
 use crate::peers::wire::NotProposed;
 
 pub(crate) use completion::{CommandResponse, ProposalError};
-pub(crate) use driver::{BatcherDriver, DriverDependencies};
+pub(crate) use driver::{BatcherDriver, BatcherDriverDependencies};
 pub(crate) use forward::{
     call_error_to_proposal_error, forward_reply_to_result, remaining_ms,
     unexpected_reply_to_proposal_error, wait_until_applied,
@@ -42,11 +42,11 @@ pub(crate) use forward::{
 pub(crate) const COMMAND_BYTES_MAX: usize = 1_280 << 10;
 
 /// Maximum total size of queued commands: 64 MiB, which small commands never reach.
-const QUEUED_BYTES_MAX: usize = 64 << 20;
+const QUEUED_COMMAND_BYTES_MAX: usize = 64 << 20;
 
 /// Extra wait per hop after the deadline. The leader knows at the deadline whether it proposed the command, and that result has to
 /// travel back.
-pub(crate) const REPLY_GRACE: Duration = Duration::from_millis(100);
+pub(crate) const REPLY_GRACE_PER_HOP: Duration = Duration::from_millis(100);
 
 /// The handle through which commands are submitted.
 #[derive(Debug, Clone)]
@@ -59,14 +59,17 @@ pub(crate) struct Batcher {
 
 impl Batcher {
     /// Creates a batcher that queues up to `waiting_max` commands, and its task.
-    pub(crate) fn new(waiting_max: usize, parts: DriverDependencies) -> (Batcher, BatcherDriver) {
+    pub(crate) fn new(
+        waiting_max: usize,
+        parts: BatcherDriverDependencies,
+    ) -> (Batcher, BatcherDriver) {
         let intake = Arc::new(SubmissionQueue::new());
         let (driver, woken) = mpsc::channel(1);
         let paused = Arc::new(AtomicBool::new(false));
         let batcher = Batcher {
             intake: Arc::clone(&intake),
             driver,
-            capacity: QueueCapacity::new(waiting_max, QUEUED_BYTES_MAX),
+            capacity: QueueCapacity::new(waiting_max, QUEUED_COMMAND_BYTES_MAX),
             paused: Arc::clone(&paused),
         };
         (batcher, BatcherDriver::new(parts, intake, woken, paused))
@@ -88,7 +91,7 @@ impl Batcher {
         let item = new_queue_item(command, deadline, done, permit, false);
         self.intake.push([item], &self.driver);
         // A hop to the leader and back at most.
-        match timeout_at(deadline + REPLY_GRACE * 2, ended).await {
+        match timeout_at(deadline + REPLY_GRACE_PER_HOP * 2, ended).await {
             Ok(Ok(ended)) => ended,
             Ok(Err(_)) | Err(_) => Err(ProposalError::OutcomeUnknown),
         }
@@ -113,8 +116,10 @@ impl Batcher {
         if !items.is_empty() {
             self.intake.push(items, &self.driver);
         }
-        let ended = gathered.wait_until(last_deadline + REPLY_GRACE).await;
-        stages::record_forwarded_duration(started);
+        let ended = gathered
+            .wait_until(last_deadline + REPLY_GRACE_PER_HOP)
+            .await;
+        stages::record_forward_handling_time(started);
         ended
     }
 

@@ -192,7 +192,7 @@ mod tests {
 
     const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
-    fn item(deadline: Instant, bytes: usize, command: usize) -> QueueItem<usize> {
+    fn test_queue_item(deadline: Instant, bytes: usize, command: usize) -> QueueItem<usize> {
         QueueItem {
             bytes,
             deadline,
@@ -204,7 +204,7 @@ mod tests {
         let mut queue = BatchQueue::new();
         let now = Instant::now();
         for (number, bytes) in sizes.iter().enumerate() {
-            queue.push(now, item(now + COMMAND_TIMEOUT, *bytes, number));
+            queue.push(now, test_queue_item(now + COMMAND_TIMEOUT, *bytes, number));
         }
         queue
     }
@@ -264,11 +264,11 @@ mod tests {
 
     fn push_commands(queue: &mut BatchQueue<usize>, now: Instant, count: usize) {
         for command in 0..count {
-            queue.push(now, item(now + COMMAND_TIMEOUT, 1, command));
+            queue.push(now, test_queue_item(now + COMMAND_TIMEOUT, 1, command));
         }
     }
 
-    fn take_entry_size(queue: &mut BatchQueue<usize>, at: Instant) -> Option<usize> {
+    fn take_next_batch_len(queue: &mut BatchQueue<usize>, at: Instant) -> Option<usize> {
         queue
             .take_batch_and_begin_entry(at)
             .map(|batch| batch.len())
@@ -278,13 +278,13 @@ mod tests {
     fn new_commands_wait_for_the_entry_in_flight() {
         let now = Instant::now();
         let mut queue = queue_with_sizes(&[1]);
-        assert_eq!(take_entry_size(&mut queue, now), Some(1));
+        assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
         assert_eq!(queue.ready_at(now), None, "nothing waits");
         push_commands(&mut queue, now, 10);
         assert_eq!(queue.ready_at(now), Some(now + PIPELINE_DELAY));
-        assert_eq!(take_entry_size(&mut queue, now), None);
+        assert_eq!(take_next_batch_len(&mut queue, now), None);
         queue.finish_entry();
-        assert_eq!(take_entry_size(&mut queue, now), Some(10));
+        assert_eq!(take_next_batch_len(&mut queue, now), Some(10));
     }
 
     #[test]
@@ -306,14 +306,14 @@ mod tests {
             queue.record_responses(now, answered);
             for missing in (1..=back).rev() {
                 assert_eq!(
-                    take_entry_size(&mut queue, within),
+                    take_next_batch_len(&mut queue, within),
                     None,
                     "{case}: {missing} missing"
                 );
                 push_commands(&mut queue, now, 1);
             }
             assert_eq!(
-                take_entry_size(&mut queue, within),
+                take_next_batch_len(&mut queue, within),
                 Some(waiting + back),
                 "{case}"
             );
@@ -327,28 +327,31 @@ mod tests {
         queue.record_responses(now, 10);
         let until = now + BATCH_DELAY_BASE;
         assert_eq!(queue.ready_at(now), Some(until));
-        assert_eq!(take_entry_size(&mut queue, until), Some(1));
+        assert_eq!(take_next_batch_len(&mut queue, until), Some(1));
         queue.finish_entry();
         // They are not awaited the next time either.
         queue.record_responses(until, 1);
         push_commands(&mut queue, now, 1);
-        assert_eq!(take_entry_size(&mut queue, until), Some(1));
+        assert_eq!(take_next_batch_len(&mut queue, until), Some(1));
     }
 
     #[test]
     fn second_entry_is_pipelined_if_the_first_is_slow_or_the_queue_is_long() {
         let now = Instant::now();
         let mut queue = queue_with_sizes(&[1]);
-        assert_eq!(take_entry_size(&mut queue, now), Some(1));
+        assert_eq!(take_next_batch_len(&mut queue, now), Some(1));
         push_commands(&mut queue, now, 2);
         let before = now + PIPELINE_DELAY.saturating_sub(Duration::from_micros(1));
-        assert_eq!(take_entry_size(&mut queue, before), None);
-        assert_eq!(take_entry_size(&mut queue, now + PIPELINE_DELAY), Some(2));
+        assert_eq!(take_next_batch_len(&mut queue, before), None);
+        assert_eq!(
+            take_next_batch_len(&mut queue, now + PIPELINE_DELAY),
+            Some(2)
+        );
         push_commands(&mut queue, now, PIPELINE_COMMANDS_MIN);
-        assert_eq!(take_entry_size(&mut queue, now), None, "two are out");
+        assert_eq!(take_next_batch_len(&mut queue, now), None, "two are out");
         queue.finish_entry();
         assert_eq!(
-            take_entry_size(&mut queue, now),
+            take_next_batch_len(&mut queue, now),
             Some(PIPELINE_COMMANDS_MIN)
         );
     }
@@ -361,7 +364,7 @@ mod tests {
         for millisecond in 0..100 {
             let at = now + Duration::from_millis(millisecond);
             push_commands(&mut queue, at, 1);
-            if let Some(commands) = take_entry_size(&mut queue, at) {
+            if let Some(commands) = take_next_batch_len(&mut queue, at) {
                 went.push((millisecond, commands));
             }
         }
@@ -377,7 +380,10 @@ mod tests {
         let now = Instant::now();
         let mut queue = BatchQueue::new();
         for (number, seconds) in [1, 9, 2, 8].into_iter().enumerate() {
-            queue.push(now, item(now + Duration::from_secs(seconds), 1, number));
+            queue.push(
+                now,
+                test_queue_item(now + Duration::from_secs(seconds), 1, number),
+            );
         }
         assert_eq!(queue.next_deadline(), Some(now + Duration::from_secs(1)));
         assert!(queue.take_overdue_commands(now).is_empty());

@@ -134,12 +134,12 @@ mod tests {
     use super::*;
 
     const TODAY_UNIX_MS: u64 = 1_790_000_000_000;
-    const YEAR_2090: u64 = 3_790_000_000_000;
+    const YEAR_2090_UNIX_MS: u64 = 3_790_000_000_000;
 
     /// Name, voters, clocks by node, expected time.
     type WallTimeCase<'a> = (&'a str, &'a [u64], &'a [(u64, u64)], Option<u64>);
 
-    fn majority_time_of(voters: &[u64], clocks: &[(u64, u64)], state: u64) -> Option<u64> {
+    fn majority_time_from_clocks(voters: &[u64], clocks: &[(u64, u64)], state: u64) -> Option<u64> {
         let mut wall = MajorityWallClock::default();
         for (node, wall_ms) in clocks {
             wall.record_reading(
@@ -171,13 +171,17 @@ mod tests {
             (
                 "one in 2090",
                 &three,
-                &[(1, YEAR_2090), (2, TODAY_UNIX_MS), (3, TODAY_UNIX_MS + 1)],
+                &[
+                    (1, YEAR_2090_UNIX_MS),
+                    (2, TODAY_UNIX_MS),
+                    (3, TODAY_UNIX_MS + 1),
+                ],
                 Some(TODAY_UNIX_MS + 1),
             ),
             (
                 "one in 2090, another down",
                 &three,
-                &[(1, YEAR_2090), (2, TODAY_UNIX_MS)],
+                &[(1, YEAR_2090_UNIX_MS), (2, TODAY_UNIX_MS)],
                 Some(TODAY_UNIX_MS),
             ),
             (
@@ -209,7 +213,7 @@ mod tests {
         ];
         for (name, voters, clocks, expected) in cases {
             assert_eq!(
-                majority_time_of(voters, clocks, TODAY_UNIX_MS),
+                majority_time_from_clocks(voters, clocks, TODAY_UNIX_MS),
                 expected,
                 "{name}"
             );
@@ -273,7 +277,7 @@ mod tests {
     #[test]
     fn new_cluster_accepts_the_first_majority_wall_time() {
         assert_eq!(
-            majority_time_of(&[1, 2, 3], &[(1, TODAY_UNIX_MS), (2, TODAY_UNIX_MS)], 0),
+            majority_time_from_clocks(&[1, 2, 3], &[(1, TODAY_UNIX_MS), (2, TODAY_UNIX_MS)], 0),
             Some(TODAY_UNIX_MS)
         );
     }

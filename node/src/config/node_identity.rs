@@ -5,7 +5,7 @@ use super::service::StatefulSetPods;
 use super::{ConfigError, HeadlessService, Members, ServeFlags};
 
 /// Maximum number of initial members. Each write waits for a majority of them.
-const REPLICAS_MAX: u64 = 9;
+const INITIAL_MEMBERS_MAX: u64 = 9;
 
 /// This node's id and cluster.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl NodeIdentity {
         host_name: &str,
     ) -> Result<Self, ConfigError> {
         let replicas = require_flag(replicas, "replicas")?;
-        if !(1..=REPLICAS_MAX).contains(&replicas) {
+        if !(1..=INITIAL_MEMBERS_MAX).contains(&replicas) {
             return Err(out_of_bounds_error("replicas", &replicas, "1 to 9"));
         }
         let (pods, ordinal) = StatefulSetPods::set_and_ordinal_of_host(service, host_name);

@@ -5,7 +5,7 @@ use clap::{Args, Parser};
 use super::*;
 
 #[derive(Debug, Parser)]
-struct Command {
+struct ServeFlagsParser {
     #[command(flatten)]
     flags: ServeFlags,
 }
@@ -18,8 +18,8 @@ const COMPLETE_CONFIG_TOML: &str = r#"
     cluster = "1=a:7401,2=b:7401,3=c:7401"
 "#;
 
-fn from_flags(arguments: &[&str]) -> ServeFlags {
-    Command::try_parse_from([&["ipamd"], arguments].concat())
+fn parse_serve_flags(arguments: &[&str]) -> ServeFlags {
+    ServeFlagsParser::try_parse_from([&["ipamd"], arguments].concat())
         .unwrap()
         .flags
 }
@@ -29,7 +29,7 @@ fn settings_with_file(arguments: &[&str], file: &str) -> Result<Settings, Config
         path: "ipamd.toml".into(),
         reason,
     })?;
-    Settings::from_merged_flags(from_flags(arguments).with_fallback(file), "ipamd-1")
+    Settings::from_merged_flags(parse_serve_flags(arguments).with_fallback(file), "ipamd-1")
 }
 
 #[test]
@@ -353,7 +353,7 @@ fn member_list_is_parsed_and_errors_name_the_bad_item() {
 
 #[test]
 fn missing_config_file_is_an_error() {
-    let flags = from_flags(&["--config", "/nonexistent/ipamd.toml"]);
+    let flags = parse_serve_flags(&["--config", "/nonexistent/ipamd.toml"]);
     assert!(matches!(
         Settings::resolve(flags),
         Err(ConfigError::FileUnreadable { .. })
@@ -372,7 +372,7 @@ const POD_CONFIG_TOML: &str = r#"
 
 fn settings_for_pod(arguments: &[&str], host_name: &str) -> Result<Settings, ConfigError> {
     let file = ServeFlags::from_toml(POD_CONFIG_TOML).unwrap();
-    Settings::from_merged_flags(from_flags(arguments).with_fallback(file), host_name)
+    Settings::from_merged_flags(parse_serve_flags(arguments).with_fallback(file), host_name)
 }
 
 #[test]
@@ -452,7 +452,7 @@ fn pod_that_cannot_derive_its_node_id_is_rejected() {
             settings_with_file(&[], &format!("{COMPLETE_CONFIG_TOML}\n{extra}")).unwrap_err();
         assert!(error.to_string().contains(expected), "{extra}: {error}");
     }
-    let alone = from_flags(&["--cluster-dns", "a:1", "--node-id", "1"]);
+    let alone = parse_serve_flags(&["--cluster-dns", "a:1", "--node-id", "1"]);
     let error = Settings::from_merged_flags(alone, "ipamd-0")
         .unwrap_err()
         .to_string();

@@ -78,14 +78,14 @@ impl RaftLog {
             return false;
         }
         if self.needs_follower_ack.is_none() {
-            self.needs_follower_ack = self.metrics_need_follower_ack();
+            self.needs_follower_ack = self.metrics_quorum_needs_followers();
         }
         self.needs_follower_ack == Some(true)
     }
 
     /// Derives `quorum_needs_followers` from openraft's metrics, once they show this node as leader. They then include all earlier membership
     /// changes, and later ones pass through this log.
-    fn metrics_need_follower_ack(&self) -> Option<bool> {
+    fn metrics_quorum_needs_followers(&self) -> Option<bool> {
         let metrics = self.metrics.get()?.borrow();
         let leads = metrics.state == ServerState::Leader && metrics.current_term == self.term;
         let membership = metrics.membership_config.membership();

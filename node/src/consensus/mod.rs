@@ -39,7 +39,7 @@ use crate::peers::wire::{AppendReply, AppendRequest, PeerVoteRequest, VoteReply}
 
 pub(crate) use self::members::MembershipChangeError;
 pub(crate) use self::read_index::ReadIndexError;
-pub(crate) use self::status::{Leadership, Members, RaftStatus};
+pub(crate) use self::status::{LeadershipStatus, Members, RaftStatus};
 pub use self::timers::Timers;
 
 /// Raft on this node has stopped, and why.
@@ -65,7 +65,7 @@ pub(crate) type ProposalOutcome = Option<Applied>;
 #[derive(Clone)]
 pub(crate) struct Consensus {
     raft: Raft<TypeConfig>,
-    leadership: watch::Receiver<Leadership>,
+    leadership: watch::Receiver<LeadershipStatus>,
     status: watch::Receiver<Arc<RaftStatus>>,
     timers: Timers,
     leader_contact_at: Arc<Mutex<Option<Instant>>>,
@@ -84,7 +84,7 @@ impl fmt::Debug for Consensus {
 
 impl Consensus {
     /// The current leader, which rarely changes and can be awaited.
-    pub(crate) fn leadership_watch(&self) -> watch::Receiver<Leadership> {
+    pub(crate) fn leadership_watch(&self) -> watch::Receiver<LeadershipStatus> {
         self.leadership.clone()
     }
 

@@ -52,7 +52,7 @@ impl Consensus {
             if state.server_state != ServerState::Leader {
                 return None;
             }
-            let leader = LeaderState {
+            let leader = ReadIndexLeaderState {
                 vote: (*state.vote_ref()).into(),
                 committed: state.committed.map(Into::into),
                 membership: state.membership_state.effective().membership(),
@@ -75,7 +75,7 @@ impl Consensus {
 }
 
 /// The leader's state.
-struct LeaderState<'a> {
+struct ReadIndexLeaderState<'a> {
     /// Its vote for itself.
     vote: VoteRecord,
     committed: Option<LogIdRecord>,
@@ -83,7 +83,7 @@ struct LeaderState<'a> {
     membership: &'a Membership<u64, Member>,
 }
 
-impl LeaderState<'_> {
+impl ReadIndexLeaderState<'_> {
     fn read_index_for_follower(&self, node: u64, follower: FollowerVote) -> Option<u64> {
         let leadership = |vote: VoteRecord| (vote.term, vote.node);
         let follows = leadership(follower.vote) == leadership(self.vote);
@@ -108,9 +108,9 @@ mod tests {
 
     use super::*;
 
-    type FollowerMutator = fn(&mut FollowerVote, &mut Option<LogIdRecord>);
+    type FollowerVoteMutator = fn(&mut FollowerVote, &mut Option<LogIdRecord>);
     /// The voter sets, a further change, and the expected read index.
-    type ReadIndexCase<'a> = (&'a str, &'a [&'a [u64]], FollowerMutator, Option<u64>);
+    type ReadIndexCase<'a> = (&'a str, &'a [&'a [u64]], FollowerVoteMutator, Option<u64>);
 
     #[test]
     fn read_index_needs_no_round_trip_if_leader_and_follower_are_a_quorum() {
@@ -174,7 +174,7 @@ mod tests {
                 index: 9,
             });
             change(&mut follower, &mut committed);
-            let leader = LeaderState {
+            let leader = ReadIndexLeaderState {
                 vote,
                 committed,
                 membership: &Membership::new(voters, members),

@@ -14,7 +14,7 @@ use super::last_contact::LastContact;
 
 /// The current term and leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Leadership {
+pub(crate) struct LeadershipStatus {
     /// The current term.
     pub(crate) term: u64,
     /// The leader, if one is known.
@@ -29,7 +29,7 @@ pub(crate) struct Leadership {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RaftStatus {
     /// The current term and leader.
-    pub(crate) leadership: Leadership,
+    pub(crate) leadership: LeadershipStatus,
     /// The vote that this node has given: the term, and to whom.
     pub(crate) vote: (u64, u64),
     /// On a leader: when a quorum, itself included, was last known to follow it.
@@ -121,7 +121,7 @@ pub(super) fn status_publisher(
     heard: LastContact,
 ) -> (
     impl Future<Output = ()> + Send + 'static,
-    watch::Receiver<Leadership>,
+    watch::Receiver<LeadershipStatus>,
     watch::Receiver<Arc<RaftStatus>>,
 ) {
     let first = Arc::new(status_from_metrics(
@@ -185,7 +185,7 @@ fn status_from_metrics(
         .then(|| heard.quorum_contact_time(&members.voters, node_id, Instant::now()))
         .flatten();
     RaftStatus {
-        leadership: Leadership {
+        leadership: LeadershipStatus {
             term: metrics.current_term,
             leader: metrics.current_leader,
             is_me,

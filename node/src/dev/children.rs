@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 use super::secrets::DevSecretsDirectory;
 
 /// How long a node may take to stop before it is killed.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const NODE_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much of a log's end is read for its last lines.
 const LOG_TAIL_BYTES: u64 = 16 * 1024;
 /// How many lines are shown.
@@ -118,7 +118,7 @@ impl NodeProcess {
 
     /// Waits for it to exit after the signals, and kills it after a timeout.
     pub(super) async fn wait_or_kill(mut self) -> io::Result<()> {
-        if tokio::time::timeout(STOP_TIMEOUT, self.child.wait())
+        if tokio::time::timeout(NODE_EXIT_TIMEOUT, self.child.wait())
             .await
             .is_err()
         {

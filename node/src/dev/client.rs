@@ -8,7 +8,7 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 
 use super::secrets::DevSecretsDirectory;
-use crate::fetch::{FetchError, Fetcher};
+use crate::fetch::{FetchError, HttpFetcher};
 
 /// Why an example tenant could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum DemoError {
 
 /// A client with the cluster's CA and admin token, if it is secured.
 pub(super) struct DevClient {
-    pub(super) fetcher: Fetcher,
+    pub(super) fetcher: HttpFetcher,
     pub(super) secrets: Option<DevSecretsDirectory>,
 }
 
@@ -49,7 +49,7 @@ impl DevClient {
             .map(DevSecretsDirectory::ca_certificate_path);
         let token = secrets.as_ref().map(|secrets| secrets.token_path("admin"));
         Ok(Self {
-            fetcher: Fetcher::new(authority.as_deref(), token.as_deref())?,
+            fetcher: HttpFetcher::new(authority.as_deref(), token.as_deref())?,
             secrets,
         })
     }
@@ -66,7 +66,7 @@ impl DevClient {
 }
 
 /// Sends a POST request and returns the body of a successful response.
-pub(super) async fn post(
+pub(super) async fn post_json(
     client: &DevClient,
     address: SocketAddr,
     path: String,

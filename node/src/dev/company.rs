@@ -7,7 +7,7 @@ use allocator::prefix::{Prefix, address_number, address_of_number};
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::client::{DemoError, DevClient, json_to_text, post};
+use super::client::{DemoError, DevClient, json_to_text, post_json};
 
 /// The tenant's name. It sorts before `demo`, so the console opens here.
 pub(super) const COMPANY_TENANT: &str = "acme-corp";
@@ -34,15 +34,18 @@ pub(super) async fn seed_company_tenant(
     let list = |key: &str| plan[key].as_array().into_iter().flatten();
     let tenant =
         json!({"name": COMPANY_TENANT, "description": "Example company, created by ipamd dev"});
-    post(client, address, "/v1/tenants".to_owned(), tenant).await?;
+    post_json(client, address, "/v1/tenants".to_owned(), tenant).await?;
     for pool in list("pools") {
-        post(client, address, format!("{base}/pools"), pool.clone()).await?;
+        post_json(client, address, format!("{base}/pools"), pool.clone()).await?;
     }
     let create = |claim: &Value| json!({"createClaim": claim});
     let mut batches: Vec<Vec<Value>> = Vec::new();
-    batches.extend(
-        list("series").map(|series| claims_for_series(series).iter().map(create).collect()),
-    );
+    batches.extend(list("series").map(|series| {
+        generate_demo_claim_series(series)
+            .iter()
+            .map(create)
+            .collect()
+    }));
     for claim in list("earlier") {
         batches.push(vec![create(claim)]);
         batches.push(vec![json!({"releaseClaim": {"name": claim["name"]}})]);
@@ -50,13 +53,13 @@ pub(super) async fn seed_company_tenant(
     batches.push(list("claims").map(create).collect());
     for operations in batches {
         let batch = json!({"atomic": true, "operations": operations});
-        post(client, address, format!("{base}/batch"), batch).await?;
+        post_json(client, address, format!("{base}/batch"), batch).await?;
     }
     Ok(())
 }
 
 /// Claims for about `percent` of the `count` consecutive blocks from `first`, the same on every run.
-fn claims_for_series(series: &Value) -> Vec<Value> {
+fn generate_demo_claim_series(series: &Value) -> Vec<Value> {
     let first: Prefix = json_to_text(&series["first"])
         .parse()
         .expect("a series starts at a CIDR");

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::children::NodeAddresses;
-use super::client::{DemoError, DevClient, json_to_text, post};
+use super::client::{DemoError, DevClient, json_to_text, post_json};
 use super::company;
 use super::secrets::DevSecretsDirectory;
 use super::secure;
@@ -22,10 +22,10 @@ pub(super) async fn seed_demo_tenant(
     address: SocketAddr,
 ) -> Result<Vec<String>, DemoError> {
     let tenant = json!({"name": DEMO_TENANT, "description": "made by ipamd dev"});
-    post(client, address, "/v1/tenants".to_owned(), tenant).await?;
+    post_json(client, address, "/v1/tenants".to_owned(), tenant).await?;
     let mut lines = Vec::new();
     for pool in demo_pools() {
-        let made = post(
+        let made = post_json(
             client,
             address,
             format!("/v1/tenants/{DEMO_TENANT}/pools"),
@@ -52,7 +52,7 @@ pub(super) async fn seed_demo_tenant(
         ));
     }
     for claim in demo_claims() {
-        let made = post(
+        let made = post_json(
             client,
             address,
             format!("/v1/tenants/{DEMO_TENANT}/claims"),

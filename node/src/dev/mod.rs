@@ -29,7 +29,7 @@ pub use client::DemoError;
 pub use secrets::SecretsError;
 
 /// The maximum of `--nodes`.
-const NODES_MAX: u16 = 9;
+const DEV_NODES_MAX: u16 = 9;
 /// How long each node may take to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between readiness checks.
@@ -39,7 +39,7 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, clap::Args)]
 pub struct DevFlags {
     /// How many nodes
-    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(DEV_NODES_MAX)))]
     pub nodes: u16,
     /// HTTP address of the first node; each next one is 10 ports up, and peers one port above HTTP.
     /// Port 0 takes ports that are free
@@ -170,7 +170,7 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
         outcome = run_dev_cluster(&mut nodes, &client, &directory, flags.data_dir.is_some()) => outcome,
     };
     // The reader may be gone, for example the other end of a pipe after Ctrl-C.
-    print_text("Stopping.\n").ok();
+    write_to_stdout("Stopping.\n").ok();
     for node in &nodes {
         node.signal_immediate_stop();
     }
@@ -210,13 +210,13 @@ async fn run_dev_cluster(
         .collect();
     let guide =
         demo::format_startup_guide(&addresses, &shown, client.secrets.as_ref(), directory, kept);
-    print_text(&guide)?;
+    write_to_stdout(&guide)?;
     while !nodes.is_empty() {
         let waiting = nodes.iter_mut().map(|node| Box::pin(node.wait_for_exit()));
         let (status, index, _) = futures::future::select_all(waiting).await;
         let node = nodes.swap_remove(index);
         let id = node.addrs.id;
-        print_text(&format!(
+        write_to_stdout(&format!(
             "Node {id} has ended ({}); the end of its log:\n{}\n",
             status?,
             node.log_tail()
@@ -310,7 +310,7 @@ fn assign_node_addresses(
         .collect()
 }
 
-fn print_text(text: &str) -> io::Result<()> {
+fn write_to_stdout(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()

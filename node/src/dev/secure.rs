@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use super::client::{DemoError, DevClient, json_to_text, post};
+use super::client::{DemoError, DevClient, json_to_text, post_json};
 use super::secrets::DevSecretsDirectory;
 
 /// Name, role and tenant of each token other than the admin token.
@@ -21,13 +21,13 @@ pub(super) async fn seed_example_users(
     address: SocketAddr,
 ) -> Result<(), DemoError> {
     let other = json!({"name": "other", "description": "sees nothing of demo"});
-    post(client, address, "/v1/tenants".to_owned(), other).await?;
+    post_json(client, address, "/v1/tenants".to_owned(), other).await?;
     for (name, role, tenant) in EXAMPLE_TOKENS {
         if secrets.token_path(name).exists() {
             continue;
         }
         let token = json!({"name": name, "roles": [{"role": role, "tenant": tenant}]});
-        let made = post(client, address, "/v1/tokens".to_owned(), token).await?;
+        let made = post_json(client, address, "/v1/tokens".to_owned(), token).await?;
         secrets.save_token(name, &json_to_text(&made["token"]))?;
     }
     Ok(())

@@ -113,7 +113,11 @@ impl LocalNode {
     }
 
     /// Records a member's version and address.
-    pub(crate) fn record_introduction(&self, node: u64, introduction: NodeVersionAndAddress) {
+    pub(crate) fn record_version_and_address(
+        &self,
+        node: u64,
+        introduction: NodeVersionAndAddress,
+    ) {
         let members = self.members();
         let mut introductions = self.introductions.lock();
         introductions.insert(node, introduction);
@@ -121,7 +125,7 @@ impl LocalNode {
     }
 
     /// A member's last reported version and address.
-    pub(crate) fn introduction_of(&self, node: u64) -> Option<NodeVersionAndAddress> {
+    pub(crate) fn member_version_and_address(&self, node: u64) -> Option<NodeVersionAndAddress> {
         self.introductions.lock().get(&node).cloned()
     }
 
@@ -133,7 +137,7 @@ impl LocalNode {
 }
 
 impl LocalIdentity for LocalNode {
-    fn info(&self) -> NodeInfo {
+    fn node_info(&self) -> NodeInfo {
         NodeInfo {
             protocol_min: PROTOCOL_VERSION_RANGE.0,
             protocol_max: PROTOCOL_VERSION_RANGE.1,
@@ -152,7 +156,7 @@ impl LocalIdentity for LocalNode {
         self.members().all.get(&node).map(|member| member.instance)
     }
 
-    fn trusted_addresses_of(&self, node: u64) -> Vec<String> {
+    fn trusted_node_addresses(&self, node: u64) -> Vec<String> {
         let members = self.members();
         let stored = members.all.get(&node).map(|member| &member.peer_address);
         let addresses = stored.into_iter().chain(self.initial_members.get(&node));
@@ -161,9 +165,11 @@ impl LocalIdentity for LocalNode {
         addresses
     }
 
-    fn addresses_of(&self, node: u64) -> Vec<String> {
-        let mut addresses = self.trusted_addresses_of(node);
-        let reported = self.introduction_of(node).and_then(|peer| peer.address);
+    fn known_node_addresses(&self, node: u64) -> Vec<String> {
+        let mut addresses = self.trusted_node_addresses(node);
+        let reported = self
+            .member_version_and_address(node)
+            .and_then(|peer| peer.address);
         addresses.extend(reported.filter(|reported| !addresses.contains(reported)));
         addresses
     }

@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use crate::consensus::{Consensus, RaftStopped};
 use crate::error_chain::format_error_chain;
 use crate::peers::handshake::{MAJORITY_LOST_HINT, NodeInfo, Refusal, Welcome, add_member_hint};
-use crate::peers::{DialError, Net, probe};
+use crate::peers::{DialError, Net, probe_node_identity};
 
 pub(crate) use local::LocalNode;
 
@@ -104,7 +104,7 @@ impl ClusterFormation {
         let answers = join_all(others.map(|(id, address)| async move {
             (
                 *id,
-                probe(self.net.as_ref(), self.local.as_ref(), *id, address).await,
+                probe_node_identity(self.net.as_ref(), self.local.as_ref(), *id, address).await,
             )
         }))
         .await;

@@ -22,7 +22,7 @@ const LIST_ITEM_BUFFER_BYTES: usize = 640;
 
 /// The state that an answer shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct StateHeaders {
+pub(crate) struct RevisionHeaders {
     /// Its revision.
     pub(crate) revision: u64,
     /// The leader, if one is known.
@@ -35,12 +35,12 @@ pub(crate) struct StateHeaders {
 #[derive(Debug)]
 pub(crate) struct HandlerError {
     pub(crate) problem: Box<Problem>,
-    pub(super) state_headers: Option<StateHeaders>,
+    pub(super) state_headers: Option<RevisionHeaders>,
 }
 
 impl HandlerError {
     /// A failure that was decided on the stamp's state.
-    pub(super) fn with_state_headers(problem: Problem, stamp: StateHeaders) -> Self {
+    pub(super) fn with_revision_headers(problem: Problem, stamp: RevisionHeaders) -> Self {
         Self {
             problem: Box::new(problem),
             state_headers: Some(stamp),
@@ -64,9 +64,9 @@ pub(crate) type HandlerResult = Result<Response, HandlerError>;
 pub(super) fn json_response(
     status: StatusCode,
     document: &impl Serialize,
-    stamp: StateHeaders,
+    stamp: RevisionHeaders,
 ) -> Response {
-    sized_json_response(status, document, 0, stamp)
+    json_response_with_capacity(status, document, 0, stamp)
 }
 
 /// A page of a list, its items as `shown`.
@@ -74,22 +74,22 @@ pub(super) fn list_response<V, T: Serialize>(
     items: &[V],
     shown: impl Fn(&V) -> T,
     next_page_token: Option<String>,
-    stamp: StateHeaders,
+    stamp: RevisionHeaders,
 ) -> Response {
     let document = ListOf {
         items: Shown(items, shown),
         next_page_token,
         revision: stamp.revision,
     };
-    sized_json_response(StatusCode::OK, &document, items.len(), stamp)
+    json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
 }
 
 /// A JSON document that contains this many objects.
-pub(super) fn sized_json_response(
+pub(super) fn json_response_with_capacity(
     status: StatusCode,
     document: &impl Serialize,
     objects: usize,
-    stamp: StateHeaders,
+    stamp: RevisionHeaders,
 ) -> Response {
     let mut response = raw_response(
         status,
@@ -169,7 +169,7 @@ pub(crate) fn raw_response(
     response
 }
 
-impl StateHeaders {
+impl RevisionHeaders {
     pub(super) fn add_to_headers(self, headers: &mut HeaderMap) {
         headers.insert(REVISION_HEADER, number_header_value(self.revision));
         if let Some(leader) = self.leader {

@@ -196,7 +196,7 @@ impl ApiRequest {
     /// `unsupported_media_type`, `body_too_large_problem`, `request_timeout`; `invalid_json` when the connection
     /// broke off.
     pub(super) async fn read_json_body(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
-        require_json(&self.parts.method, &self.parts.headers)?;
+        require_json_content_type(&self.parts.method, &self.parts.headers)?;
         self.read_body_of_any_type(limits).await
     }
 
@@ -237,7 +237,7 @@ pub(crate) fn check_header_size(request: &Request, limits: &Limits) -> Result<()
 ///
 /// # Errors
 /// `invalid_parameter`.
-pub(crate) fn require_host(request: &Request) -> Result<(), Problem> {
+pub(crate) fn require_host_header(request: &Request) -> Result<(), Problem> {
     let hosts = request.headers().get_all(HOST).iter().count();
     if request.version() != Version::HTTP_11 || hosts == 1 {
         return Ok(());
@@ -261,12 +261,14 @@ pub(crate) fn declared_body_bytes(request: &Request) -> usize {
 }
 
 /// Requires unencoded JSON in UTF-8 (RFC 8259 §8.1); an edit may also be a merge patch.
-fn require_json(method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
+fn require_json_content_type(method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
     let given = headers
         .get(CONTENT_TYPE)
         .map(|value| value.to_str().unwrap_or("not ASCII"));
     let patch = method == Method::PATCH;
-    if !given.is_some_and(|given| is_json(given) || (patch && has_media_type(given, MERGE_PATCH))) {
+    if !given.is_some_and(|given| {
+        is_json_media_type(given) || (patch && has_media_type(given, MERGE_PATCH))
+    }) {
         let accepted: &[&str] = if patch {
             &[MERGE_PATCH, "application/json"]
         } else {
@@ -283,7 +285,7 @@ fn require_json(method: &Method, headers: &HeaderMap) -> Result<(), Problem> {
     Ok(())
 }
 
-fn is_json(content_type: &str) -> bool {
+fn is_json_media_type(content_type: &str) -> bool {
     has_media_type(content_type, "application/json")
 }
 

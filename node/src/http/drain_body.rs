@@ -17,9 +17,9 @@ use tokio::time::timeout;
 use super::Limits;
 
 /// At most this many times the body size limit is discarded.
-const DRAIN_LIMIT_FACTOR: usize = 8;
+const BODY_DRAIN_LIMIT_FACTOR: usize = 8;
 /// If a client sends nothing for this long, the response is sent anyway.
-const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+const BODY_DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The part of a request's body that its handler left unread.
 pub(super) struct UnreadBodyReceiver {
@@ -48,7 +48,9 @@ pub(super) fn make_body_drainable(
     });
     let unread = UnreadBodyReceiver {
         receiver,
-        bytes_max: limits.body_bytes_max.saturating_mul(DRAIN_LIMIT_FACTOR),
+        bytes_max: limits
+            .body_bytes_max
+            .saturating_mul(BODY_DRAIN_LIMIT_FACTOR),
         time_max: limits.body_timeout,
     };
     (request, unread)
@@ -63,7 +65,7 @@ impl UnreadBodyReceiver {
         let mut left = self.bytes_max;
         let reading = async move {
             while left > 0
-                && let Ok(Some(Ok(frame))) = timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await
+                && let Ok(Some(Ok(frame))) = timeout(BODY_DRAIN_IDLE_TIMEOUT, body.frame()).await
             {
                 left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
             }

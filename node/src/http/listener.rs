@@ -46,9 +46,9 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time for the refusal to reach a client whose certificate has expired, before its connection is closed.
 const EXPIRED_CERTIFICATE_LINGER: Duration = Duration::from_secs(1);
 /// Connections that wait to be accepted. Beyond the default of 128, a burst of readers delays or resets those of claims and probes.
-const BACKLOG: i32 = 4_096;
+const LISTEN_BACKLOG: i32 = 4_096;
 /// Unsent bytes from which the kernel, and TLS, take no more. The kernel would take megabytes, which count against the cgroup.
-const UNSENT_BYTES_MAX: u16 = 16 << 10;
+const SOCKET_UNSENT_BYTES_MAX: u16 = 16 << 10;
 
 /// When each kind of refused connection was last logged. A frequent kind hides no other.
 #[derive(Default)]
@@ -83,13 +83,13 @@ pub(crate) async fn run_http_listener(
     shutdown: impl Future<Output = ()>,
 ) {
     let limits = server.limits();
-    if let Err(error) = socket2::SockRef::from(&listener).listen(BACKLOG) {
+    if let Err(error) = socket2::SockRef::from(&listener).listen(LISTEN_BACKLOG) {
         tracing::debug!(%error, "a longer backlog was refused");
     }
     let mut shutdown = pin!(shutdown);
     let graceful = GracefulShutdown::new();
     let connections = Arc::new(Semaphore::new(limits.connections_max));
-    let builder = connection_builder(limits);
+    let builder = http_connection_builder(limits);
     let refusals = Arc::new(RefusalLogThrottles::default());
     let mut tasks = JoinSet::new();
     loop {
@@ -154,7 +154,7 @@ fn log_connection_task_error(ended: Result<(), JoinError>) {
     }
 }
 
-fn connection_builder(limits: &Limits) -> Builder<TokioExecutor> {
+fn http_connection_builder(limits: &Limits) -> Builder<TokioExecutor> {
     // Above the limit a head is answered with a problem, above this by hyper with a bare 431.
     let head_bytes = limits.head_bytes_max.saturating_mul(4).max(16 << 10);
     let mut builder = Builder::new(TokioExecutor::new());
@@ -183,7 +183,7 @@ fn set_socket_options(stream: &TcpStream, from: SocketAddr, limits: &Limits) {
     }
     #[cfg(target_os = "linux")]
     if let Err(error) =
-        socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX.into())
+        socket2::SockRef::from(stream).set_tcp_notsent_lowat(SOCKET_UNSENT_BYTES_MAX.into())
     {
         tracing::debug!(%error, %from, "TCP_NOTSENT_LOWAT was refused");
     }
@@ -216,7 +216,7 @@ async fn negotiate_tls_or_plaintext(
                 stream
                     .get_mut()
                     .1
-                    .set_buffer_limit(Some(UNSENT_BYTES_MAX.into()));
+                    .set_buffer_limit(Some(SOCKET_UNSENT_BYTES_MAX.into()));
             }
             Some(connection)
         }

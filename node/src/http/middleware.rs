@@ -17,12 +17,12 @@ use hyper::{Uri, Version};
 use tokio::sync::SemaphorePermit;
 
 use super::access::{AccessRequest, ConnectionCredentials, ProxiedUser, RequestAuthorization};
-use super::answer::{self, HandlerError, HandlerResult, StateHeaders};
+use super::answer::{self, HandlerError, HandlerResult, RevisionHeaders};
 use super::budget::BudgetAccount;
 use super::call::{self, ApiRequest};
 use super::caller::ClientConnection;
 use super::fairness::{self, FairSharePermit, ReadWriteLane};
-use super::observe::OUTCOME_LOGGED_OPERATIONS;
+use super::observe::OPERATIONS_WITH_OUTCOME_LOG;
 use super::request_id::RequestId;
 use super::server::Server;
 use crate::logging::events;
@@ -30,14 +30,15 @@ use crate::metrics::http::RouteMetrics;
 use crate::replica::active_tenants::Requester;
 
 /// The function that handles one operation.
-pub(super) type Handler = for<'a> fn(&'a Server, ApiRequest) -> BoxFuture<'a, HandlerResult>;
+pub(super) type OperationHandler =
+    for<'a> fn(&'a Server, ApiRequest) -> BoxFuture<'a, HandlerResult>;
 
 /// An API operation with its handler.
 #[derive(Debug)]
-pub(super) struct Route {
+pub(super) struct ApiRoute {
     /// The operation's id.
     pub(super) operation: &'static str,
-    pub(super) handler: Handler,
+    pub(super) handler: OperationHandler,
     pub(super) metrics: RouteMetrics,
     /// The kind of operation.
     pub(super) kind: OperationKind,
@@ -70,7 +71,11 @@ impl OperationKind {
 }
 
 /// Answers one request.
-pub(super) async fn serve_request(server: Server, route: Arc<Route>, request: Request) -> Response {
+pub(super) async fn serve_request(
+    server: Server,
+    route: Arc<ApiRoute>,
+    request: Request,
+) -> Response {
     let arrived = server.monotonic_now();
     let request_id =
         RequestId::from_headers(request.headers()).unwrap_or_else(|| server.generate_request_id());
@@ -107,7 +112,7 @@ pub(super) async fn serve_request(server: Server, route: Arc<Route>, request: Re
     .await;
     if answered.is_ok()
         && route.kind.is_mutation()
-        && !OUTCOME_LOGGED_OPERATIONS.contains(&route.operation)
+        && !OPERATIONS_WITH_OUTCOME_LOG.contains(&route.operation)
         && !is_dry_run(&uri)
     {
         let source = caller.as_ref().map_or("", ClientConnection::source_ip);
@@ -201,7 +206,7 @@ async fn queue_for_slot<'a>(server: &'a Server, call: &ApiRequest) -> Option<Sem
 /// The checks that apply to every request before its handler runs.
 fn validate_request(
     server: &Server,
-    route: &Route,
+    route: &ApiRoute,
     params: Result<RawPathParams, RawPathParamsRejection>,
     request: Request,
     request_id: &RequestId,
@@ -211,7 +216,7 @@ fn validate_request(
         return Err(Problem::state_damaged());
     }
     call::check_header_size(&request, server.limits())?;
-    call::require_host(&request)?;
+    call::require_host_header(&request)?;
     let if_match = request.headers().get(IF_MATCH);
     api::headers::judge_if_match(if_match.map(HeaderValue::as_bytes))?;
     if route.kind != OperationKind::NamedByKey {
@@ -229,7 +234,7 @@ fn validate_request(
 /// Authenticates and authorizes the request.
 async fn authenticate_and_authorize(
     server: &Server,
-    route: &Route,
+    route: &ApiRoute,
     call: &mut ApiRequest,
 ) -> Result<(), Problem> {
     let access_request = call.access_request(route.operation);
@@ -304,14 +309,14 @@ pub(crate) fn finalize_response(
     let mut response = answered.unwrap_or_else(|mut failure: HandlerError| {
         let stamp = *failure
             .state_headers
-            .get_or_insert_with(|| server.state_headers());
+            .get_or_insert_with(|| server.revision_headers());
         if failure.problem.revision.is_none() && server.has_applied_entries() {
             failure.problem.revision = Some(stamp.revision);
         }
         answer::problem_response(&failure)
     });
     let headers = response.headers_mut();
-    StateHeaders::add_to_headers_if_absent(headers, || server.state_headers());
+    RevisionHeaders::add_to_headers_if_absent(headers, || server.revision_headers());
     // RFC 9111 §4.2.2: without it, a cache may keep a response indefinitely.
     if !headers.contains_key(CACHE_CONTROL) {
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

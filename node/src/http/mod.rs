@@ -53,7 +53,7 @@ pub async fn run(
     more_routes: Router,
     shutdown: impl Future<Output = ()>,
 ) {
-    let router = router::router(&server).merge(more_routes);
+    let router = router::build_api_router(&server).merge(more_routes);
     let shutdown = async {
         shutdown.await;
         server.event_feed().shutdown();

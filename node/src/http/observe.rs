@@ -8,7 +8,7 @@ use api::problem::{Code, Problem};
 
 use super::call::ApiRequest;
 use super::server::Server;
-use crate::logging::events::{self, RequestContext};
+use crate::logging::events::{self, RequestLogContext};
 use crate::metrics::lifecycle;
 
 /// The pool that a claim names, by tenant and name.
@@ -19,7 +19,7 @@ pub(crate) fn requested_pool(spec: &ClaimSpec) -> Option<(Name, Name)> {
 }
 
 /// Operations whose results [`record_claim_outcome`] logs. For all others, the request is logged.
-pub(super) const OUTCOME_LOGGED_OPERATIONS: [&str; 7] = [
+pub(super) const OPERATIONS_WITH_OUTCOME_LOG: [&str; 7] = [
     "claim_create",
     "claim_release",
     "batch_apply",
@@ -37,7 +37,7 @@ pub(crate) fn record_claim_outcome(
     revision: u64,
 ) {
     let duration = server.monotonic_now().saturating_sub(call.arrived_at);
-    let asked = RequestContext {
+    let asked = RequestLogContext {
         request_id: call.request_id.as_str(),
         actor: call.actor(),
         source: call.source_ip(),
@@ -112,7 +112,7 @@ pub(crate) fn record_claim_outcome(
 }
 
 /// Counts and logs the blocks of a bulk release.
-fn record_bulk_release(server: &Server, pools: &[PoolTally], context: RequestContext<'_>) {
+fn record_bulk_release(server: &Server, pools: &[PoolTally], context: RequestLogContext<'_>) {
     for tally in pools {
         server.allocation_metrics().count_bulk_release(tally);
         events::log_bulk_release(tally, context);

@@ -6,10 +6,10 @@ use super::budget::LIST_ITEM_MEMORY_BYTES;
 
 /// The memory of items in a response, where they exist twice: as views and as JSON.
 pub(crate) fn page_memory_bytes(items: &[impl ViewBytes]) -> usize {
-    2 * page_limit_to_usize(view_bytes(items)) + items.len() * LIST_ITEM_MEMORY_BYTES
+    2 * page_limit_to_usize(total_view_bytes(items)) + items.len() * LIST_ITEM_MEMORY_BYTES
 }
 
-pub(crate) fn view_bytes(items: &[impl ViewBytes]) -> u64 {
+pub(crate) fn total_view_bytes(items: &[impl ViewBytes]) -> u64 {
     items.iter().map(ViewBytes::view_bytes).sum()
 }
 

@@ -9,10 +9,10 @@ use api::headers::IF_MIN_REVISION;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Reading};
 
-use super::answer::{HandlerError, StateHeaders};
+use super::answer::{HandlerError, RevisionHeaders};
 use super::budget::{OBJECT_RESERVATION_BYTES, PAGE_RESERVATION_BYTES};
 use super::call::ApiRequest;
-use super::page_size::{page_limit_to_usize, page_memory_bytes, view_bytes};
+use super::page_size::{page_limit_to_usize, page_memory_bytes, total_view_bytes};
 use super::server::Server;
 use crate::replica::{Consistency, ReadError, ReadStamp};
 
@@ -40,7 +40,7 @@ pub(crate) async fn read_state<T>(
     reading: Reading,
     viewer: Viewer<'_>,
     read_fn: impl FnOnce(&State) -> Result<T, Rejection>,
-) -> Result<(T, StateHeaders), HandlerError> {
+) -> Result<(T, RevisionHeaders), HandlerError> {
     read_state_min_revision(
         server,
         call,
@@ -62,7 +62,7 @@ pub(crate) async fn read_state_min_revision<T>(
     bytes: usize,
     viewer: Viewer<'_>,
     read_fn: impl FnOnce(&State) -> Result<T, Rejection>,
-) -> Result<(T, StateHeaders), HandlerError> {
+) -> Result<(T, RevisionHeaders), HandlerError> {
     let granted = wait_for_revision_and_memory(server, call, reading, reached, bytes).await?;
     let (revision, is_member, seen) = server.replica().applied().read(|state| {
         (
@@ -75,14 +75,14 @@ pub(crate) async fn read_state_min_revision<T>(
         // A node that has not joined a cluster knows nothing, and must not answer that nothing exists.
         return Err(Problem::no_leader().into());
     }
-    let stamp = StateHeaders {
+    let stamp = RevisionHeaders {
         revision,
         leader: granted.leader,
         staleness_ms: granted.staleness_ms,
     };
     match seen {
         Ok(seen) => Ok((seen, stamp)),
-        Err(rejection) => Err(HandlerError::with_state_headers(
+        Err(rejection) => Err(HandlerError::with_revision_headers(
             Problem::from_rejection(&rejection, revision, viewer),
             stamp,
         )),
@@ -100,7 +100,7 @@ pub(super) async fn read_page<T: ViewBytes, K>(
     viewer: Viewer<'_>,
     page_request: PageRequest<K>,
     read_fn: impl Fn(&State, Option<&K>, usize) -> Result<Page<T, K>, Rejection>,
-) -> Result<(Page<T, K>, StateHeaders), HandlerError> {
+) -> Result<(Page<T, K>, RevisionHeaders), HandlerError> {
     let limit = page_limit_to_usize(page_request.limit);
     let step = limit.min(page_request.items_per_lock);
     let first = |state: &State| read_fn(state, page_request.after.as_ref(), step);
@@ -114,7 +114,8 @@ pub(super) async fn read_page<T: ViewBytes, K>(
         first,
     )
     .await?;
-    let is_whole = |items: &[T], step| items.len() >= step || view_bytes(items) >= PAGE_VIEW_BYTES;
+    let is_whole =
+        |items: &[T], step| items.len() >= step || total_view_bytes(items) >= PAGE_VIEW_BYTES;
     let mut is_full = is_whole(&page.items, step);
     let (mut bytes, bytes_max) = (
         page_memory_bytes(&page.items),

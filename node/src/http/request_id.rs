@@ -10,7 +10,7 @@ const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
 /// Longest id that a client may give.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 /// The maximum length of the number in a generated id.
-const ID_NUMBER_DIGITS_MAX: usize = 20;
+const REQUEST_NUMBER_DIGITS_MAX: usize = 20;
 
 /// A request id that is safe to log. It is stored as a header value, so that the request, the log and the response share one
 /// buffer.
@@ -29,7 +29,7 @@ impl RequestId {
 
     /// A generated id: `prefix`, which is safe to log, and a number.
     pub(super) fn from_prefix_and_number(prefix: &str, number: u64) -> Self {
-        let mut text = String::with_capacity(prefix.len() + ID_NUMBER_DIGITS_MAX);
+        let mut text = String::with_capacity(prefix.len() + REQUEST_NUMBER_DIGITS_MAX);
         text.push_str(prefix);
         write!(text, "{number}").expect("writing to memory");
         Self(HeaderValue::try_from(text).expect("printable ASCII is a header's value"))

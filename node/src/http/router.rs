@@ -16,8 +16,8 @@ use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
 
 use super::console;
-use super::middleware::{self, OperationKind, Route};
-use super::operations::handler;
+use super::middleware::{self, ApiRoute, OperationKind};
+use super::operations::handler_for_operation;
 use super::server::Server;
 use crate::metrics::http::RouteMetrics;
 
@@ -25,7 +25,7 @@ use crate::metrics::http::RouteMetrics;
 const GZIP_BYTES_MIN: u16 = 1_024;
 
 /// Routes the API and the web console. Any other request gets a problem document.
-pub(super) fn router(server: &Server) -> Router {
+pub(super) fn build_api_router(server: &Server) -> Router {
     let mut paths: BTreeMap<String, Vec<&'static Operation>> = BTreeMap::new();
     for operation in operations() {
         paths
@@ -63,10 +63,10 @@ pub(super) fn router(server: &Server) -> Router {
 
 /// Connects one operation to its handler.
 fn route_for_operation(server: &Server, operation: &'static Operation) -> MethodRouter {
-    let (kind, handler) = handler(operation.id)
+    let (kind, handler) = handler_for_operation(operation.id)
         .unwrap_or_else(|| unreachable!("every operation has a handler: {}", operation.id));
     let metrics = RouteMetrics::new(operation.method.as_str(), operation.path);
-    let route = Arc::new(Route {
+    let route = Arc::new(ApiRoute {
         operation: operation.id,
         handler,
         metrics,

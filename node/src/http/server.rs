@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::Limits;
 use super::access::{AccessControl, AccessOptions};
-use super::answer::StateHeaders;
+use super::answer::RevisionHeaders;
 use super::budget::{self, BudgetAccount, ResponseMemoryBudget};
 use super::fairness::FairShareLimiter;
 use super::request_id::RequestId;
@@ -74,7 +74,7 @@ impl Server {
         dropped_lines: Option<DroppedLines>,
         access: AccessOptions,
     ) -> Result<Self, MetricsError> {
-        let prometheus = metrics::recorder()?;
+        let prometheus = metrics::get_or_install_recorder()?;
         let in_flight = Semaphore::new(limits.requests_in_flight_max.min(Semaphore::MAX_PERMITS));
         // A body of the maximum size always fits alone.
         let bodies = limits.bodies_bytes_max.max(limits.body_bytes_max);
@@ -145,9 +145,9 @@ impl Server {
     }
 
     /// The local revision and leader, without waiting.
-    pub(super) fn state_headers(&self) -> StateHeaders {
+    pub(super) fn revision_headers(&self) -> RevisionHeaders {
         let revision = self.0.replica.applied().at().revision;
-        StateHeaders {
+        RevisionHeaders {
             revision,
             leader: self.0.replica.status().leader,
             staleness_ms: None,
@@ -219,7 +219,7 @@ impl Server {
                 waiting,
             );
             let dropped = self.0.dropped_lines.as_ref();
-            let text = metrics::scrape(self.0.prometheus, applied, watches, dropped);
+            let text = metrics::render_all_metrics(self.0.prometheus, applied, watches, dropped);
             let text = Arc::new(charge.attach_to_bytes(text.into()));
             *self.0.last_scrape.lock() = Arc::downgrade(&text);
             text

@@ -10,7 +10,7 @@ use axum::response::Response;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 
-use super::answer::{self, HandlerError, HandlerResult, StateHeaders};
+use super::answer::{self, HandlerError, HandlerResult, RevisionHeaders};
 use super::budget::estimate_result_bytes;
 use super::call::ApiRequest;
 use super::server::Server;
@@ -27,8 +27,8 @@ pub(crate) struct WriteResult {
 
 impl WriteResult {
     /// The state after the command.
-    pub(super) fn state_headers(&self) -> StateHeaders {
-        StateHeaders {
+    pub(super) fn revision_headers(&self) -> RevisionHeaders {
+        RevisionHeaders {
             revision: self.answer.revision,
             leader: Some(self.leader),
             staleness_ms: None,
@@ -43,9 +43,9 @@ impl WriteResult {
     /// As [`Self::to_response`], before it is encoded.
     pub(super) fn to_reply<'a>(&'a self, viewer: Viewer<'a>) -> Result<Reply<'a>, HandlerError> {
         Reply::of(&self.answer, viewer).map_err(|problem| {
-            HandlerError::with_state_headers(
+            HandlerError::with_revision_headers(
                 self.add_full_pool_details(problem),
-                self.state_headers(),
+                self.revision_headers(),
             )
         })
     }
@@ -77,11 +77,11 @@ impl WriteResult {
             Body::Batch { results } => results.len(),
             _ => 0,
         };
-        let mut response = answer::sized_json_response(
+        let mut response = answer::json_response_with_capacity(
             StatusCode::from_u16(reply.status).unwrap_or(StatusCode::OK),
             &reply.body,
             objects,
-            self.state_headers(),
+            self.revision_headers(),
         );
         // RFC 9110 §15.3.2: the location of the created object.
         let location = self.answer.result.as_ref().ok().and_then(reply::location);

@@ -51,7 +51,7 @@ pub struct Aggregated {
 
 /// The routes for direct access, for the HTTP port.
 pub fn routes(server: &Server) -> Router {
-    router(&KUBE_PATH_PREFIXES, KubeApi::new(server.clone(), None))
+    build_kube_router(&KUBE_PATH_PREFIXES, KubeApi::new(server.clone(), None))
 }
 
 /// Serves a kube-apiserver until the HTTP server of `server` shuts down.
@@ -61,12 +61,12 @@ pub async fn run_aggregated(
     server: &Server,
     proxy: FrontProxy,
 ) {
-    let router = router(&[""], KubeApi::new(server.clone(), Some(proxy)));
+    let router = build_kube_router(&[""], KubeApi::new(server.clone(), Some(proxy)));
     let shutdown = server.event_feed().shutdown_token().cancelled();
     listener::run_http_listener(listener, acceptor, router, server, shutdown).await;
 }
 
-fn router(prefixes: &[&str], front: KubeApi) -> Router {
+fn build_kube_router(prefixes: &[&str], front: KubeApi) -> Router {
     let front = Arc::new(front);
     let service = tower::service_fn(move |request: Request| {
         Arc::clone(&front).serve(request).map(Ok::<_, Infallible>)

@@ -28,7 +28,7 @@ pub(super) struct ResourcePath {
 
 /// The Kubernetes verb of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verb {
+pub(super) enum KubeVerb {
     Get,
     List,
     Watch,
@@ -87,18 +87,18 @@ impl ResourcePath {
     }
 
     /// The verb of a request for this path.
-    pub(super) fn verb(&self, method: &Method, query: &Query) -> Result<Verb, Status> {
+    pub(super) fn verb(&self, method: &Method, query: &Query) -> Result<KubeVerb, Status> {
         let kind = self.resource.kind();
         let is_writable = self.namespace.is_some() || !kind.is_namespaced;
         let verb = match (method.as_str(), self.name.is_empty()) {
-            ("GET", true) if query.flag("watch")? == Some(true) => Some(Verb::Watch),
-            ("GET", true) => Some(Verb::List),
-            ("GET", false) => Some(Verb::Get),
-            ("POST", true) if is_writable => Some(Verb::Create),
-            ("PUT", false) => Some(Verb::Update),
-            ("PATCH", false) => Some(Verb::Patch),
-            ("DELETE", false) => Some(Verb::Delete),
-            ("DELETE", true) if is_writable => Some(Verb::DeleteCollection),
+            ("GET", true) if query.flag("watch")? == Some(true) => Some(KubeVerb::Watch),
+            ("GET", true) => Some(KubeVerb::List),
+            ("GET", false) => Some(KubeVerb::Get),
+            ("POST", true) if is_writable => Some(KubeVerb::Create),
+            ("PUT", false) => Some(KubeVerb::Update),
+            ("PATCH", false) => Some(KubeVerb::Patch),
+            ("DELETE", false) => Some(KubeVerb::Delete),
+            ("DELETE", true) if is_writable => Some(KubeVerb::DeleteCollection),
             _ => None,
         };
         verb.filter(|verb| kind.verbs.contains(&verb.name()))
@@ -112,7 +112,7 @@ impl ResourcePath {
     }
 }
 
-impl Verb {
+impl KubeVerb {
     /// Its name in discovery.
     pub(super) fn name(self) -> &'static str {
         match self {

@@ -19,7 +19,7 @@ use hyper::{Method, StatusCode};
 use serde_json::json;
 
 use super::front_proxy::{self, FrontProxy};
-use super::request::{self, KubeRequest, ResourcePath, Verb};
+use super::request::{self, KubeRequest, KubeVerb, ResourcePath};
 use super::resource::ResourceKind;
 use super::{list, watch, write};
 use crate::http::access::{AccessRequest, ProxiedUser};
@@ -76,7 +76,7 @@ impl KubeApi {
             .position(|method| *method == request.method().as_str());
         let answering = async {
             call::check_header_size(&request, server.limits())?;
-            call::require_host(&request)?;
+            call::require_host_header(&request)?;
             let body_bytes = call::declared_body_bytes(&request);
             let (mut parts, body) = request.into_parts();
             let params = RawPathParams::from_request_parts(&mut parts, &()).await;
@@ -168,14 +168,16 @@ impl KubeApi {
                     .await?;
             }
             match verb {
-                Verb::Get => list::handle_get(&request).await,
-                Verb::List => list::handle_list(&request).await,
-                Verb::Watch => watch::watch(&request).await,
-                Verb::Create => write::handle_create(&request, &body).await,
-                Verb::Update => write::handle_update(&request, &body).await,
-                Verb::Patch => write::handle_patch(&request, &body).await,
-                Verb::Delete => write::handle_delete(&request, &body).await,
-                Verb::DeleteCollection => write::handle_delete_collection(&request, &body).await,
+                KubeVerb::Get => list::handle_get(&request).await,
+                KubeVerb::List => list::handle_list(&request).await,
+                KubeVerb::Watch => watch::handle_watch(&request).await,
+                KubeVerb::Create => write::handle_create(&request, &body).await,
+                KubeVerb::Update => write::handle_update(&request, &body).await,
+                KubeVerb::Patch => write::handle_patch(&request, &body).await,
+                KubeVerb::Delete => write::handle_delete(&request, &body).await,
+                KubeVerb::DeleteCollection => {
+                    write::handle_delete_collection(&request, &body).await
+                }
             }
         });
         call.meter

@@ -35,13 +35,13 @@ use crate::http::budget::{BudgetAccount, MemoryCharge};
 use crate::http::watch::feed::{EVENTS_PER_LOCK, WatchPermit};
 
 /// Maximum number of selected objects that a watch remembers.
-const KNOWN_OBJECTS_MAX: usize = 2_048;
+const WATCH_TRACKED_OBJECTS_MAX: usize = 2_048;
 /// The memory of each, without its name.
-const KNOWN_OBJECT_BYTES: usize = 192;
+const WATCH_TRACKED_OBJECT_BYTES: usize = 192;
 /// A watch ends after this long at the latest, and its client resumes it.
 const WATCH_DURATION_MAX: Duration = Duration::from_hours(24);
 
-struct Watcher {
+struct KubeWatcher {
     server: Server,
     slot: WatchPermit,
     latest_event: watch::Receiver<EventId>,
@@ -54,7 +54,7 @@ struct Watcher {
     /// The walk through the existing objects, before the events.
     initial_list: Option<ObjectListCursor>,
     start_mode: WatchStartMode,
-    known_objects: Option<ClientKnownObjects>,
+    known_objects: Option<WatchTrackedObjects>,
     /// Everything up to here has been sent.
     sent_up_to: EventId,
     /// The last step reached the end of the history.
@@ -75,7 +75,7 @@ enum WatchStartMode {
 /// The objects that the client has. The history does not say whether an edited object was selected before, or what a deleted pool's
 /// UID was.
 #[derive(Debug)]
-struct ClientKnownObjects {
+struct WatchTrackedObjects {
     /// By namespace and name.
     uids: BTreeMap<String, Value>,
     /// The client may have other objects too, as far as the events up to this revision are concerned.
@@ -83,7 +83,7 @@ struct ClientKnownObjects {
     charge: MemoryCharge,
 }
 
-pub(super) async fn watch(request: &KubeRequest<'_>) -> Result<Response, Status> {
+pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, Status> {
     let (server, query, resource) = (request.server, &request.query, request.target.resource);
     let selection = request.selection()?;
     let asked = query
@@ -130,14 +130,14 @@ pub(super) async fn watch(request: &KubeRequest<'_>) -> Result<Response, Status>
         .ok_or_else(Problem::too_many_watches)?;
     let known_objects = (selection.depends_on_content()
         || !resource.history_keeps_deleted_objects())
-    .then(|| ClientKnownObjects {
+    .then(|| WatchTrackedObjects {
         uids: BTreeMap::new(),
         uncertain_until: 0,
         charge: server.budget().empty_charge(BudgetAccount::Caches),
     });
     let is_walked = start_mode != WatchStartMode::Nothing || known_objects.is_some();
     let now = Instant::now();
-    let watcher = Watcher {
+    let watcher = KubeWatcher {
         server: server.clone(),
         latest_event: slot.subscribe_latest_event(),
         slot,
@@ -166,7 +166,7 @@ pub(super) async fn watch(request: &KubeRequest<'_>) -> Result<Response, Status>
     ))
 }
 
-impl Watcher {
+impl KubeWatcher {
     /// The next bytes of the stream; `None` at its end.
     async fn next_chunk(&mut self) -> Option<Bytes> {
         loop {
@@ -356,11 +356,11 @@ impl Watcher {
     }
 }
 
-impl ClientKnownObjects {
+impl WatchTrackedObjects {
     fn insert(&mut self, object: &Value) {
         let key = namespaced_object_key(object);
-        if self.uids.len() < KNOWN_OBJECTS_MAX
-            && self.charge.try_add(KNOWN_OBJECT_BYTES + key.len())
+        if self.uids.len() < WATCH_TRACKED_OBJECTS_MAX
+            && self.charge.try_add(WATCH_TRACKED_OBJECT_BYTES + key.len())
         {
             self.uids.insert(key, object["metadata"]["uid"].clone());
         } else {
@@ -374,7 +374,7 @@ impl ClientKnownObjects {
         self.charge.force_resize(
             self.charge
                 .bytes()
-                .saturating_sub(KNOWN_OBJECT_BYTES + key.len()),
+                .saturating_sub(WATCH_TRACKED_OBJECT_BYTES + key.len()),
         );
         Some(uid)
     }

@@ -10,7 +10,7 @@ use super::{AUDIT, TARGET};
 
 /// The caller and duration of a request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct RequestContext<'a> {
+pub(crate) struct RequestLogContext<'a> {
     /// The request's id.
     pub(crate) request_id: &'a str,
     /// The caller; empty if anonymous.
@@ -24,7 +24,7 @@ pub(crate) struct RequestContext<'a> {
 }
 
 /// A claim got a block.
-pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestContext<'_>) {
+pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = claim.spec.tenant.as_str(),
@@ -43,7 +43,7 @@ pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestContext<'_>
 }
 
 /// A claim gave its block back.
-pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestContext<'_>) {
+pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = claim.spec.tenant.as_str(),
@@ -62,7 +62,7 @@ pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestContext<'_>)
 }
 
 /// Claims of a pool gave their blocks back in one command: one line, however many they are.
-pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestContext<'_>) {
+pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = tally.tenant.as_str(),
@@ -78,7 +78,7 @@ pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestContext<'_>) {
 }
 
 /// A holder got back the block that it had.
-pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestContext<'_>) {
+pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = claim.spec.tenant.as_str(),
@@ -98,7 +98,7 @@ pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestContext<'_
 }
 
 /// An operator freed a retained block early.
-pub(crate) fn log_early_reclaim(allocation: &AllocationView, context: RequestContext<'_>) {
+pub(crate) fn log_early_reclaim(allocation: &AllocationView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
         tenant = allocation.tenant.as_str(),

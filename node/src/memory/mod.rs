@@ -14,7 +14,7 @@ const MIB: u64 = 1 << 20;
 /// The smallest limit that fits all [`Shares`]. An idle node already takes up to 80 MiB.
 pub const LIMIT_BYTES_MIN: u64 = 128 * MIB;
 /// Thread stacks, connections, the log's buffers and the allocator's slack.
-const FIXED_OVERHEAD_BYTES: u64 = 96 * MIB;
+const PROCESS_OVERHEAD_BYTES: u64 = 96 * MIB;
 
 /// How a limit is divided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct Shares {
 impl Shares {
     /// The shares of a limit. The caches, the bodies and the responses come out of the fixed part and an eighth of the limit.
     pub fn of(limit_bytes: u64) -> Self {
-        let left = limit_bytes.saturating_sub(FIXED_OVERHEAD_BYTES + limit_bytes / 8);
+        let left = limit_bytes.saturating_sub(PROCESS_OVERHEAD_BYTES + limit_bytes / 8);
         Self {
             state_bytes: (left / 2).max(Self::state_bytes_min(limit_bytes)),
             log_cache_bytes: limit_bytes / 32,

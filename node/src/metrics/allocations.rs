@@ -9,13 +9,13 @@ use allocator::owners::PoolTally;
 use allocator::prefix::Family;
 use metrics::{Counter, Histogram, Unit};
 
-use super::cardinality::{LABELED_POOLS_MAX, OTHER_POOLS_LABEL};
+use super::cardinality::{OTHER_POOLS_LABEL, POOLS_WITH_OWN_SERIES_MAX};
 
 const ALLOCATIONS_METRIC: &str = "ipam_allocations_total";
 const RELEASES_METRIC: &str = "ipam_releases_total";
 const ALLOCATION_LATENCY_METRIC: &str = "ipam_allocation_latency_seconds";
 
-/// Counters of claims and releases. The first [`LABELED_POOLS_MAX`] pools that are met have their own.
+/// Counters of claims and releases. The first [`POOLS_WITH_OWN_SERIES_MAX`] pools that are met have their own.
 #[derive(Debug)]
 pub(crate) struct AllocationMetrics {
     counters: RwLock<CountersByPool>,
@@ -139,7 +139,7 @@ impl AllocationMetrics {
             .write()
             .unwrap_or_else(PoisonError::into_inner);
         let named = &mut *named;
-        if named.count >= LABELED_POOLS_MAX {
+        if named.count >= POOLS_WITH_OWN_SERIES_MAX {
             return Arc::new(PoolCounters::new(
                 OTHER_POOLS_LABEL,
                 OTHER_POOLS_LABEL,

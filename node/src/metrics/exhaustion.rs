@@ -13,13 +13,13 @@ use allocator::name::Name;
 use allocator::view::PoolView;
 use raft_store::AppliedState;
 
-use super::pools::{PoolScanCursor, next_page};
+use super::pools::{PoolScanCursor, next_pool_page};
 use crate::logging::events;
 
 /// The interval between checks.
 pub(crate) const EXHAUSTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pages of pools read in one check.
-const PAGES_PER_CHECK: usize = 64;
+const POOL_PAGES_PER_CHECK: usize = 64;
 
 /// The state kept between checks.
 #[derive(Debug, Default)]
@@ -35,8 +35,8 @@ pub(crate) struct PoolExhaustionMonitor {
 impl PoolExhaustionMonitor {
     /// Checks the next pools and, if `should_log`, logs those that passed a threshold.
     pub(crate) fn check(&mut self, applied: &AppliedState, should_log: bool) {
-        for _ in 0..PAGES_PER_CHECK {
-            for pool in &next_page(applied, &mut self.cursor) {
+        for _ in 0..POOL_PAGES_PER_CHECK {
+            for pool in &next_pool_page(applied, &mut self.cursor) {
                 let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
                 if self.crossed_threshold(tenant, name, pool.utilization_e4) && should_log {
                     warn_near_exhaustion(pool);
@@ -51,7 +51,7 @@ impl PoolExhaustionMonitor {
 
     /// Whether the pool passed a threshold upwards since it was last seen.
     fn crossed_threshold(&mut self, tenant: &Name, pool: &Name, utilization_e4: u32) -> bool {
-        let level = thresholds_reached(utilization_e4);
+        let level = exhaustion_thresholds_reached(utilization_e4);
         if level == 0 {
             return false;
         }
@@ -69,7 +69,7 @@ impl PoolExhaustionMonitor {
 }
 
 /// How many of 0.8, 0.9 and 0.95 are reached.
-fn thresholds_reached(utilization_e4: u32) -> u8 {
+fn exhaustion_thresholds_reached(utilization_e4: u32) -> u8 {
     match utilization_e4 {
         9_500.. => 3,
         9_000.. => 2,

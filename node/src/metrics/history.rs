@@ -6,14 +6,14 @@ use allocator::history::Reach;
 
 const OLDEST_EVENT_TIME_METRIC: &str = "ipam_history_oldest_event_timestamp_seconds";
 const HISTORY_SHORTFALL_METRIC: &str = "ipam_history_shortfall_seconds";
-const TIME_AHEAD_METRIC: &str = "ipam_time_ahead_seconds";
+const STATE_TIME_AHEAD_METRIC: &str = "ipam_time_ahead_seconds";
 
 /// Sets the gauges. `ahead_ms` is unknown without a majority.
 pub(crate) fn set_history_gauges(reach: &Reach, ahead_ms: Option<u64>) {
     let seconds = |ms| Duration::from_millis(ms).as_secs_f64();
     metrics::gauge!(OLDEST_EVENT_TIME_METRIC).set(seconds(reach.since_ms));
     metrics::gauge!(HISTORY_SHORTFALL_METRIC).set(seconds(reach.shortfall_ms));
-    metrics::gauge!(TIME_AHEAD_METRIC).set(ahead_ms.map_or(f64::NAN, seconds));
+    metrics::gauge!(STATE_TIME_AHEAD_METRIC).set(ahead_ms.map_or(f64::NAN, seconds));
 }
 
 pub(super) fn describe_metrics() {
@@ -26,7 +26,7 @@ pub(super) fn describe_metrics() {
         "How much shorter the history is than its configured age, because of the limits on event count and size."
     );
     metrics::describe_gauge!(
-        TIME_AHEAD_METRIC,
+        STATE_TIME_AHEAD_METRIC,
         "How far the cluster's time is ahead of the clocks of a majority of the hosts."
     );
 }

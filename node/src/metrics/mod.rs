@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-pub(crate) use scrape::scrape;
+pub(crate) use scrape::render_all_metrics;
 #[cfg(test)]
 pub(crate) use scrape::scrape_metric_headers;
 
@@ -37,7 +37,7 @@ const DURATION_BUCKETS_SECONDS: &[f64] = &[
     0.03, 0.05, 0.075, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
 ];
 /// Upper bounds of the time at the state's lock, in seconds.
-const LOCK_BUCKETS_SECONDS: &[f64] = &[
+const LOCK_TIME_BUCKETS_SECONDS: &[f64] = &[
     0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.05,
 ];
 /// Upper bounds of commands in an entry.
@@ -59,9 +59,9 @@ pub struct MetricsError {
 ///
 /// # Errors
 /// [`MetricsError`] when something else installed another one before.
-pub(crate) fn recorder() -> Result<&'static PrometheusHandle, MetricsError> {
-    static RECORDER: OnceLock<Result<PrometheusHandle, MetricsError>> = OnceLock::new();
-    RECORDER
+pub(crate) fn get_or_install_recorder() -> Result<&'static PrometheusHandle, MetricsError> {
+    static PROMETHEUS_RECORDER: OnceLock<Result<PrometheusHandle, MetricsError>> = OnceLock::new();
+    PROMETHEUS_RECORDER
         .get_or_init(install_metrics_recorder)
         .as_ref()
         .map_err(Clone::clone)
@@ -85,7 +85,7 @@ fn install_metrics_recorder() -> Result<PrometheusHandle, MetricsError> {
         .and_then(|builder| {
             builder.set_buckets_for_metric(
                 Matcher::Full(raft::STATE_LOCK_TIME_METRIC.to_owned()),
-                LOCK_BUCKETS_SECONDS,
+                LOCK_TIME_BUCKETS_SECONDS,
             )
         })
         .map_err(wrong)?

@@ -13,7 +13,7 @@ const POOLS_PER_LOCK: usize = 32;
 pub(super) type PoolScanCursor = Option<TenantKey<Name>>;
 
 /// The next pools, advancing the cursor. The page may be empty although the round continues.
-pub(super) fn next_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> Vec<PoolView> {
+pub(super) fn next_pool_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> Vec<PoolView> {
     let all = PoolFilter::default();
     let page = applied.read(|state| state.pools_everywhere(&all, cursor.as_ref(), POOLS_PER_LOCK));
     *cursor = page.next;
@@ -24,7 +24,7 @@ pub(super) fn next_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> 
 pub(super) fn for_each_pool(applied: &AppliedState, mut visit: impl FnMut(&PoolView)) {
     let mut cursor = None;
     loop {
-        for pool in &next_page(applied, &mut cursor) {
+        for pool in &next_pool_page(applied, &mut cursor) {
             visit(pool);
         }
         if cursor.is_none() {

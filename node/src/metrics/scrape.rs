@@ -7,7 +7,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use raft_store::AppliedState;
 
 use super::allocations::family_label;
-use super::cardinality::{LABELED_POOLS_MAX, OTHER_POOLS_LABEL};
+use super::cardinality::{OTHER_POOLS_LABEL, POOLS_WITH_OWN_SERIES_MAX};
 use super::exposition::PrometheusTextWriter;
 use super::pools::{count_to_gauge_value, for_each_pool};
 use crate::logging::DroppedLines;
@@ -76,7 +76,7 @@ const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
 ];
 
 /// Renders everything.
-pub(crate) fn scrape(
+pub(crate) fn render_all_metrics(
     recorded: &PrometheusHandle,
     applied: &AppliedState,
     watches: (usize, u64),
@@ -147,27 +147,29 @@ fn write_scrape_metrics(
     }
 }
 
-/// The gauges of the first [`LABELED_POOLS_MAX`] pools, and of the others together, by family.
+/// The gauges of the first [`POOLS_WITH_OWN_SERIES_MAX`] pools, and of the others together, by family.
 fn read_pool_gauges(applied: &AppliedState) -> Vec<PoolGauges> {
-    let mut gathered = GaugeCollector::new();
-    for_each_pool(applied, |pool| gathered.add(pool, LABELED_POOLS_MAX));
+    let mut gathered = PoolGaugeCollector::new();
+    for_each_pool(applied, |pool| {
+        gathered.add(pool, POOLS_WITH_OWN_SERIES_MAX);
+    });
     gathered.finish()
 }
 
 /// Gauges while a walk over the pools is in progress.
 #[derive(Debug)]
-struct GaugeCollector {
+struct PoolGaugeCollector {
     labeled_pools: Vec<PoolGauges>,
-    ipv4: UnlabeledPoolTotals,
-    ipv6: UnlabeledPoolTotals,
+    ipv4: OtherPoolsTotals,
+    ipv6: OtherPoolsTotals,
 }
 
-impl GaugeCollector {
+impl PoolGaugeCollector {
     fn new() -> Self {
         Self {
             labeled_pools: Vec::new(),
-            ipv4: UnlabeledPoolTotals::new(Family::IPv4),
-            ipv6: UnlabeledPoolTotals::new(Family::IPv6),
+            ipv4: OtherPoolsTotals::new(Family::IPv4),
+            ipv6: OtherPoolsTotals::new(Family::IPv6),
         }
     }
 
@@ -190,7 +192,7 @@ impl GaugeCollector {
     fn finish(self) -> Vec<PoolGauges> {
         let others = [self.ipv4, self.ipv6]
             .into_iter()
-            .filter_map(UnlabeledPoolTotals::gauges);
+            .filter_map(OtherPoolsTotals::gauges);
         self.labeled_pools.into_iter().chain(others).collect()
     }
 }
@@ -218,7 +220,7 @@ impl PoolGauges {
 
 /// Sums over the pools that have no gauges of their own.
 #[derive(Debug)]
-struct UnlabeledPoolTotals {
+struct OtherPoolsTotals {
     sum: PoolGauges,
     pools: u64,
     free: f64,
@@ -227,7 +229,7 @@ struct UnlabeledPoolTotals {
     capacity: f64,
 }
 
-impl UnlabeledPoolTotals {
+impl OtherPoolsTotals {
     fn new(family: Family) -> Self {
         let sum = PoolGauges {
             tenant: OTHER_POOLS_LABEL.to_owned(),
@@ -379,7 +381,7 @@ mod tests {
 
     #[test]
     fn pools_over_the_series_limit_are_summed_as_other() {
-        let mut gathered = GaugeCollector::new();
+        let mut gathered = PoolGaugeCollector::new();
         for pool in &sample_pools(5) {
             gathered.add(pool, 2);
         }

@@ -36,7 +36,7 @@ pub(crate) fn record_forward_apply_wait(answered: Instant) {
 }
 
 /// Records the time to complete all commands of a forwarded message.
-pub(crate) fn record_forwarded_duration(started: Instant) {
+pub(crate) fn record_forward_handling_time(started: Instant) {
     histogram!(FORWARDED_HANDLING_METRIC).record(started.elapsed());
 }
 

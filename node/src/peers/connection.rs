@@ -12,7 +12,7 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::frame::{FrameKind, FramedConnection, Message, MessageAssembler, framed_connection};
+use super::frame::{FrameKind, FramedConnection, MessageAssembler, PeerMessage, framed_connection};
 use super::handshake::{
     Hello, LinkKind, NodeInfo, Refusal, TLS_MIGRATION_HINT, Welcome, check_welcome,
 };
@@ -31,17 +31,17 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// This node's identity, as connections need it. They may set its cluster, once.
 pub(crate) trait LocalIdentity: Send + Sync + 'static {
     /// The identity that this node presents in a handshake.
-    fn info(&self) -> NodeInfo;
+    fn node_info(&self) -> NodeInfo;
 
     /// The instance that the membership has under an id.
     fn instance_id_of_member(&self, node: u64) -> Option<u128>;
 
     /// The addresses of a node in the membership and in the configuration. Its certificate must name one of them.
-    fn trusted_addresses_of(&self, node: u64) -> Vec<String>;
+    fn trusted_node_addresses(&self, node: u64) -> Vec<String>;
 
     /// The same, and the address that the node itself has reported.
-    fn addresses_of(&self, node: u64) -> Vec<String> {
-        self.trusted_addresses_of(node)
+    fn known_node_addresses(&self, node: u64) -> Vec<String> {
+        self.trusted_node_addresses(node)
     }
 
     /// One more than the log index of the newest membership. When it changes, handshakes must be validated again.
@@ -92,7 +92,7 @@ pub(super) async fn dial(
     target: &PeerTarget,
     link: LinkKind,
 ) -> Result<(FramedConnection, Welcome), DialError> {
-    let mut others = local.addresses_of(target.node);
+    let mut others = local.known_node_addresses(target.node);
     others.retain(|address| *address != target.address);
     let addresses = std::iter::once(target.address.clone()).chain(others);
     let attempts = addresses.map(|address| async move {
@@ -131,7 +131,7 @@ async fn dial_single_address(
     link: LinkKind,
 ) -> Result<(FramedConnection, Welcome), DialError> {
     let hello = Hello {
-        info: local.info(),
+        info: local.node_info(),
         link,
         to_node: target.node,
         to_instance: target.instance,
@@ -152,7 +152,7 @@ async fn dial_single_address(
 }
 
 /// Asks the node at an address who it is.
-pub(crate) async fn probe(
+pub(crate) async fn probe_node_identity(
     net: &dyn Net,
     local: &dyn LocalIdentity,
     node: u64,
@@ -205,11 +205,13 @@ async fn connect_and_handshake(
         .map_err(broken)?;
     match answer.kind {
         FrameKind::Welcome => {
-            let welcome: Welcome = decode(&answer).map_err(broken)?;
+            let welcome: Welcome = decode_peer_message(&answer).map_err(broken)?;
             check_welcome(hello, &welcome.info).map_err(DialError::Refused)?;
             Ok((frames, welcome))
         }
-        FrameKind::Refused => Err(DialError::Refused(decode(&answer).map_err(broken)?)),
+        FrameKind::Refused => Err(DialError::Refused(
+            decode_peer_message(&answer).map_err(broken)?,
+        )),
         _ => Err(broken(io::Error::new(
             io::ErrorKind::InvalidData,
             "unexpected reply to the handshake",
@@ -220,7 +222,7 @@ async fn connect_and_handshake(
 /// Reads a message that has one part.
 pub(super) async fn read_single_frame_message(
     frames: &mut FramedConnection,
-) -> io::Result<Message> {
+) -> io::Result<PeerMessage> {
     let frame = frames.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
     let message = MessageAssembler::default().push(frame)?;
     message.ok_or_else(|| {
@@ -238,14 +240,14 @@ pub(super) async fn write_record<T: Record>(
     record: &T,
 ) -> io::Result<()> {
     let payload = codec::encode(record).map_err(io::Error::other)?;
-    for frame in Message::without_id(kind, payload.into()).into_frames() {
+    for frame in PeerMessage::without_id(kind, payload.into()).into_frames() {
         frames.feed(frame).await?;
     }
     SinkExt::<Bytes>::flush(frames).await
 }
 
 /// Decodes a message.
-pub(super) fn decode<T: Record>(message: &Message) -> io::Result<T> {
+pub(super) fn decode_peer_message<T: Record>(message: &PeerMessage) -> io::Result<T> {
     codec::decode(&message.payload)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
@@ -254,7 +256,7 @@ pub(super) fn decode<T: Record>(message: &Message) -> io::Result<T> {
 /// so it leaves no partial frame.
 pub(super) async fn message_writer_loop(
     mut sink: WriteHalf,
-    mut messages: mpsc::Receiver<Message>,
+    mut messages: mpsc::Receiver<PeerMessage>,
 ) -> io::Result<()> {
     while let Some(message) = messages.recv().await {
         let mut next = Some(message);
@@ -279,7 +281,7 @@ async fn with_write_timeout(write: impl Future<Output = io::Result<()>>) -> io::
 pub(super) async fn read_message(
     stream: &mut ReadHalf,
     assembler: &mut MessageAssembler,
-) -> io::Result<Option<Message>> {
+) -> io::Result<Option<PeerMessage>> {
     while let Some(frame) = stream.next().await {
         let frame: BytesMut = frame?;
         if let Some(message) = assembler.push(frame)? {

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use raft_store::codec::{self, Record};
 use tokio_util::codec::{Decoder, Encoder};
 
-use super::frame::{self, FrameKind, Message, MessageAssembler};
+use super::frame::{self, FrameKind, MessageAssembler, PeerMessage};
 use super::handshake::{Hello, Refusal, Welcome};
 use super::wire::{Reply, Request};
 
@@ -21,7 +21,7 @@ pub struct DecodedMessage {
 
 /// Decodes the messages of a connection, up to the first invalid one.
 pub fn decode_all(mut bytes: BytesMut) -> Vec<DecodedMessage> {
-    let mut codec = frame::codec();
+    let mut codec = frame::frame_codec();
     let mut assembler = MessageAssembler::default();
     let mut messages = Vec::new();
     while let Ok(Some(frame)) = codec.decode(&mut bytes) {
@@ -34,7 +34,7 @@ pub fn decode_all(mut bytes: BytesMut) -> Vec<DecodedMessage> {
     messages
 }
 
-fn decode_by_kind(message: Message) -> Option<DecodedMessage> {
+fn decode_by_kind(message: PeerMessage) -> Option<DecodedMessage> {
     match message.kind {
         FrameKind::Hello => decode_and_reencode::<Hello>(&message),
         FrameKind::Welcome => decode_and_reencode::<Welcome>(&message),
@@ -47,19 +47,19 @@ fn decode_by_kind(message: Message) -> Option<DecodedMessage> {
     }
 }
 
-fn decode_and_reencode<T: Record + Debug>(message: &Message) -> Option<DecodedMessage> {
+fn decode_and_reencode<T: Record + Debug>(message: &PeerMessage) -> Option<DecodedMessage> {
     let record: T = codec::decode(&message.payload).ok()?;
     // A message that was decoded within the limits can be encoded again, since numbers do not grow.
     let payload = codec::encode(&record).ok()?.into();
     let (kind, id) = (message.kind, message.id);
     Some(to_decoded_message(
         format!("{kind:?} {id} {record:?}"),
-        Message { kind, id, payload },
+        PeerMessage { kind, id, payload },
     ))
 }
 
-fn to_decoded_message(content: String, message: Message) -> DecodedMessage {
-    let mut codec = frame::codec();
+fn to_decoded_message(content: String, message: PeerMessage) -> DecodedMessage {
+    let mut codec = frame::frame_codec();
     let mut frames = BytesMut::new();
     for frame in message.into_frames() {
         codec

@@ -33,11 +33,11 @@ pub(crate) type FramedConnection = Framed<BoxStream, LengthDelimitedCodec>;
 
 /// Wraps a connection.
 pub(crate) fn framed_connection(stream: BoxStream) -> FramedConnection {
-    Framed::new(stream, codec())
+    Framed::new(stream, frame_codec())
 }
 
 /// The codec that splits a connection's bytes into frames.
-pub(crate) fn codec() -> LengthDelimitedCodec {
+pub(crate) fn frame_codec() -> LengthDelimitedCodec {
     LengthDelimitedCodec::builder()
         .max_frame_length(FRAME_BYTES_MAX)
         .new_codec()
@@ -94,7 +94,7 @@ pub(crate) const ONEWAY_MESSAGE_ID: u64 = 0;
 
 /// A whole message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Message {
+pub(crate) struct PeerMessage {
     /// Its kind.
     pub(crate) kind: FrameKind,
     /// Ties a reply to its request, or [`ONEWAY_MESSAGE_ID`].
@@ -103,10 +103,10 @@ pub(crate) struct Message {
     pub(crate) payload: Bytes,
 }
 
-impl Message {
+impl PeerMessage {
     /// A message without an id.
-    pub(crate) fn without_id(kind: FrameKind, payload: Bytes) -> Message {
-        Message {
+    pub(crate) fn without_id(kind: FrameKind, payload: Bytes) -> PeerMessage {
+        PeerMessage {
             kind,
             id: ONEWAY_MESSAGE_ID,
             payload,
@@ -115,7 +115,7 @@ impl Message {
 
     /// The frames of this message, in order.
     pub(crate) fn into_frames(self) -> impl Iterator<Item = Bytes> {
-        let Message {
+        let PeerMessage {
             kind,
             id,
             mut payload,
@@ -149,7 +149,7 @@ impl MessageAssembler {
     ///
     /// # Errors
     /// `InvalidData` for a frame that cannot be understood or would exceed the bound.
-    pub(crate) fn push(&mut self, mut frame: BytesMut) -> io::Result<Option<Message>> {
+    pub(crate) fn push(&mut self, mut frame: BytesMut) -> io::Result<Option<PeerMessage>> {
         if frame.len() < FRAME_HEADER_BYTES {
             return Err(invalid_data_error("the frame is shorter than its header"));
         }
@@ -182,7 +182,7 @@ impl MessageAssembler {
                 whole.freeze()
             }
         };
-        Ok(Some(Message { kind, id, payload }))
+        Ok(Some(PeerMessage { kind, id, payload }))
     }
 }
 
@@ -194,9 +194,9 @@ fn invalid_data_error(what: &str) -> io::Error {
 mod tests {
     use super::*;
 
-    fn message_of_length(len: usize) -> Message {
+    fn message_of_length(len: usize) -> PeerMessage {
         let payload: Vec<u8> = (0..=250).cycle().take(len).collect();
-        Message {
+        PeerMessage {
             kind: FrameKind::Reply,
             id: 7,
             payload: payload.into(),

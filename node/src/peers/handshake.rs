@@ -411,8 +411,8 @@ mod tests {
 
     #[test]
     fn each_handshake_mismatch_is_refused_with_its_reason() {
-        type CaseMutator = fn(&mut HandshakeCase);
-        let cases: [(&str, CaseMutator, Refusal); 9] = [
+        type HandshakeCaseMutator = fn(&mut HandshakeCase);
+        let cases: [(&str, HandshakeCaseMutator, Refusal); 9] = [
             (
                 "newer messages",
                 |c| {

@@ -22,9 +22,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::{
-    DialError, LocalIdentity, PeerTarget, decode, dial, message_writer_loop, read_message,
+    DialError, LocalIdentity, PeerTarget, decode_peer_message, dial, message_writer_loop,
+    read_message,
 };
-use super::frame::{FrameKind, FramedConnection, Message, MessageAssembler, ONEWAY_MESSAGE_ID};
+use super::frame::{FrameKind, FramedConnection, MessageAssembler, ONEWAY_MESSAGE_ID, PeerMessage};
 use super::handshake::{LinkKind, NodeInfo, Refusal};
 use super::net::Net;
 use super::wire::{Reply, Request};
@@ -90,7 +91,7 @@ struct PeerCall {
     deadline: Instant,
     stage: Arc<AtomicU8>,
     /// `None` if no reply is wanted.
-    reply: Option<oneshot::Sender<Result<Message, CallError>>>,
+    reply: Option<oneshot::Sender<Result<PeerMessage, CallError>>>,
 }
 
 impl PeerCall {
@@ -108,7 +109,7 @@ impl PeerCall {
                 .is_ok()
     }
 
-    fn complete(self, result: Result<Message, CallError>) {
+    fn complete(self, result: Result<PeerMessage, CallError>) {
         if let Some(reply) = self.reply {
             // The caller may have been cancelled.
             drop(reply.send(result));
@@ -156,7 +157,8 @@ impl PeerLink {
         let reason = match timeout_at(deadline, answered).await {
             Ok(Ok(result)) => {
                 let message = result?;
-                return decode(&message).map_err(|error| CallError::NoReply(error.to_string()));
+                return decode_peer_message(&message)
+                    .map_err(|error| CallError::NoReply(error.to_string()));
             }
             Ok(Err(_)) => "the link was closed",
             Err(_) => "the deadline has passed",
@@ -190,7 +192,7 @@ impl PeerLink {
         &self,
         request: &Request,
         deadline: Instant,
-        reply: Option<oneshot::Sender<Result<Message, CallError>>>,
+        reply: Option<oneshot::Sender<Result<PeerMessage, CallError>>>,
     ) -> Result<Arc<AtomicU8>, CallError> {
         let payload =
             codec::encode(request).map_err(|error| CallError::NotSent(error.to_string()))?;
@@ -336,7 +338,7 @@ impl LinkTask {
                         break Err(io::ErrorKind::TimedOut.into());
                     }
                     // A full queue of messages is itself a sign that something is being written.
-                    drop(messages.try_send(Message::without_id(FrameKind::Ping, Bytes::new())));
+                    drop(messages.try_send(PeerMessage::without_id(FrameKind::Ping, Bytes::new())));
                 }
                 call = self.queue.recv() => {
                     match call {
@@ -363,7 +365,7 @@ struct InFlightCalls {
 }
 
 impl InFlightCalls {
-    fn send(&mut self, call: PeerCall, messages: &mpsc::Sender<Message>) {
+    fn send(&mut self, call: PeerCall, messages: &mpsc::Sender<PeerMessage>) {
         let Ok(slot) = messages.try_reserve() else {
             call.fail(&CallError::Congested);
             return;
@@ -376,7 +378,7 @@ impl InFlightCalls {
             self.next_id += 1;
             id = self.next_id;
         }
-        slot.send(Message {
+        slot.send(PeerMessage {
             kind: FrameKind::Request,
             id,
             payload: call.payload.clone(),
@@ -386,7 +388,7 @@ impl InFlightCalls {
         }
     }
 
-    fn deliver_reply(&mut self, message: Message) {
+    fn deliver_reply(&mut self, message: PeerMessage) {
         if let Some(call) = self.calls.remove(&message.id) {
             call.complete(Ok(message));
         }

@@ -24,7 +24,9 @@ pub use net::{BoxStream, Listener, Net, NetFuture, Origin, Stream, TokioListener
 pub use secure::SecureNet;
 pub use tap::Seen;
 
-pub(crate) use connection::{DialError, LocalIdentity, PeerTarget, probe, probe_member};
+pub(crate) use connection::{
+    DialError, LocalIdentity, PeerTarget, probe_member, probe_node_identity,
+};
 pub(crate) use directory::PeerLinkRegistry;
 pub(crate) use link::{CallError, PeerLink};
 pub(crate) use server::PeerServer;

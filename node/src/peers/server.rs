@@ -21,11 +21,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::connection::{
-    LocalIdentity, decode, message_writer_loop, read_message, read_single_frame_message,
-    write_record,
+    LocalIdentity, decode_peer_message, message_writer_loop, read_message,
+    read_single_frame_message, write_record,
 };
 use super::frame::{
-    FrameKind, FramedConnection, Message, MessageAssembler, ONEWAY_MESSAGE_ID, framed_connection,
+    FrameKind, FramedConnection, MessageAssembler, ONEWAY_MESSAGE_ID, PeerMessage,
+    framed_connection,
 };
 use super::handshake::{
     HandshakeVerdict, Hello, LinkKind, LocalHandshakeState, NodeInfo, Refusal, Welcome, check_hello,
@@ -118,7 +119,7 @@ impl PeerServer {
                 "the first message is not a handshake",
             ));
         }
-        let hello: Hello = decode(&message)?;
+        let hello: Hello = decode_peer_message(&message)?;
         self.require_certificate_for_node(hello.info.node, from)?;
         let verdict = match self.validate_hello(&hello) {
             Ok(verdict) => verdict,
@@ -145,7 +146,7 @@ impl PeerServer {
             self.local.adopt_cluster_id(cluster)?;
         }
         let welcome = Welcome {
-            info: self.local.info(),
+            info: self.local.node_info(),
             knows_you_as: self.local.instance_id_of_member(hello.info.node),
         };
         write_record(frames, FrameKind::Welcome, &welcome).await?;
@@ -154,7 +155,7 @@ impl PeerServer {
 
     /// A certificate is valid only for the node whose host it names.
     fn require_certificate_for_node(&self, node: u64, from: &Origin) -> io::Result<()> {
-        let addresses = self.local.trusted_addresses_of(node);
+        let addresses = self.local.trusted_node_addresses(node);
         let (Some(certificate), Some(first)) = (&from.certificate, addresses.first()) else {
             return Ok(());
         };
@@ -175,7 +176,7 @@ impl PeerServer {
     }
 
     fn validate_hello(&self, hello: &Hello) -> Result<HandshakeVerdict, Refusal> {
-        let info = self.local.info();
+        let info = self.local.node_info();
         let ours = LocalHandshakeState {
             info: &info,
             peer_as_member: self.local.instance_id_of_member(hello.info.node),
@@ -214,7 +215,7 @@ impl PeerServer {
             heard = Instant::now();
             if message.kind == FrameKind::Ping {
                 // A full queue of replies is itself a sign of life.
-                drop(replies.try_send(Message::without_id(FrameKind::Pong, Bytes::new())));
+                drop(replies.try_send(PeerMessage::without_id(FrameKind::Pong, Bytes::new())));
                 continue;
             }
             if message.kind != FrameKind::Request {
@@ -230,7 +231,7 @@ impl PeerServer {
                 judged_at = version;
             }
             let bytes = message.payload.len();
-            let request: Request = decode(&message)?;
+            let request: Request = decode_peer_message(&message)?;
             if bytes >= LARGE_REQUEST_BYTES {
                 // Many large requests in a row would starve other connections.
                 yield_now().await;
@@ -278,14 +279,14 @@ fn too_busy_reply(request: &Request) -> Reply {
     }
 }
 
-async fn send_reply(replies: &mpsc::Sender<Message>, id: u64, reply: &Reply) {
+async fn send_reply(replies: &mpsc::Sender<PeerMessage>, id: u64, reply: &Reply) {
     // The connection is closed, so there is no reply to send.
     if let Ok(slot) = replies.reserve().await {
         send_reply_with_permit(slot, id, reply);
     }
 }
 
-fn send_reply_with_permit(slot: mpsc::Permit<'_, Message>, id: u64, reply: &Reply) {
+fn send_reply_with_permit(slot: mpsc::Permit<'_, PeerMessage>, id: u64, reply: &Reply) {
     let payload = codec::encode(reply).or_else(|error| {
         codec::encode(&match reply {
             // It may have been proposed. "Not proposed" may be reported only if that is certain.
@@ -299,7 +300,7 @@ fn send_reply_with_permit(slot: mpsc::Permit<'_, Message>, id: u64, reply: &Repl
         })
     });
     match payload {
-        Ok(payload) => slot.send(Message {
+        Ok(payload) => slot.send(PeerMessage {
             kind: FrameKind::Reply,
             id,
             payload: payload.into(),

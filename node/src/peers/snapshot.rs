@@ -18,13 +18,13 @@ use super::service::{PeerRequestHandler, SnapshotSink};
 use super::wire::{Reply, Request};
 
 /// Size of a chunk.
-pub(crate) const CHUNK_BYTES: usize = 1 << 20;
+pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
 /// How long one chunk may take, from disk to disk: without progress the attempt ends.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the receiver may take to install a whole snapshot.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_mins(5);
 /// The polling interval during the installation.
-const INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(10);
+const SNAPSHOT_INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why a snapshot did not arrive.
 #[derive(Debug, Error)]
@@ -66,7 +66,10 @@ pub(crate) async fn send_snapshot(
     mut read: impl FnMut(u64, usize) -> io::Result<Bytes>,
 ) -> Result<VoteRecord, SnapshotSendError> {
     let begin = Request::SnapshotBegin { vote, meta, bytes };
-    match link.call(&begin, Instant::now() + CHUNK_TIMEOUT).await? {
+    match link
+        .call(&begin, Instant::now() + SNAPSHOT_CHUNK_TIMEOUT)
+        .await?
+    {
         Reply::SnapshotGoOn => {}
         Reply::SnapshotDone { vote } => return Ok(vote),
         other => return Err(unexpected_reply_error(&other).into()),
@@ -74,8 +77,8 @@ pub(crate) async fn send_snapshot(
     let mut crc = 0;
     let mut offset = 0;
     while offset < bytes {
-        let size =
-            usize::try_from(bytes - offset).map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
+        let size = usize::try_from(bytes - offset)
+            .map_or(SNAPSHOT_CHUNK_BYTES, |left| left.min(SNAPSHOT_CHUNK_BYTES));
         let data = read(offset, size).map_err(SnapshotSendError::Unreadable)?;
         if data.is_empty() {
             return Err(SnapshotSendError::Unreadable(
@@ -85,7 +88,10 @@ pub(crate) async fn send_snapshot(
         crc = crc32c::crc32c_append(crc, &data);
         let length = data.len() as u64;
         let chunk = Request::SnapshotChunk { offset, data };
-        match link.call(&chunk, Instant::now() + CHUNK_TIMEOUT).await? {
+        match link
+            .call(&chunk, Instant::now() + SNAPSHOT_CHUNK_TIMEOUT)
+            .await?
+        {
             Reply::SnapshotGoOn => offset += length,
             other => return Err(unexpected_reply_error(&other).into()),
         }
@@ -105,9 +111,9 @@ pub(crate) async fn send_snapshot(
 /// Polls with begin messages until the receiver, which handles requests sequentially, replies that it has the snapshot.
 async fn poll_until_installed(link: &PeerLink, begin: &Request) -> Result<VoteRecord, CallError> {
     loop {
-        sleep(INSTALL_POLL_INTERVAL).await;
+        sleep(SNAPSHOT_INSTALL_POLL_INTERVAL).await;
         match link
-            .call(begin, Instant::now() + INSTALL_POLL_INTERVAL)
+            .call(begin, Instant::now() + SNAPSHOT_INSTALL_POLL_INTERVAL)
             .await
         {
             Ok(Reply::SnapshotDone { vote }) => return Ok(vote),

@@ -61,13 +61,13 @@ impl Seen {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::frame::Message;
+    use crate::peers::frame::PeerMessage;
     use crate::peers::wire::{PeerVoteRequest, VoteReply};
     use raft_store::codec::{Record, VoteRecord};
 
     fn classify_record_frame(kind: FrameKind, record: &impl Record) -> Seen {
         let payload = codec::encode(record).unwrap().into();
-        let message = Message {
+        let message = PeerMessage {
             kind,
             id: 7,
             payload,
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_classified_as_votes_repeatable_or_other() {
+    fn tap_classifies_frames_as_vote_repeatable_or_other() {
         let vote = VoteRecord {
             term: 4,
             node: 2,

@@ -16,9 +16,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::CallError;
-use super::connection::{LocalIdentity, PeerTarget, dial, probe, read_single_frame_message};
+use super::connection::{
+    LocalIdentity, PeerTarget, dial, probe_node_identity, read_single_frame_message,
+};
 use super::directory::PeerLinkRegistry;
-use super::frame::{FrameKind, FramedConnection, Message, ONEWAY_MESSAGE_ID, framed_connection};
+use super::frame::{
+    FrameKind, FramedConnection, ONEWAY_MESSAGE_ID, PeerMessage, framed_connection,
+};
 use super::handshake::{LinkKind, NodeInfo, Refusal};
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin};
 use super::server::PeerServer;
@@ -75,14 +79,14 @@ impl Listener for ChannelListener {
 }
 
 /// A node with a fixed identity, and a membership that the test sets.
-struct FakeLocal {
+struct FakeLocalIdentity {
     info: Mutex<NodeInfo>,
     members: Mutex<Vec<(u64, u128)>>,
     serial: AtomicU64,
 }
 
-impl FakeLocal {
-    fn new(node: u64, instance: u128) -> Arc<FakeLocal> {
+impl FakeLocalIdentity {
+    fn new(node: u64, instance: u128) -> Arc<FakeLocalIdentity> {
         let info = NodeInfo {
             protocol_min: 1,
             protocol_max: 1,
@@ -95,7 +99,7 @@ impl FakeLocal {
             http_url: String::new(),
             named: Vec::new(),
         };
-        Arc::new(FakeLocal {
+        Arc::new(FakeLocalIdentity {
             info: Mutex::new(info),
             members: Mutex::new(vec![(1, 11), (2, 22)]),
             serial: AtomicU64::new(1),
@@ -103,8 +107,8 @@ impl FakeLocal {
     }
 }
 
-impl LocalIdentity for FakeLocal {
-    fn info(&self) -> NodeInfo {
+impl LocalIdentity for FakeLocalIdentity {
+    fn node_info(&self) -> NodeInfo {
         self.info.lock().clone()
     }
 
@@ -116,7 +120,7 @@ impl LocalIdentity for FakeLocal {
             .map(|(_, instance)| *instance)
     }
 
-    fn trusted_addresses_of(&self, _node: u64) -> Vec<String> {
+    fn trusted_node_addresses(&self, _node: u64) -> Vec<String> {
         Vec::new()
     }
 
@@ -132,13 +136,13 @@ impl LocalIdentity for FakeLocal {
 
 /// Acknowledges appends, optionally after a wakeup from the test, and stores snapshots.
 #[derive(Default)]
-struct FakeService {
+struct FakePeerService {
     wakeup: Arc<Notify>,
     appends: Arc<AtomicU64>,
     snapshots: Arc<Mutex<Vec<u8>>>,
 }
 
-impl PeerRequestHandler for FakeService {
+impl PeerRequestHandler for FakePeerService {
     fn handle_request(&self, _peer: u64, request: Request) -> ServiceFuture<Reply> {
         let wakeup = Arc::clone(&self.wakeup);
         let appends = Arc::clone(&self.appends);
@@ -168,7 +172,7 @@ impl PeerRequestHandler for FakeService {
     ) -> ServiceFuture<Result<Box<dyn SnapshotSink>, Reply>> {
         let stored = Arc::clone(&self.snapshots);
         Box::pin(async move {
-            Ok(Box::new(RecordingSink {
+            Ok(Box::new(RecordingSnapshotSink {
                 stored,
                 bytes: Vec::new(),
             }) as Box<dyn SnapshotSink>)
@@ -176,12 +180,12 @@ impl PeerRequestHandler for FakeService {
     }
 }
 
-struct RecordingSink {
+struct RecordingSnapshotSink {
     stored: Arc<Mutex<Vec<u8>>>,
     bytes: Vec<u8>,
 }
 
-impl SnapshotSink for RecordingSink {
+impl SnapshotSink for RecordingSnapshotSink {
     fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
         assert_eq!(offset, self.bytes.len() as u64);
         self.bytes.extend_from_slice(data);
@@ -190,15 +194,15 @@ impl SnapshotSink for RecordingSink {
 
     fn install(self: Box<Self>) -> ServiceFuture<Result<VoteRecord, String>> {
         *self.stored.lock() = self.bytes;
-        Box::pin(async { Ok(vote()) })
+        Box::pin(async { Ok(sample_vote()) })
     }
 }
 
 struct ClientServerPair {
     net: Arc<SingleListenerNet>,
-    client: Arc<FakeLocal>,
-    server: Arc<FakeLocal>,
-    answers: Arc<FakeService>,
+    client: Arc<FakeLocalIdentity>,
+    server: Arc<FakeLocalIdentity>,
+    answers: Arc<FakePeerService>,
     links: PeerLinkRegistry,
     _stop: DropGuard,
 }
@@ -207,8 +211,8 @@ struct ClientServerPair {
 fn start_client_and_server() -> ClientServerPair {
     let (connects, arriving) = mpsc::channel(8);
     let net = Arc::new(SingleListenerNet(connects));
-    let (client, server) = (FakeLocal::new(2, 22), FakeLocal::new(1, 11));
-    let answers = Arc::new(FakeService::default());
+    let (client, server) = (FakeLocalIdentity::new(2, 22), FakeLocalIdentity::new(1, 11));
+    let answers = Arc::new(FakePeerService::default());
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let listening = Arc::new(PeerServer {
         local: Arc::clone(&server) as Arc<dyn LocalIdentity>,
@@ -241,7 +245,7 @@ fn start_client_only() -> (PeerLinkRegistry, mpsc::Receiver<DuplexStream>, DropG
     let stop = CancellationToken::new();
     let links = PeerLinkRegistry::new(
         Arc::new(SingleListenerNet(connects)),
-        FakeLocal::new(2, 22),
+        FakeLocalIdentity::new(2, 22),
         tokio::runtime::Handle::current(),
         TaskTracker::new(),
         stop.clone(),
@@ -254,25 +258,25 @@ async fn accept_and_handshake(arriving: &mut mpsc::Receiver<DuplexStream>) -> Fr
     let mut peer = framed_connection(Box::new(arriving.recv().await.expect("the link connects")));
     peer.next().await.expect("a hello").expect("whole");
     let welcome = super::handshake::Welcome {
-        info: FakeLocal::new(1, 11).info(),
+        info: FakeLocalIdentity::new(1, 11).node_info(),
         knows_you_as: Some(22),
     };
     let payload = codec::encode(&welcome).expect("it is small");
     send_message(
         &mut peer,
-        Message::without_id(FrameKind::Welcome, payload.into()),
+        PeerMessage::without_id(FrameKind::Welcome, payload.into()),
     )
     .await;
     peer
 }
 
-async fn send_message(peer: &mut FramedConnection, message: Message) {
+async fn send_message(peer: &mut FramedConnection, message: PeerMessage) {
     for frame in message.into_frames() {
         peer.send(frame).await.expect("it is read");
     }
 }
 
-fn target() -> PeerTarget {
+fn server_peer_target() -> PeerTarget {
     PeerTarget {
         node: 1,
         instance: Some(11),
@@ -280,7 +284,7 @@ fn target() -> PeerTarget {
     }
 }
 
-fn vote() -> VoteRecord {
+fn sample_vote() -> VoteRecord {
     VoteRecord {
         term: 1,
         node: 2,
@@ -295,7 +299,7 @@ fn append_request(index: u64) -> Request {
         index,
     });
     Request::Append(AppendRequest {
-        vote: vote(),
+        vote: sample_vote(),
         previous,
         entries: Vec::new(),
         committed: None,
@@ -309,7 +313,9 @@ fn short_deadline() -> Instant {
 #[tokio::test(start_paused = true)]
 async fn replies_are_routed_to_their_callers() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     let calls = (0..200).map(|index| {
         let link = link.clone();
         async move {
@@ -335,7 +341,9 @@ async fn replies_are_routed_to_their_callers() {
 #[tokio::test(start_paused = true)]
 async fn one_way_request_is_delivered_without_a_reply() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     link.send_oneway(&append_request(1), short_deadline())
         .unwrap();
     link.call(&append_request(2), short_deadline())
@@ -343,9 +351,11 @@ async fn one_way_request_is_delivered_without_a_reply() {
         .unwrap();
     assert_eq!(pair.answers.appends.load(Ordering::Acquire), 2);
     let (net, local) = (pair.net.as_ref(), pair.client.as_ref());
-    let (mut peer, _) = dial(net, local, &target(), LinkKind::Raft).await.unwrap();
+    let (mut peer, _) = dial(net, local, &server_peer_target(), LinkKind::Raft)
+        .await
+        .unwrap();
     for (id, index) in [(ONEWAY_MESSAGE_ID, 3), (7, 4)] {
-        let request = Message {
+        let request = PeerMessage {
             kind: FrameKind::Request,
             id,
             payload: codec::encode(&append_request(index)).unwrap().into(),
@@ -358,7 +368,9 @@ async fn one_way_request_is_delivered_without_a_reply() {
 #[tokio::test(start_paused = true)]
 async fn cancelled_call_does_not_break_the_connection() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Calls);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Calls);
     for _ in 0..20 {
         let call = link.call(&Request::TakeOver, short_deadline());
         assert!(
@@ -382,7 +394,9 @@ async fn cancelled_call_does_not_break_the_connection() {
 #[tokio::test(start_paused = true)]
 async fn failed_call_reports_whether_it_was_sent() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Calls);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Calls);
     let unanswered = link
         .call(&Request::TakeOver, short_deadline())
         .await
@@ -398,7 +412,7 @@ async fn failed_call_reports_whether_it_was_sent() {
     assert!(!late.was_sent(), "{late}");
     let nowhere = PeerTarget {
         address: "elsewhere".to_owned(),
-        ..target()
+        ..server_peer_target()
     };
     let link = pair.links.get_or_create_link(&nowhere, LinkKind::Calls);
     let unreachable = link
@@ -411,7 +425,9 @@ async fn failed_call_reports_whether_it_was_sent() {
 #[tokio::test(start_paused = true)]
 async fn slow_reply_does_not_block_other_calls() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Calls);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Calls);
     let slow_link = link.clone();
     let slow =
         tokio::spawn(async move { slow_link.call(&Request::TakeOver, short_deadline()).await });
@@ -435,7 +451,9 @@ async fn slow_reply_does_not_block_other_calls() {
 async fn refused_link_reports_the_reason_and_reconnects_once_allowed() {
     let pair = start_client_and_server();
     pair.server.members.lock().retain(|(id, _)| *id != 2);
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     let refused = link
         .call(&append_request(1), short_deadline())
         .await
@@ -469,7 +487,9 @@ async fn refused_link_reports_the_reason_and_reconnects_once_allowed() {
 #[tokio::test(start_paused = true)]
 async fn removed_member_loses_its_open_connection() {
     let pair = start_client_and_server();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     link.call(&append_request(1), short_deadline())
         .await
         .expect("a member is answered");
@@ -485,7 +505,7 @@ async fn removed_member_loses_its_open_connection() {
 async fn empty_node_joins_the_cluster_that_lists_it() {
     let pair = start_client_and_server();
     pair.server.info.lock().cluster = None;
-    let seen = probe(pair.net.as_ref(), pair.client.as_ref(), 1, "server")
+    let seen = probe_node_identity(pair.net.as_ref(), pair.client.as_ref(), 1, "server")
         .await
         .expect("it answers");
     assert_eq!(
@@ -493,7 +513,9 @@ async fn empty_node_joins_the_cluster_that_lists_it() {
         (None, Some(22)),
         "a probe changes nothing"
     );
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     link.call(&append_request(1), short_deadline())
         .await
         .expect("it is named by its instance");
@@ -503,7 +525,7 @@ async fn empty_node_joins_the_cluster_that_lists_it() {
 #[tokio::test(start_paused = true)]
 async fn connection_to_a_silent_peer_times_out() {
     let (links, mut arriving, _stop) = start_client_only();
-    let link = links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = links.get_or_create_link(&server_peer_target(), LinkKind::Raft);
     let call = tokio::spawn(async move {
         link.call(&append_request(1), Instant::now() + Duration::from_mins(1))
             .await

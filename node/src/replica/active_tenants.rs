@@ -14,14 +14,14 @@ use tokio::time::Instant;
 use twox_hash::XxHash64;
 
 /// How long a requester counts as active after a request.
-const ACTIVE_WINDOW: Duration = Duration::from_secs(1);
+const REQUESTER_ACTIVE_WINDOW: Duration = Duration::from_secs(1);
 /// How long another node's report stays valid.
-const REPORT_TTL: Duration = Duration::from_secs(3);
+const ACTIVITY_REPORT_TTL: Duration = Duration::from_secs(3);
 
 /// No requester is active.
-pub(super) const NONE_ACTIVE: u64 = 0;
+pub(super) const NO_REQUESTER_ACTIVE: u64 = 0;
 /// More than one is active.
-const SEVERAL_ACTIVE: u64 = 1;
+const SEVERAL_REQUESTERS_ACTIVE: u64 = 1;
 
 /// A tenant or a token: a hash of its name, above those two numbers and the same at every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,7 +31,7 @@ impl Requester {
     pub(crate) fn of(name: impl Hash) -> Self {
         let mut hasher = XxHash64::default();
         name.hash(&mut hasher);
-        Self(hasher.finish().max(SEVERAL_ACTIVE + 1))
+        Self(hasher.finish().max(SEVERAL_REQUESTERS_ACTIVE + 1))
     }
 }
 
@@ -45,13 +45,13 @@ pub(crate) struct ActiveTenantsByNode {
 /// The active tenants, or the active tokens.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveTenants {
-    local: Mutex<LocalActivity>,
+    local: Mutex<LocalRequesterActivity>,
     reports: Mutex<BTreeMap<u64, (u64, Instant)>>,
     on_other_nodes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct LocalActivity {
+struct LocalRequesterActivity {
     last_request: Option<(Requester, Instant)>,
     /// The time of the last request from any other requester.
     other_requester_at: Option<Instant>,
@@ -75,17 +75,17 @@ impl ActiveTenants {
             self.on_other_nodes.load(Ordering::Relaxed),
         ];
         all.iter()
-            .all(|who| [NONE_ACTIVE, requester.0].contains(who))
+            .all(|who| [NO_REQUESTER_ACTIVE, requester.0].contains(who))
     }
 
     /// The requesters that are active on this node.
     pub(super) fn local_activity(&self, now: Instant) -> u64 {
         let here = self.local.lock();
-        let is_recent = |at: Instant| now - at <= ACTIVE_WINDOW;
+        let is_recent = |at: Instant| now - at <= REQUESTER_ACTIVE_WINDOW;
         match here.last_request {
-            _ if here.other_requester_at.is_some_and(is_recent) => SEVERAL_ACTIVE,
+            _ if here.other_requester_at.is_some_and(is_recent) => SEVERAL_REQUESTERS_ACTIVE,
             Some((requester, at)) if is_recent(at) => requester.0,
-            _ => NONE_ACTIVE,
+            _ => NO_REQUESTER_ACTIVE,
         }
     }
 
@@ -98,11 +98,19 @@ impl ActiveTenants {
     /// Combines the other nodes' recent reports.
     pub(super) fn merge_peer_reports(&self) {
         let mut reports = self.reports.lock();
-        reports.retain(|_, (who, at)| *who != NONE_ACTIVE && at.elapsed() < REPORT_TTL);
+        reports.retain(|_, (who, at)| {
+            *who != NO_REQUESTER_ACTIVE && at.elapsed() < ACTIVITY_REPORT_TTL
+        });
         let all = reports.values().map(|(who, _)| *who);
-        let together = all.reduce(|one, other| if one == other { one } else { SEVERAL_ACTIVE });
+        let together = all.reduce(|one, other| {
+            if one == other {
+                one
+            } else {
+                SEVERAL_REQUESTERS_ACTIVE
+            }
+        });
         self.on_other_nodes
-            .store(together.unwrap_or(NONE_ACTIVE), Ordering::Relaxed);
+            .store(together.unwrap_or(NO_REQUESTER_ACTIVE), Ordering::Relaxed);
     }
 }
 
@@ -112,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    fn is_only_active(activity: &ActiveTenants, name: &str) -> bool {
+    fn request_and_check_sole_tenant(activity: &ActiveTenants, name: &str) -> bool {
         activity.record_request(Requester::of(name), Instant::now());
         activity.is_only_active_requester(Requester::of(name), Instant::now())
     }
@@ -124,16 +132,25 @@ mod tests {
             to.record_peer_activity(7, from.local_activity(Instant::now()));
         };
         report(&one, &other);
-        assert!(is_only_active(&one, "loud") && is_only_active(&other, "loud"));
+        assert!(
+            request_and_check_sole_tenant(&one, "loud")
+                && request_and_check_sole_tenant(&other, "loud")
+        );
         report(&other, &one);
-        assert!(is_only_active(&one, "loud"), "it asks both");
-        assert!(!is_only_active(&one, "quiet"));
+        assert!(request_and_check_sole_tenant(&one, "loud"), "it asks both");
+        assert!(!request_and_check_sole_tenant(&one, "quiet"));
         report(&one, &other);
-        assert!(!is_only_active(&other, "loud"), "another one asks there");
+        assert!(
+            !request_and_check_sole_tenant(&other, "loud"),
+            "another one asks there"
+        );
         advance(Duration::from_secs(4)).await;
         for activity in [&one, &other] {
             activity.merge_peer_reports();
-            assert!(is_only_active(activity, "loud"), "the other one has gone");
+            assert!(
+                request_and_check_sole_tenant(activity, "loud"),
+                "the other one has gone"
+            );
         }
     }
 }

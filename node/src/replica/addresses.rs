@@ -12,7 +12,7 @@ use raft_store::types::Member;
 use tokio::time::timeout;
 
 use super::ReplicaInner;
-use crate::peers::{LocalIdentity, probe};
+use crate::peers::{LocalIdentity, probe_node_identity};
 
 /// How long the change may take. It is tried again in the next round.
 const ADDRESS_CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +60,7 @@ impl ReplicaInner {
 
     /// The member with its new addresses, if it has moved.
     async fn member_if_moved(&self, id: u64, member: &Member) -> Option<Member> {
-        let mut others = self.local.addresses_of(id);
+        let mut others = self.local.known_node_addresses(id);
         others.retain(|address| *address != member.peer_address);
         if others.is_empty()
             || self
@@ -77,7 +77,8 @@ impl ReplicaInner {
     }
 
     async fn probe_member_at(&self, id: u64, member: &Member, address: &str) -> Option<Member> {
-        let welcome = probe(self.peers.net().as_ref(), self.local.as_ref(), id, address).await;
+        let welcome =
+            probe_node_identity(self.peers.net().as_ref(), self.local.as_ref(), id, address).await;
         let info = welcome.ok()?.info;
         (info.instance == member.instance).then(|| Member {
             instance: member.instance,

@@ -15,7 +15,7 @@ use super::ReplicaInner;
 use crate::peers::wire::{AppendReply, AppendRequest, Reply};
 
 /// Whether a log that contains `theirs` cannot also contain `applied`.
-fn conflicts_with_applied(theirs: LogIdRecord, applied: LogIdRecord) -> bool {
+fn conflicts_with_applied_log(theirs: LogIdRecord, applied: LogIdRecord) -> bool {
     let is_newer = (theirs.term, theirs.node) > (applied.term, applied.node);
     (theirs.index < applied.index && is_newer)
         || (theirs.index == applied.index && theirs != applied)
@@ -32,7 +32,7 @@ impl ReplicaInner {
             let mut ids = append.previous.into_iter().chain(entries);
             verifies = ids.clone().last().map(|id| id.index) >= applied.map(|id| id.index);
             if let Some(applied) = applied
-                && ids.any(|id| conflicts_with_applied(id, applied))
+                && ids.any(|id| conflicts_with_applied_log(id, applied))
                 && self.is_leader_vote_current(vote).await
             {
                 self.mark_diverged(vote.node, applied.index);
@@ -79,7 +79,7 @@ mod tests {
             (id(3, 3, 40), true),
         ] {
             assert_eq!(
-                conflicts_with_applied(theirs, id(3, 2, 100)),
+                conflicts_with_applied_log(theirs, id(3, 2, 100)),
                 expected,
                 "{theirs:?}"
             );

@@ -43,7 +43,7 @@ pub enum UpgradeError {
     /// Some members run a binary that does not support it.
     #[error(
         "{} no state version newer than {known}; install the new binary on {} first",
-        nodes_with_verb_know(nodes),
+        format_nodes_know_phrase(nodes),
         pronoun_for_nodes(nodes)
     )]
     NotKnown {
@@ -55,7 +55,7 @@ pub enum UpgradeError {
     /// Some members did not report their supported version.
     #[error(
         "{} not answer, and every member must support the new version; start {} or remove {} from the cluster",
-        nodes_with_verb_do(nodes),
+        format_nodes_do_phrase(nodes),
         pronoun_for_nodes(nodes),
         pronoun_for_nodes(nodes)
     )]
@@ -80,12 +80,12 @@ fn format_node_list(nodes: &[u64]) -> String {
     format!("{word} {}", ids.join(", "))
 }
 
-fn nodes_with_verb_know(nodes: &[u64]) -> String {
+fn format_nodes_know_phrase(nodes: &[u64]) -> String {
     let verb = if nodes.len() == 1 { "knows" } else { "know" };
     format!("{} {verb}", format_node_list(nodes))
 }
 
-fn nodes_with_verb_do(nodes: &[u64]) -> String {
+fn format_nodes_do_phrase(nodes: &[u64]) -> String {
     let verb = if nodes.len() == 1 { "does" } else { "do" };
     format!("{} {verb}", format_node_list(nodes))
 }

@@ -26,11 +26,11 @@ const PENDING_READ_INDEXES_MAX: usize = 64;
 /// Tracks the age of the local state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FreshnessTracker {
-    shared: Arc<SharedFreshness>,
+    shared: Arc<FreshnessTrackerState>,
 }
 
 #[derive(Debug, Default)]
-struct SharedFreshness {
+struct FreshnessTrackerState {
     refresh_requested: AtomicBool,
     progress: Mutex<ReadIndexProgress>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use allocator::rules;
 
 use super::freshness::READY_STALENESS_MAX;
-use super::maintenance::INTRODUCE_PROTOCOL_MIN;
+use super::maintenance::VERSION_EXCHANGE_PROTOCOL_MIN;
 use super::{ClusterStatus, Health, MemberRole, MemberStatus, ReplicaInner};
 use crate::formation::FormationState;
 use crate::peers::DialError;
@@ -126,8 +126,8 @@ impl ReplicaInner {
             return Some(self.local.version_and_address().version);
         }
         let info = self.peers.peer_node_info(id)?;
-        if info.protocol_max >= INTRODUCE_PROTOCOL_MIN {
-            return Some(self.local.introduction_of(id)?.version);
+        if info.protocol_max >= VERSION_EXCHANGE_PROTOCOL_MIN {
+            return Some(self.local.member_version_and_address(id)?.version);
         }
         // These releases do not report their version, but each knows another state version.
         match info.state_known {

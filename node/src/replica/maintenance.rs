@@ -10,7 +10,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::ReplicaInner;
-use super::active_tenants::NONE_ACTIVE;
+use super::active_tenants::NO_REQUESTER_ACTIVE;
 use super::gauges::RaftGauges;
 use super::shutdown_lock::SHUTDOWN_LOCK_PROTOCOL_MIN;
 use crate::members;
@@ -19,7 +19,7 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 /// The peer protocol version that has introductions.
-pub(super) const INTRODUCE_PROTOCOL_MIN: u16 = 3;
+pub(super) const VERSION_EXCHANGE_PROTOCOL_MIN: u16 = 3;
 /// Interval of the rounds.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval until the majority's wall time is known. Anything written before then has no usable timestamp.
@@ -84,7 +84,7 @@ impl ReplicaInner {
             let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
             let request = Request::Report(self.own_report());
             let info = self.peers.peer_node_info(*id);
-            let is_reported = tenants != NONE_ACTIVE
+            let is_reported = tenants != NO_REQUESTER_ACTIVE
                 && info.is_some_and(|info| info.protocol_max >= SHUTDOWN_LOCK_PROTOCOL_MIN);
             async move {
                 let sent = Instant::now();
@@ -96,7 +96,7 @@ impl ReplicaInner {
                 }
                 if link
                     .peer_node_info()
-                    .is_some_and(|info| info.protocol_max >= INTRODUCE_PROTOCOL_MIN)
+                    .is_some_and(|info| info.protocol_max >= VERSION_EXCHANGE_PROTOCOL_MIN)
                 {
                     let introduction = Request::Introduce(self.local.version_and_address());
                     // If it is lost, the next round repeats it.

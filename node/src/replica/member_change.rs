@@ -9,7 +9,7 @@ use raft_store::codec::{MemberRecord, MembershipRecord};
 use tokio::time::{Instant, timeout_at};
 
 use super::{ClusterStatus, MemberError, MemberRole, MemberStatus, ReplicaInner};
-use crate::batcher::{REPLY_GRACE, remaining_ms};
+use crate::batcher::{REPLY_GRACE_PER_HOP, remaining_ms};
 use crate::consensus::route::LeaderRoute;
 use crate::members::{MembershipChanger, MembershipLockGuard, change_membership_on_leader};
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply, Reply, Request};
@@ -149,7 +149,7 @@ impl ReplicaInner {
             mode,
             remaining_ms: remaining_ms(deadline, Instant::now()),
         };
-        match link.call(&request, deadline + REPLY_GRACE).await {
+        match link.call(&request, deadline + REPLY_GRACE_PER_HOP).await {
             Ok(Reply::Member(reply)) => reply,
             Ok(_) => MemberReply::OutcomeUnknown,
             Err(error) if error.was_sent() => MemberReply::OutcomeUnknown,

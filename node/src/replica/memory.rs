@@ -19,7 +19,9 @@ use tokio::sync::MutexGuard;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::memory_report::{MemoryReport, ProcessMemory, WARN_PERCENT, reaches_percent_of_limit};
+use super::memory_report::{
+    MEMORY_WARN_PERCENT, MemoryReport, ProcessMemory, reaches_percent_of_limit,
+};
 use super::{Proposed, Replica, ReplicaInner};
 use crate::memory::{Limit, resident_bytes};
 
@@ -186,7 +188,7 @@ fn resident_bytes_after_trim(limit: Limit) -> u64 {
     if bytes + LOW_MEMORY_HEADROOM_BYTES > limit.heap_bytes() {
         LOW_MEMORY_MODE_ONCE.call_once(heap::economize);
     }
-    if !reaches_percent_of_limit(bytes, limit.heap_bytes(), WARN_PERCENT) {
+    if !reaches_percent_of_limit(bytes, limit.heap_bytes(), MEMORY_WARN_PERCENT) {
         return bytes;
     }
     heap::trim();

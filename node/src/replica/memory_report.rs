@@ -10,7 +10,7 @@ use crate::memory::{ByteSize, Limit, Shares};
 use crate::metrics;
 
 /// From this share of a limit on, the node warns.
-pub(super) const WARN_PERCENT: u64 = 80;
+pub(super) const MEMORY_WARN_PERCENT: u64 = 80;
 /// The node lowers its budget when the process has used this share of its limit.
 const LOWER_BUDGET_AT_PERCENT: u64 = 90;
 /// That must hold for this many measurements in a row.
@@ -86,7 +86,7 @@ impl ProcessMemory {
         (self.limit, self.resident_bytes) = (limit, resident_bytes);
         let is_high = self.resident_reaches_percent(LOWER_BUDGET_AT_PERCENT);
         self.high_readings = u32::from(is_high) * self.high_readings.saturating_add(1);
-        if !self.resident_reaches_percent(WARN_PERCENT) {
+        if !self.resident_reaches_percent(MEMORY_WARN_PERCENT) {
             self.frozen_bytes = None;
         } else if self.high_readings >= LOWER_BUDGET_AFTER_READINGS && self.frozen_bytes.is_none() {
             let least = Shares::state_bytes_min(limit.bytes);
@@ -135,13 +135,13 @@ impl MemoryReport {
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = MemoryWarning> {
         let (used_bytes, limit_bytes) = self.used_and_limit_bytes();
-        let is_near = reaches_percent_of_limit(used_bytes, limit_bytes, WARN_PERCENT);
+        let is_near = reaches_percent_of_limit(used_bytes, limit_bytes, MEMORY_WARN_PERCENT);
         [
             self.is_full().then_some(MemoryWarning::Full),
             (is_near && !self.is_full()).then_some(MemoryWarning::NearlyFull),
             self.is_history_trimmed()
                 .then_some(MemoryWarning::HistoryTrimmed),
-            (self.process.resident_reaches_percent(WARN_PERCENT))
+            (self.process.resident_reaches_percent(MEMORY_WARN_PERCENT))
                 .then_some(MemoryWarning::ProcessNearLimit),
         ]
         .into_iter()
@@ -218,7 +218,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn process_near_its_limit_freezes_the_state_budget_until_memory_is_freed() {
+    fn state_budget_is_lowered_while_the_process_is_near_its_memory_limit() {
         let limit = Limit {
             bytes: 1_024 * MIB,
             source: LimitSource::Cgroup,

@@ -6,9 +6,9 @@ use raft_store::{LockUse, StoreObserver};
 
 /// Records how long the store's work took.
 #[derive(Debug)]
-pub(super) struct MetricsObserver;
+pub(super) struct StoreMetricsObserver;
 
-impl StoreObserver for MetricsObserver {
+impl StoreObserver for StoreMetricsObserver {
     fn log_synced(&self, took: Duration, _entries: usize, _bytes: u64) {
         metrics::histogram!("ipam_raft_fsync_seconds").record(took.as_secs_f64());
     }
@@ -21,7 +21,7 @@ impl StoreObserver for MetricsObserver {
         metrics::histogram!("ipam_raft_snapshot_seconds").record(took.as_secs_f64());
     }
 
-    fn lock_used(&self, what: LockUse, took: Duration) {
+    fn state_lock_timed(&self, what: LockUse, took: Duration) {
         let what = match what {
             LockUse::ReadHeld => "read_held",
             LockUse::ApplyHeld => "apply_held",

@@ -9,8 +9,9 @@ use tokio::time::Instant;
 
 use super::{ProposeError, Proposed, ReplicaInner};
 use crate::batcher::{
-    COMMAND_BYTES_MAX, CommandResponse, ProposalError, REPLY_GRACE, call_error_to_proposal_error,
-    forward_reply_to_result, remaining_ms, unexpected_reply_to_proposal_error, wait_until_applied,
+    COMMAND_BYTES_MAX, CommandResponse, ProposalError, REPLY_GRACE_PER_HOP,
+    call_error_to_proposal_error, forward_reply_to_result, remaining_ms,
+    unexpected_reply_to_proposal_error, wait_until_applied,
 };
 use crate::consensus::route::LeaderRoute;
 use crate::peers::PeerLink;
@@ -25,7 +26,7 @@ impl ReplicaInner {
         mut envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let command = self.encode_compatible(&mut envelope, deadline).await?;
+        let command = self.encode_for_all_members(&mut envelope, deadline).await?;
         if let Some(refused) = self.reject_if_memory_full(&envelope) {
             return Ok(refused);
         }
@@ -57,7 +58,7 @@ impl ReplicaInner {
         mut envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        self.encode_compatible(&mut envelope, deadline).await?;
+        self.encode_for_all_members(&mut envelope, deadline).await?;
         if let Some(refused) = self.reject_if_memory_full(&envelope) {
             return Ok(refused);
         }
@@ -90,7 +91,7 @@ impl ReplicaInner {
     }
 
     /// Encodes the command for a log entry, in a format that every member can read.
-    async fn encode_compatible(
+    async fn encode_for_all_members(
         &self,
         envelope: &mut Envelope,
         deadline: Instant,
@@ -211,7 +212,7 @@ async fn forward_dry_run(
     leader: u64,
     deadline: Instant,
 ) -> Result<CommandResponse, ProposalError> {
-    match link.call(request, deadline + REPLY_GRACE).await {
+    match link.call(request, deadline + REPLY_GRACE_PER_HOP).await {
         Ok(Reply::TriedOut(reply)) => forward_reply_to_result(reply, leader),
         Ok(reply) => Err(unexpected_reply_to_proposal_error(&reply)),
         Err(error) => Err(call_error_to_proposal_error(&error)),

@@ -28,7 +28,7 @@ use crate::peers::{PeerLink, PeerTarget, ServiceFuture, SnapshotSink, probe_memb
 /// The timeout for another member to build and send its state, including the installation.
 const STATE_SEND_TIMEOUT: Duration = Duration::from_mins(10);
 /// The timeout for a node to confirm that its rebuild has started.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+const REBUILD_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Since which peer protocol version a state is sent.
 const STATE_SEND_PROTOCOL_MIN: u16 = 2;
 /// The same for a node whose log has diverged.
@@ -69,11 +69,11 @@ impl ReplicaInner {
             return Ok(Rebuilding::UnderWay);
         }
         let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
-        let until = deadline.min(Instant::now() + REPLY_TIMEOUT);
+        let until = deadline.min(Instant::now() + REBUILD_REPLY_TIMEOUT);
         let mut reply = link.call(&Request::StateRebuild, until).await;
         // After the member's restart, the link may still be pausing between attempts to connect.
         while reply.as_ref().is_err_and(|error| !error.was_sent()) && Instant::now() < until {
-            sleep(REPLY_TIMEOUT / 20).await;
+            sleep(REBUILD_REPLY_TIMEOUT / 20).await;
             reply = link.call(&Request::StateRebuild, until).await;
         }
         match reply {

@@ -37,7 +37,7 @@ impl PeerService {
     ) -> ServiceFuture<Reply> {
         match self.0.upgrade() {
             Some(inner) => answer(inner),
-            None => Box::pin(std::future::ready(unable_reply("this node is stopping"))),
+            None => Box::pin(std::future::ready(failure_reply("this node is stopping"))),
         }
     }
 }
@@ -57,11 +57,11 @@ impl PeerRequestHandler for PeerService {
         let parts = snapshot_install_dependencies(&replica);
         Box::pin(async move {
             let (consensus, store, applied) =
-                parts.ok_or_else(|| unable_reply("this node is stopping"))?;
+                parts.ok_or_else(|| failure_reply("this node is stopping"))?;
             let newer = consensus
                 .own_vote_if_newer_than(vote)
                 .await
-                .map_err(|error| unable_reply(&error.to_string()))?;
+                .map_err(|error| failure_reply(&error.to_string()))?;
             if let Some(vote) = newer {
                 return Err(Reply::SnapshotDone { vote });
             }
@@ -72,7 +72,7 @@ impl PeerRequestHandler for PeerService {
                 )
             });
             if diverged && !(rebuilds && meta.last.map(|id| id.index) > applied) {
-                return Err(unable_reply(
+                return Err(failure_reply(
                     "it has committed entries that the leader lacks",
                 ));
             }
@@ -83,9 +83,9 @@ impl PeerRequestHandler for PeerService {
                 return Err(Reply::SnapshotDone { vote });
             }
             // Bypass openraft, which treats a full disk as fatal.
-            let file = store
-                .snapshot_create()
-                .map_err(|error| unable_reply(&format!("no disk space for a snapshot: {error}")))?;
+            let file = store.snapshot_create().map_err(|error| {
+                failure_reply(&format!("no disk space for a snapshot: {error}"))
+            })?;
             let meta = meta.into();
             Ok(if rebuilds {
                 Box::new(RebuildSnapshotSink {
@@ -159,7 +159,7 @@ impl SnapshotSink for SnapshotInstallSink {
     }
 }
 
-fn unable_reply(reason: &str) -> Reply {
+fn failure_reply(reason: &str) -> Reply {
     Reply::Unable {
         reason: reason.to_owned(),
     }
@@ -176,7 +176,7 @@ impl ReplicaInner {
             }
             Request::Vote(vote) => match self.consensus.handle_vote_request(vote).await {
                 Ok(reply) => Reply::Vote(reply),
-                Err(error) => unable_reply(&error.to_string()),
+                Err(error) => failure_reply(&error.to_string()),
             },
             Request::WouldVote { last } => Reply::WouldVote {
                 yes: self.consensus.would_vote(last),
@@ -192,7 +192,7 @@ impl ReplicaInner {
                 remaining_ms,
             } => Reply::ReadIndex(self.handle_read_index(peer, follower, remaining_ms).await),
             Request::Report(_) | Request::TakeOver if self.resign_requested.is_cancelled() => {
-                unable_reply("this node is stopping")
+                failure_reply("this node is stopping")
             }
             Request::Report(report) => {
                 self.record_report(peer, report, Duration::ZERO);
@@ -206,15 +206,15 @@ impl ReplicaInner {
                 let deadline = Instant::now() + Duration::from_millis(remaining_ms.into());
                 Reply::Member(self.member_change_as_leader(change, mode, deadline).await)
             }
-            Request::TakeOver if self.check.is_damaged() => unable_reply("its state is damaged"),
+            Request::TakeOver if self.check.is_damaged() => failure_reply("its state is damaged"),
             Request::TakeOver => match self.consensus.start_election().await {
                 Ok(()) => Reply::TakingOver,
-                Err(error) => unable_reply(&error.to_string()),
+                Err(error) => failure_reply(&error.to_string()),
             },
             Request::SnapshotBegin { .. }
             | Request::SnapshotChunk { .. }
             | Request::SnapshotEnd { .. } => {
-                unable_reply("a snapshot must be sent on its own connection")
+                failure_reply("a snapshot must be sent on its own connection")
             }
             Request::DigestAfter { index } => {
                 Reply::DigestAfter(self.handle_digest_request(index).await)
@@ -241,7 +241,7 @@ impl ReplicaInner {
                 self.send_state_to_diverged_peer(peer, index).await
             }
             Request::Introduce(introduction) => {
-                self.local.record_introduction(peer, introduction);
+                self.local.record_version_and_address(peer, introduction);
                 Reply::Noted
             }
             Request::StateRebuild => Reply::StateRebuild(self.start_local_rebuild()),

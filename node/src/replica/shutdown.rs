@@ -17,7 +17,7 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 /// How long commands in flight may take to complete.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+const COMMAND_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the next leader may take to be elected.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a voter may take to agree to start an election.
@@ -61,7 +61,9 @@ impl ReplicaInner {
     async fn resign_leadership_now(&self) {
         // This cancels membership changes, so the lock becomes free soon. The next leader completes what is left unfinished.
         self.resign_requested.cancel();
-        let turn = timeout(DRAIN_TIMEOUT, self.members.acquire()).await.ok();
+        let turn = timeout(COMMAND_DRAIN_TIMEOUT, self.members.acquire())
+            .await
+            .ok();
         self.consensus.disable_elections();
         if self.consensus.status().members.voter_ids().len() > 1 {
             self.transfer_leadership(turn.as_ref()).await;
@@ -90,7 +92,7 @@ impl ReplicaInner {
             return before.leader.is_some();
         }
         let _handing_over = LeadershipTransferGuard::begin(self);
-        let until = Instant::now() + DRAIN_TIMEOUT;
+        let until = Instant::now() + COMMAND_DRAIN_TIMEOUT;
         let mut successor = self.wait_for_caught_up_voter(&excluded, until).await;
         self.consensus.step_down();
         while let Some(target) = successor {

@@ -26,9 +26,9 @@ use crate::peers::{PeerTarget, probe_member};
 /// The peer protocol version that has the shutdown lock.
 pub(super) const SHUTDOWN_LOCK_PROTOCOL_MIN: u16 = 2;
 /// The pause between two requests.
-const LOCK_REQUEST_INTERVAL: Duration = Duration::from_millis(250);
+const SHUTDOWN_LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the leader may take to answer.
-const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
+const SHUTDOWN_LOCK_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 /// A node that has not reported for this long counts as down.
 const NODE_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -81,7 +81,7 @@ impl ReplicaInner {
                 tracing::info!("this node was removed from the cluster, so it need not wait");
                 return;
             }
-            sleep(LOCK_REQUEST_INTERVAL).await;
+            sleep(SHUTDOWN_LOCK_RETRY_INTERVAL).await;
         }
         self.announce_shutdown().await;
     }
@@ -105,7 +105,10 @@ impl ReplicaInner {
                     return None;
                 }
                 match link
-                    .call(&Request::MayLeave, Instant::now() + REPLY_TIMEOUT)
+                    .call(
+                        &Request::MayLeave,
+                        Instant::now() + SHUTDOWN_LOCK_REPLY_TIMEOUT,
+                    )
                     .await
                 {
                     Ok(Reply::MayLeave { wait_for }) => wait_for,
@@ -190,8 +193,11 @@ impl ReplicaInner {
             (info.protocol_max >= SHUTDOWN_LOCK_PROTOCOL_MIN).then_some(async move {
                 // A node that misses this notices the stop a moment later.
                 drop(
-                    link.call(&Request::ShutdownLock, Instant::now() + REPLY_TIMEOUT)
-                        .await,
+                    link.call(
+                        &Request::ShutdownLock,
+                        Instant::now() + SHUTDOWN_LOCK_REPLY_TIMEOUT,
+                    )
+                    .await,
                 );
             })
         });

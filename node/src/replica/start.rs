@@ -19,7 +19,7 @@ use super::dedicated_runtime::DedicatedRuntime;
 use super::freshness::FreshnessTracker;
 use super::maintenance;
 use super::memory_report::LastMemoryCheck;
-use super::observer::MetricsObserver;
+use super::observer::StoreMetricsObserver;
 use super::read_index_batch::ReadIndexBatcher;
 use super::rebuild_stage::StateRebuildProgress;
 use super::reports::PeerReports;
@@ -27,7 +27,7 @@ use super::service::PeerService;
 use super::state_check;
 use super::stopping_nodes::ShutdownLock;
 use super::{PeerListen, Placement, Replica, ReplicaInner, ReplicaOptions, StartError, StoreGuard};
-use crate::batcher::{Batcher, DriverDependencies};
+use crate::batcher::{Batcher, BatcherDriverDependencies};
 use crate::clock::LogClock;
 use crate::consensus::Consensus;
 use crate::consensus::route::LeaderRouter;
@@ -37,7 +37,7 @@ use crate::peers::{Listener, LocalIdentity, Net, PeerLinkRegistry, PeerServer, T
 use crate::tls::LogThrottle;
 
 /// Maximum concurrent dry runs for peers; further ones are refused as too busy.
-const DRY_RUNS_MAX: usize = 64;
+const CONCURRENT_DRY_RUNS_MAX: usize = 64;
 
 impl Replica {
     /// Opens the store, listens for peers, and begins to form or join the cluster. It returns as
@@ -60,7 +60,7 @@ impl Replica {
         let runtime = own_runtime
             .as_ref()
             .map_or_else(Handle::current, |own| own.handle().clone());
-        let runtimes = Runtimes {
+        let runtimes = ReplicaRuntimes {
             raft: runtime.clone(),
             request_runtime: Handle::current(),
         };
@@ -83,7 +83,7 @@ fn validate_options(options: &ReplicaOptions) -> Result<(), StartError> {
 }
 
 /// The runtimes of a replica.
-struct Runtimes {
+struct ReplicaRuntimes {
     /// Raft and the peers.
     raft: Handle,
     /// The replica's callers.
@@ -94,15 +94,15 @@ async fn start_replica(
     env: Arc<dyn Env>,
     net: Arc<dyn Net>,
     options: ReplicaOptions,
-    runtimes: Runtimes,
+    runtimes: ReplicaRuntimes,
     own_runtime: Option<DedicatedRuntime>,
 ) -> Result<Replica, StartError> {
-    let Runtimes {
+    let ReplicaRuntimes {
         raft: runtime,
         request_runtime,
     } = runtimes;
     let store_options = StoreOptions {
-        observer: Arc::new(MetricsObserver),
+        observer: Arc::new(StoreMetricsObserver),
         ..options.store
     };
     let mut store = raft_store::open(&env, store_options).map_err(StartError::Store)?;
@@ -159,7 +159,7 @@ async fn start_replica(
     let cluster_of = Arc::clone(&local);
     let (members_of, infos_of) = (consensus.clone(), Arc::clone(&peers));
     let me = options.node_id;
-    let parts = DriverDependencies {
+    let parts = BatcherDriverDependencies {
         node_id: options.node_id,
         consensus: consensus.clone(),
         router: Arc::clone(&router),
@@ -222,7 +222,7 @@ async fn start_replica(
         tasks: tasks.clone(),
         runtime: runtime.clone(),
         request_runtime,
-        dry_runs: Arc::new(Semaphore::new(DRY_RUNS_MAX)),
+        dry_runs: Arc::new(Semaphore::new(CONCURRENT_DRY_RUNS_MAX)),
         own_runtime: Mutex::new(own_runtime),
         store: Mutex::new(Some(StoreGuard {
             control: store.control,

@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the others may take to come to the same entry.
 const DIGEST_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a leader with a damaged state to transfer leadership.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The peer protocol version that asks for digests.
 const DIGEST_PROTOCOL_MIN: u16 = 2;
 
@@ -228,7 +228,10 @@ impl ReplicaInner {
             let turn = self.members.acquire().await;
             self.transfer_leadership(Some(&turn)).await
         };
-        if timeout(TRANSFER_TIMEOUT, transfer).await.is_err() {
+        if timeout(LEADERSHIP_TRANSFER_TIMEOUT, transfer)
+            .await
+            .is_err()
+        {
             tracing::warn!(
                 "this node's state is damaged, but leadership could not be transferred to another node"
             );

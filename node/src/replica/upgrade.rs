@@ -12,7 +12,7 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::{Consistency, ProposeError, ReadError, ReplicaInner, UpgradeError};
-use crate::peers::probe;
+use crate::peers::probe_node_identity;
 
 impl ReplicaInner {
     pub(super) async fn upgrade_state_version(
@@ -49,7 +49,9 @@ impl ReplicaInner {
         let me = self.local.node_id();
         let others = members.all.iter().filter(|(id, _)| **id != me);
         let answers = join_all(others.map(|(id, member)| async move {
-            let welcome = probe(net, local, *id, &member.peer_address).await.ok();
+            let welcome = probe_node_identity(net, local, *id, &member.peer_address)
+                .await
+                .ok();
             let info = welcome.map(|welcome| welcome.info);
             let info = info.filter(|info| info.instance == member.instance);
             (*id, info.map(|info| info.state_known))

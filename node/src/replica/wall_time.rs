@@ -5,7 +5,7 @@ use allocator::command::Command;
 use super::{Replica, ReplicaInner};
 
 /// Wall time that is further ahead than this is warned about.
-const TIME_AHEAD_WARN_MS: u64 = 60_000;
+const STATE_TIME_AHEAD_WARN_MS: u64 = 60_000;
 
 impl Replica {
     /// The wall time of a majority of the hosts, if one was heard lately.
@@ -42,7 +42,7 @@ pub(crate) fn time_ahead_warning(ahead_ms: u64, version: u32) -> Option<String> 
     } else {
         ""
     };
-    (ahead_ms > TIME_AHEAD_WARN_MS).then(|| {
+    (ahead_ms > STATE_TIME_AHEAD_WARN_MS).then(|| {
         format!(
             "the cluster's time is {} s ahead of the hosts' clocks. If the clocks are wrong, correct them. If they are right, \
              recent events carry the wrong date: run {upgrade}`ipamctl cluster correct-time`",

@@ -30,7 +30,7 @@ struct ValidityPeriod {
 }
 
 impl ValidityPeriod {
-    fn days(now: i64, days: u32) -> Self {
+    fn starting_now_for_days(now: i64, days: u32) -> Self {
         let seconds = i64::from(days) * DAY_SECONDS;
         Self { now, seconds }
     }
@@ -134,7 +134,9 @@ fn parse_certificate_host(text: &str) -> Result<String, String> {
 /// [`CaError`].
 pub fn make(what: &Make, now: i64) -> Result<String, CaError> {
     match what {
-        Make::Ca { authority, days } => create_ca(authority, ValidityPeriod::days(now, *days)),
+        Make::Ca { authority, days } => {
+            create_ca(authority, ValidityPeriod::starting_now_for_days(now, *days))
+        }
         Make::Node {
             authority,
             name,
@@ -147,7 +149,7 @@ pub fn make(what: &Make, now: i64) -> Result<String, CaError> {
                 ExtendedKeyUsagePurpose::ServerAuth,
                 ExtendedKeyUsagePurpose::ClientAuth,
             ];
-            let mut validity = ValidityPeriod::days(now, *days);
+            let mut validity = ValidityPeriod::starting_now_for_days(now, *days);
             if let Some(minutes) = *minutes {
                 validity.seconds = i64::from(minutes) * 60;
             }
@@ -164,8 +166,12 @@ pub fn make(what: &Make, now: i64) -> Result<String, CaError> {
         } => {
             let mut wanted = CertificateParams::default();
             wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-            let folder =
-                issue_certificate(authority, name, wanted, ValidityPeriod::days(now, *days))?;
+            let folder = issue_certificate(
+                authority,
+                name,
+                wanted,
+                ValidityPeriod::starting_now_for_days(now, *days),
+            )?;
             Ok(format!("{} has the certificate.\n", folder.display()))
         }
     }

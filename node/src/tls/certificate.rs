@@ -5,7 +5,7 @@ use std::fmt;
 use rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
-use super::x509::{CertificateFields, Validity};
+use super::x509::{CertificateFields, CertificateValidity};
 
 /// A certificate that a trusted CA has signed.
 #[derive(Clone, PartialEq, Eq)]
@@ -26,7 +26,8 @@ impl Certificate {
     pub(super) fn from_chain(chain: &[CertificateDer<'_>]) -> Option<Self> {
         Some(Self {
             leaf: chain.first()?.clone().into_owned(),
-            not_after: Validity::first_to_expire(chain).map(|validity| validity.not_after),
+            not_after: CertificateValidity::first_to_expire(chain)
+                .map(|validity| validity.not_after),
         })
     }
 

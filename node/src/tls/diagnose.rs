@@ -10,7 +10,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::Certificate;
 use super::provider::select_crypto_provider;
-use super::x509::{CLIENT_AUTH_OID, CertificateFields, SERVER_AUTH_OID, Validity};
+use super::x509::{CLIENT_AUTH_OID, CertificateFields, CertificateValidity, SERVER_AUTH_OID};
 
 /// One such reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +56,7 @@ pub(super) fn diagnose_chain(
         return Vec::new();
     };
     let time = |seconds: i64| Time(u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000));
-    let periods = Validity::periods_along_chain(chain);
+    let periods = CertificateValidity::periods_along_chain(chain);
     let ends = periods.iter().map(|one| one.not_after).min().unwrap_or(now);
     let begins = periods
         .iter()

@@ -20,7 +20,7 @@ use super::diagnose::{CertificateProblem, PeerCertificateChecks, diagnose_chain}
 use super::files::{Files, TlsError, TlsFileContents};
 use super::log_throttle::LogThrottle;
 use super::provider::select_crypto_provider;
-use super::x509::Validity;
+use super::x509::CertificateValidity;
 use crate::metrics::tls as metrics;
 
 /// How often the files are read. A mounted secret changes by a symlink swap, which a file watch misses.
@@ -219,7 +219,7 @@ impl Keys {
             }
             *self.warning.write() = warning;
         }
-        let Some(validity) = Validity::first_to_expire(&loaded.chain) else {
+        let Some(validity) = CertificateValidity::first_to_expire(&loaded.chain) else {
             return;
         };
         metrics::set_certificate_expiry_gauge(port, validity.not_after);

@@ -24,5 +24,5 @@ pub use certificate::{Certificate, host_of};
 pub use files::{Files, TlsError};
 pub use keys::{Keys, Port};
 pub(crate) use log_throttle::LogThrottle;
-pub(crate) use no_verify::unverified_config;
+pub(crate) use no_verify::insecure_tls_client_config;
 pub(crate) use trust::client_config_with_ca;

@@ -14,7 +14,7 @@ use super::provider::select_crypto_provider;
 struct NoVerifier(CryptoProvider);
 
 /// A client configuration that has no certificate and verifies none.
-pub(crate) fn unverified_config() -> Arc<ClientConfig> {
+pub(crate) fn insecure_tls_client_config() -> Arc<ClientConfig> {
     let config = ClientConfig::builder_with_provider(Arc::new(select_crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("the provider has the versions that are safe")

@@ -17,7 +17,7 @@ pub(super) const CLIENT_AUTH_OID: &[u64] = &[1, 3, 6, 1, 5, 5, 7, 3, 2];
 
 /// A validity period, in seconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Validity {
+pub(super) struct CertificateValidity {
     pub(super) not_before: i64,
     pub(super) not_after: i64,
 }
@@ -29,12 +29,12 @@ pub(super) struct CertificateFields {
     issuer: Vec<u8>,
     /// DER of the subject's name.
     subject: Vec<u8>,
-    validity: Validity,
+    validity: CertificateValidity,
     /// The object identifier and the DER value of each extension.
     extensions: Vec<(Vec<u64>, Vec<u8>)>,
 }
 
-impl Validity {
+impl CertificateValidity {
     /// The periods of a leaf and of the certificates in `chain` that lead from it towards its CA.
     /// Of several for one CA the one that expires last counts; unrelated ones do not.
     pub(super) fn periods_along_chain(chain: &[CertificateDer<'_>]) -> Vec<Self> {
@@ -91,7 +91,7 @@ impl CertificateFields {
             skip_der_value(fields.next())?;
             let issuer = fields.next().read_der()?;
             let validity = fields.next().read_sequence(|times| {
-                Ok(Validity {
+                Ok(CertificateValidity {
                     not_before: read_unix_seconds(times.next())?,
                     not_after: read_unix_seconds(times.next())?,
                 })

@@ -41,7 +41,7 @@ async fn node_with_shared_pool() -> TestNode {
 }
 
 /// The items of all pages, one on each.
-async fn all_pages(node: &TestNode, path: &str) -> Vec<Value> {
+async fn fetch_all_pages(node: &TestNode, path: &str) -> Vec<Value> {
     let mut items = Vec::new();
     let joint = if path.contains('?') { '&' } else { '?' };
     let mut next = format!("{path}{joint}limit=1");
@@ -67,11 +67,11 @@ fn format_tenant_and_names(items: &[Value]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn items_listed_across_tenants_name_their_tenant() {
+async fn cross_tenant_lists_include_the_tenant_of_each_item() {
     let node = node_with_shared_pool().await;
-    let pools = all_pages(&node, "/v1/pools").await;
+    let pools = fetch_all_pages(&node, "/v1/pools").await;
     assert_eq!(format_tenant_and_names(&pools), "acme/p b/p empty/p");
-    let claims = all_pages(&node, "/v1/claims").await;
+    let claims = fetch_all_pages(&node, "/v1/claims").await;
     assert_eq!(
         format_tenant_and_names(&claims),
         "acme/own acme/spare b/guest b/home"
@@ -80,7 +80,7 @@ async fn items_listed_across_tenants_name_their_tenant() {
         claims[2]["status"]["pool"],
         json!({"tenant": "acme", "name": "p"})
     );
-    let held = all_pages(&node, "/v1/allocations").await;
+    let held = fetch_all_pages(&node, "/v1/allocations").await;
     assert_eq!(
         format_tenant_and_names(&held),
         "acme/10.0.0.0/32 acme/10.0.0.2/32 b/10.0.0.0/32 b/10.0.0.1/32"
@@ -130,13 +130,13 @@ async fn lists_across_tenants_apply_their_filters() {
         ("/v1/allocations?owner=n1/b", "b/10.0.0.1/32"),
     ] {
         assert_eq!(
-            format_tenant_and_names(&all_pages(&node, path).await),
+            format_tenant_and_names(&fetch_all_pages(&node, path).await),
             expected,
             "{path}"
         );
     }
     let names = async |path: &str| {
-        let items = all_pages(&node, path).await;
+        let items = fetch_all_pages(&node, path).await;
         let names = items.iter().map(|item| item["name"].as_str().unwrap());
         names.collect::<Vec<_>>().join(" ")
     };

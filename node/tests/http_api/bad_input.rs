@@ -17,7 +17,7 @@ struct BadRequestCase {
     allowed: &'static str,
 }
 
-fn case(
+fn bad_request_case(
     method: &'static str,
     path: &'static str,
     body: impl Into<Vec<u8>>,
@@ -48,9 +48,9 @@ const BATCH_PATH: &str = "/v1/tenants/acme/batch";
 fn bad_body_cases() -> Vec<BadRequestCase> {
     let long = "x".repeat(254);
     vec![
-        case("POST", CLAIMS_PATH, "", INVALID_JSON_ERROR, "", ""),
-        case("POST", CLAIMS_PATH, "{", INVALID_JSON_ERROR, "", ""),
-        case(
+        bad_request_case("POST", CLAIMS_PATH, "", INVALID_JSON_ERROR, "", ""),
+        bad_request_case("POST", CLAIMS_PATH, "{", INVALID_JSON_ERROR, "", ""),
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"name":"a","pool":"p"} x"#,
@@ -58,7 +58,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             b"{\"name\":\"\xff\"}".to_vec(),
@@ -66,7 +66,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             "[".repeat(1_000_000),
@@ -74,7 +74,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"a":"#.repeat(200_000),
@@ -82,7 +82,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             "[]",
@@ -90,7 +90,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "body",
             "an object",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             "{}",
@@ -98,7 +98,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "pool",
             "poolSelector",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":7}"#,
@@ -106,7 +106,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "pool",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":7}"#,
@@ -114,7 +114,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "a string",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","nmae":"a"}"#,
@@ -122,7 +122,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "nmae",
             "name",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":""}"#,
@@ -130,7 +130,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":"-a"}"#,
@@ -138,7 +138,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "alphanumeric",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":"ä"}"#,
@@ -146,7 +146,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":"a b"}"#,
@@ -154,7 +154,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":"a/../b"}"#,
@@ -162,7 +162,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","name":"a\u0000"}"#,
@@ -170,7 +170,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             json!({"pool": "p", "name": long}).to_string(),
@@ -178,7 +178,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "name",
             "1 to 253",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","cidr":"10.0.0.1/24"}"#,
@@ -186,7 +186,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidr",
             "10.0.0.0/24",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","cidr":"10.0.0.0/33"}"#,
@@ -194,7 +194,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidr",
             "0 to 32",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","cidr":"10.0.0"}"#,
@@ -202,7 +202,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidr",
             "a CIDR",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","prefixLength":129}"#,
@@ -210,7 +210,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "0 to 128",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","prefixLength":-1}"#,
@@ -218,7 +218,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "whole number",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","prefixLength":"24"}"#,
@@ -226,7 +226,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "whole number",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","prefixLength":24.5}"#,
@@ -234,7 +234,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "whole number",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","family":"ipv4"}"#,
@@ -242,7 +242,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "family",
             "IPv4, IPv6",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","owner":"a//b"}"#,
@@ -250,7 +250,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "owner",
             "segments",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","labels":{"":"x"}}"#,
@@ -258,7 +258,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "labels",
             "1 to 63 bytes",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","prefixLength":25}"#,
@@ -266,7 +266,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","family":"IPv6"}"#,
@@ -274,7 +274,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "family",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"p","cidr":"2001:db8::/64"}"#,
@@ -282,7 +282,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidr",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             CLAIMS_PATH,
             r#"{"pool":"nowhere"}"#,
@@ -290,7 +290,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             "/v1/tenants/nobody/claims",
             r#"{"pool":"p"}"#,
@@ -298,7 +298,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             TENANTS_PATH,
             r#"{"name":"b","quota":{"pools":-1}}"#,
@@ -306,7 +306,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "quota.pools",
             "whole number",
         ),
-        case(
+        bad_request_case(
             "POST",
             TENANTS_PATH,
             r#"{"name":"b","quota":{"pool":1}}"#,
@@ -314,7 +314,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "quota.pool",
             "pools",
         ),
-        case(
+        bad_request_case(
             "POST",
             POOLS_PATH,
             r#"{"name":"q","cidrs":["10.1.0.1/16"]}"#,
@@ -322,7 +322,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidrs[0]",
             "10.1.0.0/16",
         ),
-        case(
+        bad_request_case(
             "POST",
             POOLS_PATH,
             r#"{"name":"q","cidrs":["10.1.0.0/16","nonsense"]}"#,
@@ -330,7 +330,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "cidrs[1]",
             "a CIDR",
         ),
-        case(
+        bad_request_case(
             "POST",
             POOLS_PATH,
             r#"{"name":"q","cidrs":["10.0.0.0/16"]}"#,
@@ -338,7 +338,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             POOLS_PATH,
             r#"{"name":"q","parent":"p","prefixLength":40}"#,
@@ -346,7 +346,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "prefixLength",
             "",
         ),
-        case(
+        bad_request_case(
             "POST",
             BATCH_PATH,
             r#"{"atomic":true,"operations":[]}"#,
@@ -354,7 +354,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "operations",
             "1 to 1000",
         ),
-        case(
+        bad_request_case(
             "POST",
             BATCH_PATH,
             r#"{"atomic":true,"operations":[{}]}"#,
@@ -362,7 +362,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "operations[0]",
             "exactly one",
         ),
-        case(
+        bad_request_case(
             "POST",
             BATCH_PATH,
             r#"{"atomic":true,"operations":[{"createClaim":{"pool":"p"}},{"createClaim":{"pool":"p","cidr":"x"}}]}"#,
@@ -370,7 +370,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
             "operations[1].createClaim.cidr",
             "a CIDR",
         ),
-        case(
+        bad_request_case(
             "POST",
             "/v1/cluster/members/4",
             r#"{"address":"nowhere"}"#,
@@ -383,7 +383,7 @@ fn bad_body_cases() -> Vec<BadRequestCase> {
 
 fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
     vec![
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/-x",
             "",
@@ -391,7 +391,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "tenant",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/%FF",
             "",
@@ -399,7 +399,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "path",
             "UTF-8",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/a%20b",
             "",
@@ -407,7 +407,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "tenant",
             "1 to 253 bytes",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/acme/lookup/10.0.0.1%2F24",
             "",
@@ -415,7 +415,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "cidr",
             "10.0.0.0/24",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/acme/lookup/acme",
             "",
@@ -423,7 +423,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "cidr",
             "an address",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants/acme/allocations/10.0.0.0/33",
             "",
@@ -431,7 +431,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "cidr",
             "0 to 32",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants?limit=0",
             "",
@@ -439,7 +439,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "limit",
             "1 to 1000",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants?limit=1001",
             "",
@@ -447,7 +447,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "limit",
             "1 to 1000",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants?page=2",
             "",
@@ -455,7 +455,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "page",
             "pageToken",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants?pageToken=zzz",
             "",
@@ -463,7 +463,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "pageToken",
             "",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/tenants?consistency=strong",
             "",
@@ -471,7 +471,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "consistency",
             "local, linearizable",
         ),
-        case(
+        bad_request_case(
             "POST",
             "/v1/tenants?dryRun=maybe",
             r#"{"name":"b"}"#,
@@ -479,7 +479,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "dryRun",
             "true, false",
         ),
-        case(
+        bad_request_case(
             "DELETE",
             "/v1/tenants/acme/claims/c?generation=x",
             "",
@@ -487,7 +487,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "generation",
             "whole number",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/v1/cluster?x=1",
             "",
@@ -495,7 +495,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "x",
             "consistency",
         ),
-        case(
+        bad_request_case(
             "GET",
             "/livez?verbose",
             "",
@@ -503,7 +503,7 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "verbose",
             "no parameter",
         ),
-        case(
+        bad_request_case(
             "POST",
             "/v1/cluster/members/0",
             r#"{"address":"a:1"}"#,
@@ -511,9 +511,9 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "id",
             "whole number from 1",
         ),
-        case("GET", "/v1/nonsense", "", (404, "not_found"), "", ""),
-        case("GET", "/v1/tenants/", "", (404, "not_found"), "", ""),
-        case(
+        bad_request_case("GET", "/v1/nonsense", "", (404, "not_found"), "", ""),
+        bad_request_case("GET", "/v1/tenants/", "", (404, "not_found"), "", ""),
+        bad_request_case(
             "GET",
             "/v1/tenants/acme/pools/p/",
             "",
@@ -521,8 +521,8 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case("GET", "/", "", (404, "not_found"), "", ""),
-        case(
+        bad_request_case("GET", "/", "", (404, "not_found"), "", ""),
+        bad_request_case(
             "PUT",
             "/v1/tenants/acme",
             "{}",
@@ -530,12 +530,12 @@ fn bad_path_and_query_cases() -> Vec<BadRequestCase> {
             "",
             "",
         ),
-        case("POST", "/livez", "", (405, "method_not_allowed"), "", ""),
+        bad_request_case("POST", "/livez", "", (405, "method_not_allowed"), "", ""),
     ]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_request_names_the_error_and_changes_nothing() {
+async fn bad_request_gets_its_error_code_and_changes_nothing() {
     let node = TestNode::start().await;
     node.create_tenant_and_pool("acme").await;
     let kept = node

@@ -19,12 +19,12 @@ use tokio::net::TcpStream;
 
 use crate::harness::TestNode;
 
-const BUDGET_BYTES: usize = 8 << 20;
+const RESPONSE_BUDGET_BYTES: usize = 8 << 20;
 const CLAIMS_PATH: &str = "/v1/tenants/acme/claims";
 
 fn response_budget_limits() -> Limits {
     Limits {
-        responses_bytes_max: BUDGET_BYTES,
+        responses_bytes_max: RESPONSE_BUDGET_BYTES,
         ..Limits::default()
     }
 }
@@ -101,7 +101,7 @@ async fn unread_responses_delay_only_lists_of_the_same_tenant() {
     );
     assert_eq!(kube.body["reason"], "TooManyRequests");
     assert_eq!(kube.header("retry-after"), Some("1"));
-    assert!(read_metric(&node, "ipam_memory_responses_bytes").await < BUDGET_BYTES / 2);
+    assert!(read_metric(&node, "ipam_memory_responses_bytes").await < RESPONSE_BUDGET_BYTES / 2);
     drop(responses);
     let is_returned =
         async |node: &TestNode| read_metric(node, "ipam_memory_responses_bytes").await == 0;
@@ -110,7 +110,7 @@ async fn unread_responses_delay_only_lists_of_the_same_tenant() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn short_pages_and_streams_deliver_every_large_object_once() {
+async fn large_objects_are_delivered_once_under_a_small_memory_budget() {
     let node = TestNode::start_with(response_budget_limits()).await;
     create_large_claims(&node, 100).await;
     let names: Vec<String> = (0..100).map(|number| format!("c{number:03}")).collect();
@@ -181,7 +181,7 @@ async fn memory_budget_also_bounds_routes_that_reserve_nothing() {
     let is_waiting =
         async |node: &TestNode| read_metric(node, "ipam_memory_responses_waiting").await > 20;
     node.wait_until("waiting streams", is_waiting).await;
-    assert!(built.load(Ordering::Relaxed) < BUDGET_BYTES / 2);
+    assert!(built.load(Ordering::Relaxed) < RESPONSE_BUDGET_BYTES / 2);
     let reading = streams
         .into_iter()
         .map(|response| response.into_body().collect());
@@ -191,7 +191,7 @@ async fn memory_budget_also_bounds_routes_that_reserve_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scrapes_share_an_unread_metrics_response() {
+async fn stalled_scrapes_share_one_metrics_buffer_and_are_not_refused() {
     let node = TestNode::start_with(Limits {
         responses_bytes_max: 256 << 10,
         ..Limits::default()

@@ -60,7 +60,7 @@ async fn concurrent_claims_in_a_new_scope_share_one_pool() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn class_response_is_accepted_as_a_request_and_as_a_patch() {
+async fn fetched_class_claim_or_pool_can_be_posted_or_patched_unchanged() {
     let node = node_with_class_chain().await;
     let range = json!({"name": "r", "class": "subnet", "target": "ScopeRange", "scope": {"network": "red", "location": "ams"}});
     let range = node.post(CLAIMS_PATH, &range).await.body;

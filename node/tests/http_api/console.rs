@@ -7,13 +7,13 @@ use serde_json::json;
 
 use crate::harness::TestNode;
 
-fn files_in(folder: &Path) -> Vec<PathBuf> {
+fn list_files_recursively(folder: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(folder).unwrap();
     let paths = paths.map(|entry| entry.unwrap().path());
     paths
         .flat_map(|path| {
             if path.is_dir() {
-                files_in(&path)
+                list_files_recursively(&path)
             } else {
                 vec![path]
             }
@@ -25,7 +25,7 @@ fn files_in(folder: &Path) -> Vec<PathBuf> {
 async fn console_files_are_served_with_a_strict_csp_and_an_etag() {
     let node = TestNode::start().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    for file in files_in(&root.join("ui")) {
+    for file in list_files_recursively(&root.join("ui")) {
         let path = format!("/{}", file.strip_prefix(root).unwrap().display());
         let answer = node.get(&path).await;
         assert_eq!(answer.status, 200, "add {path} to src/http/console.rs");
@@ -53,7 +53,7 @@ async fn root_redirects_only_browsers_to_the_console() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn map_cells_hide_other_tenants_and_reject_bad_parameters() {
+async fn pool_cells_endpoint_hides_other_tenants_and_rejects_bad_parameters() {
     let node = TestNode::start().await;
     let shared = json!({"name": "p", "tenant": "acme"});
     for (path, body) in [

@@ -88,7 +88,7 @@ async fn http2_rejection_is_sent_after_the_request_body() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn expect_continue_or_stalled_client_is_rejected_without_its_body() {
+async fn early_rejection_does_not_wait_for_a_body_that_is_never_sent() {
     let node = TestNode::start().await;
     for expect in ["expect: 100-continue\r\n", ""] {
         let mut stream = TcpStream::connect(node.address).await.unwrap();

@@ -7,7 +7,7 @@ use crate::harness::{TestNode, TestResponse};
 
 const POOL_PATH: &str = "/v1/tenants/acme/pools/p";
 
-pub(crate) async fn patch(
+pub(crate) async fn send_patch(
     node: &TestNode,
     path: &str,
     body: &Value,
@@ -26,7 +26,7 @@ async fn patch_of_a_pool_merges_fields_and_rejects_a_stale_revision() {
     let before = node.get(POOL_PATH).await.body;
     let revision = before["status"]["revision"].as_u64().unwrap();
 
-    let dry = patch(
+    let dry = send_patch(
         &node,
         &format!("{POOL_PATH}?dryRun=true"),
         &json!({ "drain": true }),
@@ -39,7 +39,7 @@ async fn patch_of_a_pool_merges_fields_and_rejects_a_stale_revision() {
     );
     assert_eq!(node.get(POOL_PATH).await.body, before);
 
-    let stale = patch(
+    let stale = send_patch(
         &node,
         POOL_PATH,
         &json!({ "drain": true }),
@@ -52,7 +52,7 @@ async fn patch_of_a_pool_merges_fields_and_rejects_a_stale_revision() {
         "a revision that the pool never had",
     );
     let seen = revision.to_string();
-    let edited = patch(
+    let edited = send_patch(
         &node,
         POOL_PATH,
         &json!({ "drain": true }),
@@ -112,18 +112,18 @@ async fn patch_of_a_pool_merges_fields_and_rejects_a_stale_revision() {
         .await;
     assert_eq!(claim.status, 201);
     let path = "/v1/tenants/acme/claims/c";
-    let labelled = patch(&node, path, &json!({ "labels": { "app": "web" } }), &[]).await;
+    let labelled = send_patch(&node, path, &json!({ "labels": { "app": "web" } }), &[]).await;
     assert_eq!(
         (labelled.status.as_u16(), &labelled.body["labels"]),
         (200, &json!({ "app": "web" }))
     );
-    patch(&node, path, &json!({ "owner": "n" }), &[])
+    send_patch(&node, path, &json!({ "owner": "n" }), &[])
         .await
         .assert_problem(422, "invalid_field", "an owner");
-    patch(&node, path, &json!({}), &[("if-revision", "1")])
+    send_patch(&node, path, &json!({}), &[("if-revision", "1")])
         .await
         .assert_problem(412, "revision_mismatch", "a claim that was edited since");
-    let bounded = patch(
+    let bounded = send_patch(
         &node,
         "/v1/tenants/acme",
         &json!({ "quota": { "claims": 1 } }),

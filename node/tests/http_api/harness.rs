@@ -54,7 +54,7 @@ impl TestNode {
     /// The same, with routes that are not ipamd's.
     pub(crate) async fn start_with_routes(limits: Limits, more_routes: Router) -> Self {
         let node = Self::launch(limits, &[], more_routes).await;
-        node.ready().await;
+        node.wait_until_ready().await;
         node
     }
 
@@ -117,7 +117,7 @@ impl TestNode {
     }
 
     /// Waits until the node is ready and has activated its state version, after which only a test changes the revision.
-    async fn ready(&self) {
+    async fn wait_until_ready(&self) {
         self.wait_until("readiness", async |node| {
             let answer = node.get("/readyz").await;
             answer.status == StatusCode::OK && answer.header("ipam-revision") != Some("0")

@@ -108,7 +108,7 @@ async fn read_waits_for_the_minimum_revision() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idempotency_key_names_a_claim_and_is_rejected_elsewhere() {
+async fn idempotency_key_is_accepted_only_for_creating_an_unnamed_claim() {
     let node = TestNode::start().await;
     node.create_tenant_and_pool("acme").await;
     let key = [

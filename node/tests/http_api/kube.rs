@@ -274,7 +274,7 @@ async fn list_pages_share_one_resource_version_and_omit_later_claims() {
 }
 
 #[tokio::test]
-async fn annotations_written_through_v1_cannot_break_or_move_an_object() {
+async fn annotations_set_through_the_native_api_cannot_corrupt_a_kube_object() {
     let node = node_with_claims(&[]).await;
     let annotations = json!({
         "ipamd/namespace": "team", "ipamd/spec": r#"{"ownerRef":7}"#,
@@ -319,7 +319,7 @@ async fn annotations_written_through_v1_cannot_break_or_move_an_object() {
 }
 
 #[tokio::test]
-async fn edit_keeps_the_settings_that_an_ippool_does_not_show() {
+async fn ippool_update_preserves_pool_settings_outside_its_schema() {
     let node = node_with_claims(&[]).await;
     let settings = json!({ "cidrs": ["10.0.0.0/24", "10.0.1.0/24"], "sharedWith": ["umbrella"], "graceSeconds": 60 });
     let before = node
@@ -394,7 +394,7 @@ async fn claim_with_an_owner_set_by_ipamctl_gets_its_retained_block_back() {
 }
 
 #[tokio::test]
-async fn uids_outlast_changes_of_the_plan_growth_and_handover() {
+async fn kube_uids_survive_rename_merge_split_grow_and_handover() {
     let node = node_with_claims(&["web"]).await;
     let post = async |path: &str, body: Value| {
         let answer = node.post(&format!("/v1/tenants/acme/{path}"), &body).await;

@@ -40,7 +40,7 @@ async fn node_with_pools(pools: &[Value]) -> TestNode {
     node
 }
 
-async fn metadata_list(node: &TestNode, path: &str) -> Vec<Value> {
+async fn list_object_metadata(node: &TestNode, path: &str) -> Vec<Value> {
     let list = node
         .send("GET", path, ACCEPT_METADATA_HEADERS, String::new())
         .await
@@ -50,7 +50,7 @@ async fn metadata_list(node: &TestNode, path: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn saved_claim_gets_its_block_from_its_status_or_annotation() {
+async fn restored_ipclaim_gets_the_cidr_in_its_status_or_annotation() {
     let node = node_with_pools(&[json!({ "name": "p" })]).await;
     let mut object = ip_claim_manifest("web", "p");
     object["status"] = json!({ "allocatedCIDR": "10.0.0.64/28" });
@@ -84,7 +84,7 @@ async fn saved_claim_gets_its_block_from_its_status_or_annotation() {
 }
 
 #[tokio::test]
-async fn deleting_a_namespace_frees_only_retained_blocks_outside_a_grace_period() {
+async fn namespace_deletion_frees_retained_blocks_unless_in_a_grace_period() {
     let node = node_with_pools(&[
         json!({ "name": "patient", "graceSeconds": 3600, "allowRetain": true }),
         json!({ "name": "plain", "allowRetain": true }),
@@ -102,7 +102,9 @@ async fn deleting_a_namespace_frees_only_retained_blocks_outside_a_grace_period(
     for kind in ["ipclaims", "ipallocations"] {
         assert_eq!(node.delete(&team_namespace_path(kind)).await.status, 200);
         assert_eq!(
-            metadata_list(&node, &team_namespace_path(kind)).await.len(),
+            list_object_metadata(&node, &team_namespace_path(kind))
+                .await
+                .len(),
             0
         );
     }

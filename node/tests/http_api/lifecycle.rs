@@ -118,7 +118,7 @@ async fn lease_is_confirmed_renewed_and_expires() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retained_block_is_reclaimed_by_generation() {
+async fn reclaiming_a_released_block_requires_its_current_generation() {
     let node = node_with_lease_pool().await;
     let body = json!({"name": "c", "pool": "leased"});
     let created = node.post(CLAIMS_PATH, &body).await.body;

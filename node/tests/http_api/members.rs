@@ -21,7 +21,7 @@ fn member_summaries(cluster: &Value) -> Vec<(Value, Value, Value)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn growing_a_single_node_cluster_advises_listing_all_members() {
+async fn adding_a_second_member_returns_advice_to_update_the_member_list() {
     let alone = TestNode::start().await;
     assert_eq!(alone.get("/v1/cluster").await.body.get("note"), None);
     let directory = tempfile::tempdir().unwrap();

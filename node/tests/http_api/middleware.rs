@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::harness::{JSON_HEADERS, TestNode};
 
 const CLAIMS_PATH: &str = "/v1/tenants/acme/claims";
-const JSON_TYPE: (&str, &str) = ("content-type", "application/json");
+const JSON_CONTENT_TYPE_HEADER: (&str, &str) = ("content-type", "application/json");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn body_must_be_utf8_without_content_encoding() {
@@ -15,8 +15,11 @@ async fn body_must_be_utf8_without_content_encoding() {
     for headers in [
         &[("content-type", "application/json; charset=latin1")][..],
         &[("content-type", "application/json; charset=\"utf-16\"")],
-        &[JSON_TYPE, ("content-encoding", "gzip")],
-        &[JSON_TYPE, ("content-encoding", "identity, br")],
+        &[JSON_CONTENT_TYPE_HEADER, ("content-encoding", "gzip")],
+        &[
+            JSON_CONTENT_TYPE_HEADER,
+            ("content-encoding", "identity, br"),
+        ],
     ] {
         let answer = node.send("POST", CLAIMS_PATH, headers, body).await;
         answer.assert_problem(415, "unsupported_media_type", &format!("{headers:?}"));
@@ -24,7 +27,7 @@ async fn body_must_be_utf8_without_content_encoding() {
     for headers in [
         &[("content-type", "application/json; Charset=\"UTF-8\"")][..],
         &[("content-type", "application/json; version=1")],
-        &[JSON_TYPE, ("content-encoding", "identity")],
+        &[JSON_CONTENT_TYPE_HEADER, ("content-encoding", "identity")],
     ] {
         let answer = node.send("POST", CLAIMS_PATH, headers, body).await;
         assert!(answer.status.is_success(), "{headers:?}: {answer:?}");
@@ -32,7 +35,7 @@ async fn body_must_be_utf8_without_content_encoding() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn input_that_would_be_ignored_is_rejected() {
+async fn delete_with_a_body_or_an_unsupported_precondition_is_rejected() {
     let node = TestNode::start().await;
     node.create_tenant_and_pool("acme").await;
     node.post(CLAIMS_PATH, &json!({"name": "c", "pool": "p"}))

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::edits::patch;
+use crate::edits::send_patch;
 use crate::harness::TestNode;
 
 const POOLS_PATH: &str = "/v1/tenants/acme/pools";
@@ -44,7 +44,7 @@ async fn node_with_network_config() -> TestNode {
 }
 
 /// The four network fields of a status.
-fn config_fields(shown: &Value) -> Value {
+fn network_config_fields(shown: &Value) -> Value {
     let status = &shown["status"];
     json!([
         status["routes"],
@@ -62,9 +62,9 @@ async fn claims_inherit_network_config_from_the_nearest_pool() {
     let claim = node
         .post(CLAIMS_PATH, &json!({ "name": "c", "pool": "p" }))
         .await;
-    assert_eq!(config_fields(&claim.body), of_p);
+    assert_eq!(network_config_fields(&claim.body), of_p);
     assert_eq!(
-        config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
+        network_config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
         of_p
     );
 
@@ -75,7 +75,7 @@ async fn claims_inherit_network_config_from_the_nearest_pool() {
     let created = node.post("/v1/tenants/other/pools", &child).await;
     assert_eq!(created.status, 201, "{:?}", created.body);
     let of_kid = json!([[], sample_dns_config(), 1300, parameters]);
-    assert_eq!(config_fields(&created.body), of_kid);
+    assert_eq!(network_config_fields(&created.body), of_kid);
     assert_eq!(
         (
             &created.body["mtu"],
@@ -88,20 +88,23 @@ async fn claims_inherit_network_config_from_the_nearest_pool() {
     let batch = json!({ "atomic": true, "operations": [{ "createClaim": { "name": "d", "pool": "kid" } }] });
     let done = node.post("/v1/tenants/other/batch", &batch).await;
     assert_eq!(
-        config_fields(&done.body["results"][0]["body"]),
+        network_config_fields(&done.body["results"][0]["body"]),
         of_kid,
         "{:?}",
         done.body
     );
 
     let listed = node.get("/v1/tenants/other/claims").await.body;
-    assert_eq!(config_fields(&listed["items"][0]), of_kid);
+    assert_eq!(network_config_fields(&listed["items"][0]), of_kid);
     let found = node.get("/v1/tenants/acme/lookup/10.0.0.0").await.body;
-    assert_eq!(config_fields(&found["claim"]), of_p, "{found}");
+    assert_eq!(network_config_fields(&found["claim"]), of_p, "{found}");
 
     // A released claim has no network configuration.
     let released = node.delete(&format!("{CLAIMS_PATH}/c")).await.body;
-    assert_eq!(config_fields(&released), json!([null, null, null, null]));
+    assert_eq!(
+        network_config_fields(&released),
+        json!([null, null, null, null])
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,11 +126,11 @@ async fn network_config_edit_reaches_claims_in_all_child_pools() {
         1200,
         { "interface": "eth0", "gatewayMac": "02:00:00:00:00:01" },
     ]);
-    let dry = patch(&node, &format!("{path}?dryRun=true"), &edit, &[]).await;
-    assert_eq!(config_fields(&dry.body), expected);
-    let stale = patch(&node, &path, &edit, &[("if-revision", "1")]).await;
+    let dry = send_patch(&node, &format!("{path}?dryRun=true"), &edit, &[]).await;
+    assert_eq!(network_config_fields(&dry.body), expected);
+    let stale = send_patch(&node, &path, &edit, &[("if-revision", "1")]).await;
     stale.assert_problem(412, "revision_mismatch", "a revision that it never had");
-    let refused = patch(
+    let refused = send_patch(
         &node,
         &path,
         &json!({ "mtu": 1200, "dns": { "domain": "" } }),
@@ -141,9 +144,9 @@ async fn network_config_edit_reaches_claims_in_all_child_pools() {
     let mut watch = node
         .open_watch("/v1/tenants/acme/watch?kind=Pool", &[])
         .await;
-    let done = patch(&node, &path, &edit, &[]).await;
+    let done = send_patch(&node, &path, &edit, &[]).await;
     assert_eq!(
-        (done.status.as_u16(), config_fields(&done.body)),
+        (done.status.as_u16(), network_config_fields(&done.body)),
         (200, expected.clone())
     );
     let received = watch.next_non_bookmark().await.data;
@@ -153,21 +156,21 @@ async fn network_config_edit_reaches_claims_in_all_child_pools() {
         "{received}"
     );
     assert_eq!(
-        config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
+        network_config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
         expected
     );
 
     // The child's own, and the parent's again.
     let path = format!("{POOLS_PATH}/kid");
-    let own = patch(&node, &path, &json!({ "dns": {}, "mtu": 1280 }), &[]).await;
+    let own = send_patch(&node, &path, &json!({ "dns": {}, "mtu": 1280 }), &[]).await;
     assert_eq!(
         (&own.body["status"]["dns"], &own.body["status"]["mtu"]),
         (&json!({}), &json!(1280))
     );
-    let again = patch(&node, &path, &json!({ "dns": null, "mtu": null }), &[]).await;
-    assert_eq!(config_fields(&again.body), expected);
+    let again = send_patch(&node, &path, &json!({ "dns": null, "mtu": null }), &[]).await;
+    assert_eq!(network_config_fields(&again.body), expected);
     assert_eq!(
-        config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
+        network_config_fields(&node.get(&format!("{CLAIMS_PATH}/c")).await.body),
         expected
     );
 }

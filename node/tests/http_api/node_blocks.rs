@@ -70,7 +70,7 @@ async fn pods_share_a_host_block_that_is_released_with_the_last_pod() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn claim_names_one_block_source_and_an_edit_names_none() {
+async fn node_block_is_rejected_together_with_a_pool_or_in_a_patch() {
     let node = TestNode::start().await;
     node.create_tenant_and_pool("acme").await;
     let mut both = pod_claim_body("a", "one");

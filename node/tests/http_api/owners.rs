@@ -10,10 +10,10 @@ const OWNER_RELEASE_PATH: &str = "/v1/tenants/acme/owners/release";
 
 /// A node with claims of owners whose names begin alike.
 async fn node_with_owned_claims() -> TestNode {
-    owned_claims_node_with_limits(Limits::default()).await
+    node_with_owned_claims_and_limits(Limits::default()).await
 }
 
-async fn owned_claims_node_with_limits(limits: Limits) -> TestNode {
+async fn node_with_owned_claims_and_limits(limits: Limits) -> TestNode {
     let node = TestNode::start_with(limits).await;
     node.create_tenant_and_pool("acme").await;
     for (name, owner) in [
@@ -114,7 +114,7 @@ async fn owner_release_frees_claims_created_before_a_revision() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ambiguous_owner_release_frees_nothing() {
+async fn invalid_owner_release_request_is_rejected_and_frees_nothing() {
     let node = node_with_owned_claims().await;
     let seen_revision = applied_revision(&node);
     let before = node.tenant_state("acme").await;
@@ -264,7 +264,7 @@ async fn reconcile_marks_missing_owners_as_suspect_then_releases_them() {
         test_clock: true,
         ..Limits::default()
     };
-    let node = owned_claims_node_with_limits(limits).await;
+    let node = node_with_owned_claims_and_limits(limits).await;
     let first = node
         .post(
             OWNER_RECONCILE_PATH,
@@ -343,7 +343,7 @@ async fn reconcile_marks_missing_owners_as_suspect_then_releases_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ambiguous_live_set_releases_nothing() {
+async fn invalid_reconcile_request_is_rejected_and_releases_nothing() {
     let node = node_with_owned_claims().await;
     let before = node.tenant_state("acme").await;
     let with = |field: &str, value: Value| {

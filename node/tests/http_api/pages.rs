@@ -82,7 +82,7 @@ async fn page_is_full_and_ordered_even_if_read_in_several_steps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn page_ends_early_if_its_claims_repeat_a_large_network_config() {
+async fn claim_page_is_shortened_if_the_inherited_network_config_is_large() {
     let node = TestNode::start_with(node::http::Limits {
         responses_bytes_max: 32 << 20,
         ..Default::default()

@@ -36,7 +36,7 @@ fn format_address_map_runs(map: &Value) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn pool_map_is_returned_as_runs_at_any_zoom() {
+async fn pool_map_is_run_length_encoded_at_any_resolution() {
     let node = node_with_shared_pool().await;
     let claim = json!({ "name": "c", "pool": "p", "cidr": "10.0.0.0/32" });
     assert_eq!(node.post(CLAIMS_PATH, &claim).await.status.as_u16(), 201);
@@ -145,7 +145,7 @@ async fn name_and_labels_of_another_tenants_claim_are_hidden() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn selector_without_a_match_is_reported_and_changes_nothing() {
+async fn claim_whose_pool_selector_matches_no_pool_is_rejected() {
     let node = node_with_shared_pool().await;
     let before = node.tenant_state("acme").await;
     let claim = |selector: Value| json!({ "name": "c", "poolSelector": selector });

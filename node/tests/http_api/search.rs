@@ -78,7 +78,7 @@ async fn search_matches_all_words_and_ranks_exact_matches_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exact_matches_are_paginated() {
+async fn exact_search_matches_are_paginated() {
     let node = node_with_nested_pools().await;
     let mut expected = Vec::new();
     for number in 0..120 {

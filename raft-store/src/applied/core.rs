@@ -128,7 +128,7 @@ impl ApplyWorker {
                 inner.state.command_apply(envelope)
             };
             inner.mid_command = false;
-            if !self.applied.keeps_answers_of(open.id) {
+            if !self.applied.keeps_answers_for_entry(open.id) {
                 answer.result = Ok(Outcome::Done);
             }
             open.answers.push(answer);

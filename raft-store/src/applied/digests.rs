@@ -83,7 +83,7 @@ impl DigestRing {
     }
 
     /// The digest after an entry; `None` if that entry is not applied yet or is too old.
-    pub(super) fn after_entry(&self, index: u64) -> Option<u128> {
+    pub(super) fn digest_after_entry(&self, index: u64) -> Option<u128> {
         let position = self.marks.binary_search_by_key(&index, |mark| mark.index);
         self.marks.get(position.ok()?).map(|mark| mark.digest)
     }
@@ -143,7 +143,7 @@ mod tests {
         }
         for (index, known) in [(9, false), (10, true), (11, false), (13, true), (14, false)] {
             let digest = known.then_some(sample_digest_mark(index, 7).digest);
-            assert_eq!(ring.after_entry(index), digest, "after {index}");
+            assert_eq!(ring.digest_after_entry(index), digest, "after {index}");
         }
     }
 

@@ -166,7 +166,8 @@ impl AppliedState {
     /// Reports the time elapsed since `since` to the observer, and returns the current time.
     fn report_lock_time(&self, what: LockUse, since: Duration) -> Duration {
         let now = self.env.monotonic();
-        self.observer.lock_used(what, now.saturating_sub(since));
+        self.observer
+            .state_lock_timed(what, now.saturating_sub(since));
         now
     }
 
@@ -203,11 +204,11 @@ impl AppliedState {
     }
 
     /// Keeps answers only for the entries that a node proposes after this one.
-    pub(crate) fn keep_answers_only_of(&self, node: u64, after: Option<LogId>) {
+    pub(crate) fn keep_answers_for_proposer(&self, node: u64, after: Option<LogId>) {
         self.proposer.get_or_init(|| (node, after));
     }
 
-    fn keeps_answers_of(&self, id: LogId) -> bool {
+    fn keeps_answers_for_entry(&self, id: LogId) -> bool {
         let proposer = self.proposer.get();
         proposer.is_none_or(|(node, after)| *node == id.leader_id.node_id && Some(id) > *after)
     }
@@ -263,7 +264,7 @@ impl AppliedState {
 
     /// The digest after an entry; `None` if that entry is not applied yet or is too old.
     pub fn digest_after_entry(&self, index: u64) -> Option<u128> {
-        self.inner.read().digests.after_entry(index)
+        self.inner.read().digests.digest_after_entry(index)
     }
 
     /// How often another node's snapshot has replaced the state since the process started.

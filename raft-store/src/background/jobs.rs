@@ -7,7 +7,7 @@ use allocator::snapshot::{Page, PageKey};
 use tokio::sync::oneshot;
 
 use crate::applied::{LoadedState, RebuiltState};
-use crate::snapshot::{CommitStep, SnapshotError, SnapshotFile, SnapshotWriter};
+use crate::snapshot::{SnapshotCommitStep, SnapshotError, SnapshotFile, SnapshotWriter};
 use crate::types::{Snapshot, SnapshotMeta};
 
 pub(super) type SnapshotResultSender = oneshot::Sender<Result<Snapshot, SnapshotError>>;
@@ -24,7 +24,7 @@ pub(super) struct SnapshotJob {
 
 pub(super) enum SnapshotStage {
     Pages(SnapshotWriter, vec::IntoIter<(PageKey, Page)>),
-    CommitStep(CommitStep),
+    CommitStep(SnapshotCommitStep),
 }
 
 /// A pending request to build a snapshot.
@@ -42,7 +42,7 @@ pub(super) struct SnapshotReceiveJob {
     pub(super) meta: SnapshotMeta,
     pub(super) file: SnapshotFile,
     /// `None` until the file is checked.
-    pub(super) commit_step: Option<CommitStep>,
+    pub(super) commit_step: Option<SnapshotCommitStep>,
     pub(super) done: oneshot::Sender<Result<SnapshotFile, SnapshotError>>,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct SnapshotInstallJob {
     pub(super) meta: SnapshotMeta,
     pub(super) file: SnapshotFile,
     pub(super) loaded: Option<LoadedState>,
-    pub(super) commit_step: CommitStep,
+    pub(super) commit_step: SnapshotCommitStep,
     pub(super) done: oneshot::Sender<Result<(), SnapshotError>>,
 }
 
@@ -65,7 +65,7 @@ pub(super) enum RebuildStage {
     /// First, read the file.
     Read,
     /// Then replace the local snapshot with it.
-    Commit(RebuiltState, CommitStep),
+    Commit(RebuiltState, SnapshotCommitStep),
     /// Then replay the log until the new state has caught up with the live one.
     Replay(RebuiltState),
 }

@@ -23,7 +23,7 @@ use crate::checkpoint::{CheckpointJob, CheckpointProgress, Checkpointer};
 use crate::compaction_point::CompactionPoint;
 use crate::env::{Core, Env, Inbox, Next, Wakeup};
 use crate::failure::{StoreFailure, StoreFailureChannel};
-use crate::snapshot::{CommitStep, SnapshotDirectory, SnapshotError, SnapshotFile};
+use crate::snapshot::{SnapshotCommitStep, SnapshotDirectory, SnapshotError, SnapshotFile};
 use crate::types::{LogId, SnapshotMeta};
 use crate::wal::SharedLogState;
 
@@ -203,7 +203,7 @@ impl BackgroundWorker {
                         meta,
                         file,
                         loaded: None,
-                        commit_step: CommitStep::default(),
+                        commit_step: SnapshotCommitStep::default(),
                         done,
                     });
                     self.queued_jobs.push_back(BackgroundJob::Install(job));
@@ -247,7 +247,7 @@ impl BackgroundWorker {
             // Start nothing else, which would keep the in-memory snapshot waiting.
             return self.begin_checkpoint(now);
         }
-        let wanted_in = match self.begin_snapshot(now) {
+        let wanted_in = match self.poll_pending_snapshot_build(now) {
             Ok(next) => return next,
             Err(wait) => wait,
         };
@@ -399,7 +399,7 @@ impl BackgroundWorker {
     /// Reports whether a checkpoint or snapshot is waiting for disk space.
     fn report_disk_full(&self) {
         let durable = &self.dependencies.durable;
-        let waits = durable.is_disk_full() || durable.snapshot_disk_full();
+        let waits = durable.is_disk_full() || durable.is_snapshot_disk_full();
         self.dependencies.observer.checkpoints_blocked(waits);
     }
 

@@ -11,7 +11,7 @@ use super::{BackgroundJob, BackgroundWorker};
 use crate::applied::RebuiltState;
 use crate::env::Next;
 use crate::errors::format_error_chain;
-use crate::snapshot::{CommitStep, SnapshotError};
+use crate::snapshot::{SnapshotCommitStep, SnapshotError};
 
 /// Maximum bytes of entries per read.
 const LOG_READ_BYTES_MAX: u64 = 1 << 20;
@@ -49,7 +49,8 @@ impl BackgroundWorker {
                 // The local snapshot may contain the same corruption.
                 self.dependencies.snapshots.mark_current_damaged();
                 self.dependencies.durable.record_snapshot(None);
-                job.stage = RebuildStage::Commit(RebuiltState::new(loaded), CommitStep::default());
+                job.stage =
+                    RebuildStage::Commit(RebuiltState::new(loaded), SnapshotCommitStep::default());
             }
             RebuildStage::Commit(replay, mut commit_step) => {
                 let snapshots = &self.dependencies.snapshots;

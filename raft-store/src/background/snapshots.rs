@@ -17,7 +17,7 @@ use crate::applied::{LoadedState, StateSnapshot};
 use crate::env::Next;
 use crate::errors::format_error_chain;
 use crate::failure::StoreFailure;
-use crate::snapshot::{CommitStep, SnapshotError, SnapshotFile, SnapshotWriter, format};
+use crate::snapshot::{SnapshotCommitStep, SnapshotError, SnapshotFile, SnapshotWriter, format};
 use crate::types::{Snapshot, SnapshotMeta};
 
 /// How much of a snapshot is written at once.
@@ -27,7 +27,7 @@ const SNAPSHOT_RETRY_DELAY_RANGE: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_mins(1));
 
 impl BackgroundWorker {
-    fn attempt_snapshot(
+    fn start_snapshot_job(
         &mut self,
         capture: StateSnapshot,
         done: SnapshotResultSender,
@@ -106,7 +106,7 @@ impl BackgroundWorker {
                 while writer.buffered_bytes() < SNAPSHOT_BATCH_BYTES {
                     let Some((key, page)) = pages.next() else {
                         writer.finish().map_err(failed)?;
-                        job.stage = SnapshotStage::CommitStep(CommitStep::default());
+                        job.stage = SnapshotStage::CommitStep(SnapshotCommitStep::default());
                         return Ok(None);
                     };
                     writer.add_page(key, page).map_err(failed)?;
@@ -196,12 +196,15 @@ impl BackgroundWorker {
 
     /// Starts the first pending build if it is due and its in-memory snapshot is ready. Otherwise returns the time to
     /// wait.
-    pub(super) fn begin_snapshot(&mut self, now: Duration) -> Result<Next, Option<Duration>> {
+    pub(super) fn poll_pending_snapshot_build(
+        &mut self,
+        now: Duration,
+    ) -> Result<Next, Option<Duration>> {
         let capture = self.build_capture.lock().take();
         if let Some(capture) = capture
             && let Some(PendingSnapshotBuild { pause, done, .. }) = self.pending_builds.pop_front()
         {
-            return Ok(self.attempt_snapshot(capture, done, pause, now));
+            return Ok(self.start_snapshot_job(capture, done, pause, now));
         }
         let Some(pending_builds) = self.pending_builds.front_mut() else {
             return Err(None);
@@ -243,7 +246,7 @@ impl BackgroundWorker {
         let stepped = match &mut job.commit_step {
             None => self
                 .load_and_verify_snapshot(&mut job.file, &job.meta)
-                .map(|_| job.commit_step = Some(CommitStep::default()))
+                .map(|_| job.commit_step = Some(SnapshotCommitStep::default()))
                 .map(|()| None),
             Some(commit_step) => {
                 self.dependencies

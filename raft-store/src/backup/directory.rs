@@ -176,15 +176,19 @@ impl AppliedStore for ReadOnlyStore {
         Ok(())
     }
 
-    fn confirm(&mut self) -> io::Result<()> {
-        self.0.as_mut().map_or(Ok(()), |store| store.confirm())
+    fn mark_verified(&mut self) -> io::Result<()> {
+        self.0
+            .as_mut()
+            .map_or(Ok(()), |store| store.mark_verified())
     }
 
-    fn completed(&mut self) -> io::Result<()> {
+    fn mark_checkpoint_completed(&mut self) -> io::Result<()> {
         Ok(())
     }
 
-    fn was_completed(&self) -> bool {
-        self.0.as_ref().is_some_and(|store| store.was_completed())
+    fn has_completed_checkpoint(&self) -> bool {
+        self.0
+            .as_ref()
+            .is_some_and(|store| store.has_completed_checkpoint())
     }
 }

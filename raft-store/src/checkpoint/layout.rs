@@ -135,7 +135,7 @@ impl CheckpointRowKey {
 }
 
 /// The parts of a value with their numbers.
-pub(super) fn split_into_parts(bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+pub(super) fn split_into_row_values(bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     (0..).zip(bytes.chunks(ROW_VALUE_BYTES_MAX as usize))
 }
 

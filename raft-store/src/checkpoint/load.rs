@@ -43,7 +43,7 @@ pub(crate) fn read_checkpoint(
     scanned.map_err(CheckpointError::Store)?;
     match failed {
         Some(error) => Err(error),
-        None => reading.finish(store.was_completed()),
+        None => reading.finish(store.has_completed_checkpoint()),
     }
 }
 

@@ -183,15 +183,15 @@ impl AppliedStore for MemoryCheckpointStore {
         self.with_state_if_alive(MemoryStoreState::sync)
     }
 
-    fn confirm(&mut self) -> io::Result<()> {
+    fn mark_verified(&mut self) -> io::Result<()> {
         Ok(())
     }
 
-    fn completed(&mut self) -> io::Result<()> {
+    fn mark_checkpoint_completed(&mut self) -> io::Result<()> {
         self.with_state_if_alive(|memory| memory.completed = true)
     }
 
-    fn was_completed(&self) -> bool {
+    fn has_completed_checkpoint(&self) -> bool {
         self.memory.lock().completed
     }
 

@@ -63,17 +63,17 @@ pub trait AppliedStore: Send + fmt::Debug {
     ///
     /// # Errors
     /// The marker cannot be written.
-    fn confirm(&mut self) -> io::Result<()>;
+    fn mark_verified(&mut self) -> io::Result<()>;
 
     /// Durably records that a checkpoint was completed. From then on a store without one is corrupt, and stores that
     /// were moved aside may be deleted.
     ///
     /// # Errors
     /// The marker cannot be written.
-    fn completed(&mut self) -> io::Result<()>;
+    fn mark_checkpoint_completed(&mut self) -> io::Result<()>;
 
     /// Whether a checkpoint was ever completed.
-    fn was_completed(&self) -> bool;
+    fn has_completed_checkpoint(&self) -> bool;
 
     /// The free space in bytes.
     ///

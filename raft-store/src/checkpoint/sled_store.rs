@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use super::sled_cache::SledCacheSweeper;
 use super::{AppliedBackend, AppliedStore, RowChange, RowVisitor};
 use crate::env;
-use crate::errors::is_host_error;
+use crate::errors::is_environment_error;
 
 /// sled's page cache; the state is served from our own memory.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
@@ -123,7 +123,7 @@ impl AppliedBackend for SledBackend {
         self.remove_unfinished_snapshots()?;
         let opened = self.open_boxed_with_marker();
         if let Err(error) = &opened
-            && is_host_error(error)
+            && is_environment_error(error)
         {
             // This error says nothing about the directory's contents, so the next attempt starts afresh.
             std::fs::remove_file(self.opening_marker_path()).ok();
@@ -248,12 +248,12 @@ impl AppliedStore for SledStore {
         self.file.sync_data()
     }
 
-    fn confirm(&mut self) -> io::Result<()> {
+    fn mark_verified(&mut self) -> io::Result<()> {
         std::fs::remove_file(self.dir.join(OPENING_MARKER_FILE))?;
         sync_dir(&self.dir)
     }
 
-    fn completed(&mut self) -> io::Result<()> {
+    fn mark_checkpoint_completed(&mut self) -> io::Result<()> {
         if self.has_completed_marker {
             return Ok(());
         }
@@ -268,7 +268,7 @@ impl AppliedStore for SledStore {
         Ok(())
     }
 
-    fn was_completed(&self) -> bool {
+    fn has_completed_checkpoint(&self) -> bool {
         self.has_completed_marker
     }
 

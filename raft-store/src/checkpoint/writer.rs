@@ -9,12 +9,12 @@ use allocator::planted_bugs::{Bug, planted};
 use allocator::snapshot::{PageChange, PageKey};
 
 use super::layout::{
-    CheckpointRowKey, CurrentRecord, ManifestRecord, PageVersion, split_into_parts,
+    CheckpointRowKey, CurrentRecord, ManifestRecord, PageVersion, split_into_row_values,
 };
 use super::{AppliedStore, FREE_BYTES_MIN, LoadedCheckpoint, RowChange};
 use crate::applied::StateSnapshot;
 use crate::codec;
-use crate::snapshot::format::{PageRecord, estimated_size};
+use crate::snapshot::format::{PageRecord, extrapolate_size};
 use crate::types::LogId;
 
 /// A batch is written when it has this many bytes,
@@ -83,7 +83,7 @@ impl CheckpointJob {
             CheckpointStage::Pages(changes) => changes.len(),
             _ => 0,
         };
-        estimated_size(self.bytes, self.pages, left)
+        extrapolate_size(self.bytes, self.pages, left)
     }
 }
 
@@ -224,7 +224,7 @@ impl Checkpointer {
             }
             CheckpointStage::SyncSwitch => {
                 self.store.sync()?;
-                self.store.completed()?;
+                self.store.mark_checkpoint_completed()?;
                 self.epoch = Some(job.epoch);
                 let before = std::mem::replace(
                     &mut self.manifest_rows,
@@ -296,7 +296,7 @@ impl Checkpointer {
                         size: u32::try_from(bytes.len()).map_err(io::Error::other)?,
                         checksum: crc32c::crc32c(&bytes),
                     };
-                    for (part, bytes) in split_into_parts(&bytes) {
+                    for (part, bytes) in split_into_row_values(&bytes) {
                         batch.push((
                             CheckpointRowKey::Page {
                                 key,
@@ -371,7 +371,7 @@ impl Checkpointer {
                 Some(bytes.to_vec()),
             )
         };
-        Ok(split_into_parts(&bytes)
+        Ok(split_into_row_values(&bytes)
             .map(|(part, bytes)| row(part, bytes))
             .collect())
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DecodeError, EncodeError, FORMAT, RECORD_PREFIX_BYTES, Record, append_encoded_without_prefix,
-    append_in_oldest_version, check_size, decode_payload,
+    append_in_oldest_version, check_record_size, decode_payload,
 };
 
 /// A command in the encoding that it has in a log entry. It stays encoded from the receiving node through the leader
@@ -55,7 +55,7 @@ impl EncodedCommand {
         let mut bytes = Vec::with_capacity(256);
         let version =
             append_in_oldest_version(envelope, oldest_entry_version(envelope), &mut bytes)?;
-        check_size::<Entry>(RECORD_PREFIX_BYTES + bytes.len())?;
+        check_record_size::<Entry>(RECORD_PREFIX_BYTES + bytes.len())?;
         Ok(Self {
             version,
             bytes: bytes.into(),
@@ -104,12 +104,12 @@ impl EncodedCommand {
 }
 
 /// Encodes an entry from these commands, with the same result as [`super::encode`] for the decoded form.
-pub(crate) fn join_into_entry(
+pub(crate) fn encode_entry_from_commands(
     stamp: &Stamp,
     commands: &[EncodedCommand],
 ) -> Result<Vec<u8>, EncodeError> {
     let size: usize = commands.iter().map(EncodedCommand::size).sum();
-    check_size::<Entry>(size)?;
+    check_record_size::<Entry>(size)?;
     let version = commands.iter().map(|command| command.version).max();
     let version = version.unwrap_or(1);
     let mut bytes =
@@ -121,7 +121,7 @@ pub(crate) fn join_into_entry(
     for command in commands {
         bytes.extend_from_slice(&command.bytes_for_version(version)?);
     }
-    check_size::<Entry>(bytes.len())?;
+    check_record_size::<Entry>(bytes.len())?;
     Ok(bytes)
 }
 
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use crate::codec;
 
-    fn expire_envelope(source: &str, holds_max: u32) -> Envelope {
+    fn expire_command_envelope(source: &str, holds_max: u32) -> Envelope {
         Envelope {
             credential: None,
             actor: "".into(),
@@ -176,7 +176,7 @@ mod tests {
             let command = Command::ActivateVersion { version: activated };
             let envelope = Envelope {
                 command,
-                ..expire_envelope("", 0)
+                ..expire_command_envelope("", 0)
             };
             assert_eq!(version(&envelope), expected, "activates {activated}");
         }
@@ -192,13 +192,13 @@ mod tests {
             let stamp = Stamp { clock_term, clock_node, mono_ms, wall_ms };
             let commands: Vec<Envelope> =
                 commands.iter().map(|(source, number, kind)| match kind {
-                    0 => expire_envelope(source, *number),
+                    0 => expire_command_envelope(source, *number),
                     kind => claim_envelope(*number, *kind == 1),
                 }).collect();
             let encoded: Vec<EncodedCommand> =
                 commands.iter().map(|envelope| EncodedCommand::encode(envelope).unwrap()).collect();
             prop_assert!(encoded.iter().all(EncodedCommand::is_known));
-            let joined = join_into_entry(&stamp, &encoded).unwrap();
+            let joined = encode_entry_from_commands(&stamp, &encoded).unwrap();
             let entry = Entry { stamp, commands };
             prop_assert_eq!(&joined, &codec::encode(&entry).unwrap());
             prop_assert_eq!(codec::decode::<Entry>(&joined).unwrap(), entry);
@@ -211,7 +211,7 @@ mod tests {
             let bytes = Bytes::copy_from_slice(bytes);
             EncodedCommand::try_from(UnvalidatedCommand { version, bytes })
         };
-        let whole = EncodedCommand::encode(&expire_envelope("here", 7)).unwrap();
+        let whole = EncodedCommand::encode(&expire_command_envelope("here", 7)).unwrap();
         assert_eq!(read(1, &whole.bytes).unwrap(), whole);
         let (short, longer) = (&whole.bytes[1..], [&whole.bytes[..], &[0]].concat());
         for (name, bytes) in [("cut", short), ("longer", &longer), ("empty", &[])] {
@@ -223,15 +223,16 @@ mod tests {
 
     #[test]
     fn oversized_command_is_rejected_with_its_size() {
-        let half = expire_envelope(&"x".repeat(Entry::SIZE_MAX / 2), 1);
+        let half = expire_command_envelope(&"x".repeat(Entry::SIZE_MAX / 2), 1);
         let half = EncodedCommand::encode(&half).unwrap();
-        assert!(join_into_entry(&Stamp::default(), std::slice::from_ref(&half)).is_ok());
-        let both = join_into_entry(&Stamp::default(), &[half.clone(), half]);
+        assert!(encode_entry_from_commands(&Stamp::default(), std::slice::from_ref(&half)).is_ok());
+        let both = encode_entry_from_commands(&Stamp::default(), &[half.clone(), half]);
         assert!(
             matches!(both, Err(EncodeError::TooLarge { size, max }) if size > max),
             "{both:?}"
         );
-        let whole = EncodedCommand::encode(&expire_envelope(&"x".repeat(Entry::SIZE_MAX), 1));
+        let whole =
+            EncodedCommand::encode(&expire_command_envelope(&"x".repeat(Entry::SIZE_MAX), 1));
         assert!(
             matches!(whole, Err(EncodeError::TooLarge { .. })),
             "{whole:?}"

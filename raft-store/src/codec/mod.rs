@@ -48,7 +48,7 @@ pub trait Record: Serialize + DeserializeOwned {
 
     /// The oldest version that has all of its variants. The version that its marked fields need is determined while
     /// encoding.
-    fn since(&self) -> u8 {
+    fn oldest_version(&self) -> u8 {
         1
     }
 }
@@ -131,11 +131,11 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
     let written = if T::VERSION == 1 {
         append_encoded_without_prefix(record, bytes).map(|()| 1)
     } else {
-        append_in_oldest_version(record, record.since(), bytes)
+        append_in_oldest_version(record, record.oldest_version(), bytes)
     };
     let result = written.and_then(|version| {
         bytes[start + 1] = version;
-        check_size::<T>(bytes.len() - start)
+        check_record_size::<T>(bytes.len() - start)
     });
     if result.is_err() {
         bytes.truncate(start);
@@ -175,7 +175,7 @@ fn append_in_oldest_version(
     }
 }
 
-fn check_size<T: Record>(size: usize) -> Result<(), EncodeError> {
+fn check_record_size<T: Record>(size: usize) -> Result<(), EncodeError> {
     if size <= T::SIZE_MAX {
         return Ok(());
     }
@@ -258,12 +258,12 @@ mod tests {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     struct OldRecord {
         first: u32,
-        parts: Vec<OldPart>,
+        parts: Vec<OldRecordPart>,
         last: Option<bool>,
     }
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    enum OldPart {
+    enum OldRecordPart {
         Named { name: String },
         Listed(BTreeMap<u8, String>),
     }
@@ -272,14 +272,14 @@ mod tests {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     struct NewRecord {
         first: u32,
-        parts: Vec<Part>,
+        parts: Vec<NewRecordPart>,
         #[serde(with = "allocator::versioned::v2")]
         added: Vec<u16>,
         last: Option<bool>,
     }
 
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    enum Part {
+    enum NewRecordPart {
         Named {
             name: String,
             #[serde(with = "allocator::versioned::v2")]
@@ -303,7 +303,7 @@ mod tests {
         let name = "one".to_owned();
         OldRecord {
             first: 70_000,
-            parts: vec![OldPart::Named { name }, OldPart::Listed(listed)],
+            parts: vec![OldRecordPart::Named { name }, OldRecordPart::Listed(listed)],
             last: Some(true),
         }
     }
@@ -313,7 +313,10 @@ mod tests {
         let (name, added) = ("one".to_owned(), inner.map(str::to_owned));
         NewRecord {
             first: 70_000,
-            parts: vec![Part::Named { name, added }, Part::Listed(listed)],
+            parts: vec![
+                NewRecordPart::Named { name, added },
+                NewRecordPart::Listed(listed),
+            ],
             added: outer.to_vec(),
             last: Some(true),
         }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use openraft::{CommittedLeaderId, EntryPayload, LeaderId};
 use serde::{Deserialize, Serialize};
 
-use super::commands::{EncodedCommand, join_into_entry, oldest_entry_version};
+use super::commands::{EncodedCommand, encode_entry_from_commands, oldest_entry_version};
 use super::{DecodeError, EncodeError, Record, decode, encode};
 use crate::types::{
     LogEntry, LogId, Member, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
@@ -30,7 +30,7 @@ impl Record for allocator::command::Entry {
     const VERSION: u8 = STATE_VERSION;
     const SIZE_MAX: usize = ENTRY_SIZE_MAX;
 
-    fn since(&self) -> u8 {
+    fn oldest_version(&self) -> u8 {
         self.commands
             .iter()
             .map(oldest_entry_version)
@@ -56,7 +56,9 @@ impl Payload {
         stamp: &allocator::command::Stamp,
         commands: &[EncodedCommand],
     ) -> Result<Self, EncodeError> {
-        Ok(Self::from_bytes(join_into_entry(stamp, commands)?.into()))
+        Ok(Self::from_bytes(
+            encode_entry_from_commands(stamp, commands)?.into(),
+        ))
     }
 
     /// Decodes the entry.

@@ -57,7 +57,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
     /// Writes all of `bytes`, bypassing the page cache if possible. For data that is synced at once and rarely read.
-    fn write_log_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    fn write_uncached_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.write_at(offset, bytes)
     }
 
@@ -71,7 +71,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     fn size(&self) -> io::Result<u64>;
 
     /// Advises the kernel to drop the file's data from the page cache.
-    fn forget(&self) {}
+    fn drop_page_cache(&self) {}
 
     /// Makes what was written durable, with the metadata that is needed to read it back
     /// (`fdatasync`). After an error nothing may be assumed about any earlier write.

@@ -215,7 +215,7 @@ impl File for RealFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn write_log_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    fn write_uncached_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         if self.direct.lock().try_write(&self.file, offset, bytes)? {
             return Ok(());
         }
@@ -242,7 +242,7 @@ impl File for RealFile {
     }
 
     #[cfg(target_os = "linux")]
-    fn forget(&self) {
+    fn drop_page_cache(&self) {
         // This is only advice; if it fails, the cache stays as it was.
         rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed).ok();
     }

@@ -34,7 +34,7 @@ pub(crate) struct CurrentSnapshot {
 
 /// The next step in making a file the current snapshot.
 #[derive(Debug, Default)]
-pub(crate) enum CommitStep {
+pub(crate) enum SnapshotCommitStep {
     /// First, sync its contents.
     #[default]
     Sync,
@@ -171,27 +171,28 @@ impl SnapshotDirectory {
     /// current snapshot, which is this file or a newer one.
     pub(crate) fn advance_commit(
         &self,
-        commit_step: &mut CommitStep,
+        commit_step: &mut SnapshotCommitStep,
         file: &SnapshotFile,
         meta: &SnapshotMeta,
         received: bool,
     ) -> Result<Option<CurrentSnapshot>, SnapshotError> {
         match commit_step {
-            CommitStep::Sync => {
+            SnapshotCommitStep::Sync => {
                 let synced = file.file().sync_all();
                 synced.map_err(io_error("syncing", file.path()))?;
-                *commit_step = CommitStep::Rename;
+                *commit_step = SnapshotCommitStep::Rename;
                 Ok(None)
             }
-            CommitStep::Rename => {
+            SnapshotCommitStep::Rename => {
                 if let Some(stays) = self.current_if_preferred(meta, received) {
                     return Ok(Some(stays));
                 }
-                *commit_step =
-                    CommitStep::SyncDirectory(self.rename_to_final_path(file, meta, received)?);
+                *commit_step = SnapshotCommitStep::SyncDirectory(
+                    self.rename_to_final_path(file, meta, received)?,
+                );
                 Ok(None)
             }
-            CommitStep::SyncDirectory(named) => {
+            SnapshotCommitStep::SyncDirectory(named) => {
                 let synced = self.fs.sync_dir(&self.dir);
                 synced.map_err(io_error("naming", named.file.path()))?;
                 let before = self.current.lock().replace(named.clone());

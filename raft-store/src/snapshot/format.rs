@@ -61,7 +61,7 @@ impl Record for PageRecord {
     const VERSION: u8 = STATE_VERSION;
     const SIZE_MAX: usize = 16 << 20;
 
-    fn since(&self) -> u8 {
+    fn oldest_version(&self) -> u8 {
         u8::try_from(self.page.since()).unwrap_or(u8::MAX)
     }
 }
@@ -165,7 +165,7 @@ impl SnapshotWriter {
 
     /// The estimated file size after `more` further pages of average size.
     pub(crate) fn estimated_size(&self, more: usize) -> u64 {
-        estimated_size(
+        extrapolate_size(
             self.offset + self.buffered_bytes() as u64,
             self.encoder.pages,
             more,
@@ -204,7 +204,7 @@ impl SnapshotWriter {
 }
 
 /// Extrapolates the size of `pages` pages to include `more` further ones.
-pub(crate) fn estimated_size(bytes: u64, pages: u64, more: usize) -> u64 {
+pub(crate) fn extrapolate_size(bytes: u64, pages: u64, more: usize) -> u64 {
     bytes + bytes / pages.max(1) * more as u64
 }
 

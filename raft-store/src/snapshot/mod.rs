@@ -21,7 +21,7 @@ use allocator::snapshot::LoadError;
 use openraft::AnyError;
 use thiserror::Error;
 
-pub(crate) use self::directory::{CommitStep, SnapshotDirectory};
+pub(crate) use self::directory::{SnapshotCommitStep, SnapshotDirectory};
 pub use self::file::SnapshotFile;
 pub(crate) use self::format::SnapshotWriter;
 use crate::codec::DecodeError;

@@ -259,7 +259,7 @@ mod tests {
         entries
     }
 
-    fn indexes(found: &[CachedOrDiskEntry]) -> Vec<u64> {
+    fn entry_indexes(found: &[CachedOrDiskEntry]) -> Vec<u64> {
         let index = |found: &CachedOrDiskEntry| match found {
             CachedOrDiskEntry::Cached(entry) => entry.log_id.index,
             CachedOrDiskEntry::OnDisk { id, .. } => id.index,
@@ -278,13 +278,19 @@ mod tests {
         ];
         for (limit, expected) in cases {
             assert_eq!(
-                indexes(&entries.locate_range(3, 9, limit)),
+                entry_indexes(&entries.locate_range(3, 9, limit)),
                 expected,
                 "limit {limit}"
             );
         }
-        assert_eq!(indexes(&entries.locate_range(3, 6, u64::MAX)), [3, 4, 5]);
-        assert_eq!(indexes(&entries.locate_range(11, 20, u64::MAX)), [0; 0]);
+        assert_eq!(
+            entry_indexes(&entries.locate_range(3, 6, u64::MAX)),
+            [3, 4, 5]
+        );
+        assert_eq!(
+            entry_indexes(&entries.locate_range(11, 20, u64::MAX)),
+            [0; 0]
+        );
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl SegmentHeader {
 
 /// A group's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct GroupHeader {
+pub(super) struct WalGroupHeader {
     /// Everything before this position was synced when the group was written.
     pub(super) synced_to: Position,
     /// Bytes of the records.
@@ -127,7 +127,7 @@ pub(super) struct GroupHeader {
     body_checksum: u32,
 }
 
-impl GroupHeader {
+impl WalGroupHeader {
     /// Decodes the header of the group at `at`; `None` if it is invalid.
     pub(super) fn decode(bytes: &[u8], at: Position) -> Option<Self> {
         let bytes = bytes.get(..GROUP_HEADER_BYTES)?;
@@ -150,7 +150,7 @@ impl GroupHeader {
 
     /// Bytes of the whole group.
     pub(super) fn size(&self) -> u64 {
-        group_size(self.body_size as usize)
+        wal_group_size(self.body_size as usize)
     }
 
     /// Whether the whole `group` matches its checksum for position `at`.
@@ -161,19 +161,19 @@ impl GroupHeader {
 }
 
 /// Bytes of a group whose records take `body` bytes.
-pub(super) fn group_size(body: usize) -> u64 {
+pub(super) fn wal_group_size(body: usize) -> u64 {
     ((GROUP_HEADER_BYTES + body) as u64).next_multiple_of(DISK_BLOCK_BYTES)
 }
 
 /// Builds a group. Records are added first, and its position is assigned last.
 #[derive(Debug)]
-pub(super) struct GroupBuilder {
+pub(super) struct WalGroupBuilder {
     /// Header, records with zero checksums, and later the padding.
     bytes: Vec<u8>,
     records: u32,
 }
 
-impl GroupBuilder {
+impl WalGroupBuilder {
     pub(super) fn new() -> Self {
         Self {
             bytes: vec![0; GROUP_HEADER_BYTES],
@@ -209,7 +209,7 @@ impl GroupBuilder {
 
     /// Bytes that the group will take.
     pub(super) fn size(&self) -> u64 {
-        group_size(self.body_size())
+        wal_group_size(self.body_size())
     }
 
     /// Assigns the group its position, and appends it to `target`.
@@ -227,7 +227,7 @@ impl GroupBuilder {
             self.bytes[offset + 4..offset + 8].copy_from_slice(&sum.to_le_bytes());
             offset += size;
         }
-        let whole = usize::try_from(group_size(body_size)).expect("a group fits into memory");
+        let whole = usize::try_from(wal_group_size(body_size)).expect("a group fits into memory");
         self.bytes.resize(whole, 0);
         let body_sum = at.position_seeded_checksum([&self.bytes[GROUP_HEADER_BYTES..], &[]]);
         let header = &mut self.bytes[..GROUP_HEADER_BYTES];

@@ -16,8 +16,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::entries::{EntryDiskLocation, WalEntryIndex};
 use super::format::{
-    DISK_BLOCK_BYTES, GROUP_BODY_BYTES_MAX, GroupBuilder, HeadRecord, IdRecord, Position,
-    SEGMENT_FORMAT_VERSION, SegmentHeader, WalRecordKind,
+    DISK_BLOCK_BYTES, GROUP_BODY_BYTES_MAX, HeadRecord, IdRecord, Position, SEGMENT_FORMAT_VERSION,
+    SegmentHeader, WalGroupBuilder, WalRecordKind,
 };
 use super::recovery::RecoveredLog;
 use super::segment_files::{SegmentPreallocator, SegmentRequest};
@@ -105,18 +105,18 @@ struct SyncWaiters {
 }
 
 /// Why nothing more can be written.
-enum WriteError {
+enum WalWriteError {
     Io(&'static str, io::Error),
     Encode(EncodeError),
 }
 
-impl From<EncodeError> for WriteError {
+impl From<EncodeError> for WalWriteError {
     fn from(error: EncodeError) -> Self {
         Self::Encode(error)
     }
 }
 
-impl WriteError {
+impl WalWriteError {
     fn reason(&self) -> String {
         match self {
             Self::Io(action, error) => format!("{action}: {error}"),
@@ -167,7 +167,7 @@ impl WalWriter {
     }
 
     /// Writes the pending requests, if any.
-    fn write_pending_requests(&mut self) -> Result<Next, WriteError> {
+    fn write_pending_requests(&mut self) -> Result<Next, WalWriteError> {
         self.backlog.append(&mut self.dependencies.inbox.take());
         if self.backlog.is_empty() {
             return self.write_idle_sync_marker();
@@ -199,7 +199,7 @@ impl WalWriter {
     }
 
     /// After an idle period, writes an empty group that marks the log as synced (invariant 5 of the module).
-    fn write_idle_sync_marker(&mut self) -> Result<Next, WriteError> {
+    fn write_idle_sync_marker(&mut self) -> Result<Next, WalWriteError> {
         let closed = self.dependencies.inbox.is_closed();
         if self.is_idle {
             return Ok(if closed { Next::Stop } else { Next::Wait(None) });
@@ -229,8 +229,8 @@ impl WalWriter {
     }
 
     /// Starts a group, with the segment's head record if the segment has none yet.
-    fn begin_group(&self) -> Result<GroupBuilder, WriteError> {
-        let mut group = GroupBuilder::new();
+    fn begin_group(&self) -> Result<WalGroupBuilder, WalWriteError> {
+        let mut group = WalGroupBuilder::new();
         if self.tail.end.offset == DISK_BLOCK_BYTES {
             group.add(WalRecordKind::Head, |bytes| {
                 codec::encode_into(&self.head, bytes)
@@ -242,10 +242,10 @@ impl WalWriter {
     fn add_request_to_group(
         &mut self,
         request: WalWriterRequest,
-        group: &mut GroupBuilder,
+        group: &mut WalGroupBuilder,
         placed: &mut Vec<RecordOffset>,
         waiting: &mut SyncWaiters,
-    ) -> Result<(), WriteError> {
+    ) -> Result<(), WalWriteError> {
         match request {
             WalWriterRequest::Append { entries, callback } => {
                 waiting.sync = true;
@@ -296,10 +296,10 @@ impl WalWriter {
     /// Appends a group, in a new segment if it does not fit. `before` is the head record for that segment.
     fn write_group(
         &mut self,
-        group: GroupBuilder,
+        group: WalGroupBuilder,
         placed: &[RecordOffset],
         before: &HeadRecord,
-    ) -> Result<(), WriteError> {
+    ) -> Result<(), WalWriteError> {
         let fits = self.tail.end.offset + group.size() <= self.tail.capacity;
         let at = if fits || self.tail.end.offset == DISK_BLOCK_BYTES {
             let at = self.tail.end;
@@ -311,8 +311,8 @@ impl WalWriter {
             self.dependencies
                 .sync_clock
                 .begin(self.dependencies.env.monotonic());
-            let written = self.tail.file.write_log_at(at.offset, &bytes);
-            written.map_err(|error| WriteError::Io("writing a group", error))?;
+            let written = self.tail.file.write_uncached_at(at.offset, &bytes);
+            written.map_err(|error| WalWriteError::Io("writing a group", error))?;
             self.tail.end.offset += size;
             at
         } else {
@@ -341,9 +341,9 @@ impl WalWriter {
     /// Starts the next segment with its head record and `group`, and returns the group's position.
     fn write_in_new_segment(
         &mut self,
-        group: GroupBuilder,
+        group: WalGroupBuilder,
         before: &HeadRecord,
-    ) -> Result<Position, WriteError> {
+    ) -> Result<Position, WalWriteError> {
         // Creating a segment also syncs, if it was not preallocated.
         self.dependencies
             .sync_clock
@@ -353,7 +353,7 @@ impl WalWriter {
             self.sync_log()?;
         }
         let number = self.tail.end.segment + 1;
-        let mut head = GroupBuilder::new();
+        let mut head = WalGroupBuilder::new();
         add_record_to_group(&mut head, WalRecordKind::Head, before)?;
         let first = Position::first_group_in_segment(number);
         let at = Position {
@@ -364,7 +364,7 @@ impl WalWriter {
             segment: number,
             offset: at.offset + group.size(),
         };
-        let failed = |error| WriteError::Io("beginning a segment", error);
+        let failed = |error| WalWriteError::Io("beginning a segment", error);
         let (file, capacity) = self
             .dependencies
             .preallocator
@@ -382,7 +382,7 @@ impl WalWriter {
         group.seal(at, self.tail.synced, &mut bytes);
         self.tail.switch_to_file(Arc::clone(&file), capacity);
         self.tail.pad(0, &mut bytes);
-        file.write_log_at(0, &bytes).map_err(failed)?;
+        file.write_uncached_at(0, &bytes).map_err(failed)?;
         self.dependencies
             .entries
             .lock()
@@ -394,7 +394,7 @@ impl WalWriter {
     }
 
     /// Syncs the log, then the second copy of the vote.
-    fn sync_log_and_vote(&mut self, waiting: &SyncWaiters) -> Result<(), WriteError> {
+    fn sync_log_and_vote(&mut self, waiting: &SyncWaiters) -> Result<(), WalWriteError> {
         self.sync_log()?;
         if let Some(vote) = waiting.vote {
             self.dependencies
@@ -404,19 +404,19 @@ impl WalWriter {
                 .vote_file
                 .write(Some(vote), self.tail.synced)
                 .and_then(|()| self.vote_file.sync());
-            synced.map_err(|error| WriteError::Io("writing the vote", error))?;
+            synced.map_err(|error| WalWriteError::Io("writing the vote", error))?;
         }
         Ok(())
     }
 
-    fn sync_log(&mut self) -> Result<(), WriteError> {
+    fn sync_log(&mut self) -> Result<(), WalWriteError> {
         self.dependencies
             .sync_clock
             .begin(self.dependencies.env.monotonic());
         self.tail
             .file
             .sync_data()
-            .map_err(|error| WriteError::Io("syncing", error))?;
+            .map_err(|error| WalWriteError::Io("syncing", error))?;
         self.tail.synced = self.tail.end;
         Ok(())
     }
@@ -478,7 +478,7 @@ impl WalWriter {
     }
 
     /// Stops the writer without acknowledging any pending request.
-    fn fail(&mut self, error: &WriteError) -> Next {
+    fn fail(&mut self, error: &WalWriteError) -> Next {
         let reason = error.reason();
         self.dependencies.sync_clock.end();
         self.dependencies.failures.publish(StoreFailure::Log {
@@ -556,7 +556,7 @@ impl RecoveredLog {
 }
 
 fn add_record_to_group<T: Record>(
-    group: &mut GroupBuilder,
+    group: &mut WalGroupBuilder,
     kind: WalRecordKind,
     record: &T,
 ) -> Result<(u64, u32), EncodeError> {

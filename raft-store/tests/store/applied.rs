@@ -8,7 +8,8 @@ use raft_store::DigestAnswer;
 use raft_store::types::{LogEntry, Member, Membership, StoredMembership};
 
 use crate::world::{
-    SimHost, append, commit, create_tenants_payload, digest, entry, log_id, simulate,
+    SimHost, append_and_apply, append_entries, create_tenants_payload, log_id,
+    run_simulated_process, sample_entry, state_digest,
 };
 
 fn entry_with_many_commands(index: u64, commands: u64) -> LogEntry {
@@ -26,7 +27,7 @@ fn blank_entry(index: u64) -> LogEntry {
     }
 }
 
-fn membership() -> Membership {
+fn sample_membership() -> Membership {
     let member = Member {
         instance: 5,
         peer_address: "a:1".to_owned(),
@@ -38,11 +39,11 @@ fn membership() -> Membership {
 #[test]
 fn each_applied_entry_returns_its_index_and_revision() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let set = LogEntry {
             log_id: log_id(1, 3),
-            payload: EntryPayload::Membership(membership()),
+            payload: EntryPayload::Membership(sample_membership()),
         };
         let entries = vec![
             blank_entry(1),
@@ -87,7 +88,7 @@ fn each_applied_entry_returns_its_index_and_revision() {
         assert_eq!(last, Some(log_id(1, 6)));
         assert_eq!(
             stored,
-            StoredMembership::new(Some(log_id(1, 3)), membership())
+            StoredMembership::new(Some(log_id(1, 3)), sample_membership())
         );
     });
 }
@@ -95,21 +96,21 @@ fn each_applied_entry_returns_its_index_and_revision() {
 #[test]
 fn membership_survives_a_restart() {
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let set = LogEntry {
             log_id: log_id(1, 1),
-            payload: EntryPayload::Membership(membership()),
+            payload: EntryPayload::Membership(sample_membership()),
         };
-        commit(&mut store, [set, entry_with_many_commands(2, 1)]).await;
+        append_and_apply(&mut store, [set, entry_with_many_commands(2, 1)]).await;
         assert!(store.control.checkpoint().await);
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens again");
         assert_eq!(
             store.applied.membership(),
-            StoredMembership::new(Some(log_id(1, 1)), membership())
+            StoredMembership::new(Some(log_id(1, 1)), sample_membership())
         );
     });
 }
@@ -117,7 +118,7 @@ fn membership_survives_a_restart() {
 #[test]
 fn reads_interleave_with_applying_a_large_entry() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let applied = std::sync::Arc::clone(&store.applied);
         let reader = tokio::spawn(async move {
@@ -154,10 +155,10 @@ fn reads_interleave_with_applying_a_large_entry() {
 #[test]
 fn checkpoint_requested_mid_entry_contains_the_whole_entry() {
     let host = SimHost::new(4);
-    let after = simulate(async {
+    let after = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         // Let the log finish first: simulated time does not advance while a task spins.
-        append(&mut store, [entry_with_many_commands(1, 1_000)]).await;
+        append_entries(&mut store, [entry_with_many_commands(1, 1_000)]).await;
         let (applied, control) = (std::sync::Arc::clone(&store.applied), store.control.clone());
         let checkpoint = tokio::spawn(async move {
             while applied.read(allocator::State::revision) < 256 {
@@ -172,13 +173,13 @@ fn checkpoint_requested_mid_entry_contains_the_whole_entry() {
             .await
             .expect("it can be applied");
         assert!(checkpoint.await.expect("it ends"));
-        digest(&store)
+        state_digest(&store)
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens again");
         assert_eq!(
-            (store.applied.last(), digest(&store)),
+            (store.applied.last(), state_digest(&store)),
             (Some(log_id(1, 1)), after)
         );
     });
@@ -188,12 +189,12 @@ fn checkpoint_requested_mid_entry_contains_the_whole_entry() {
 fn digest_is_equal_on_every_node_and_after_a_restart() {
     let (one, other) = (SimHost::new(5), SimHost::new(6));
     let ask = |host: &SimHost| {
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
             for index in 1..=5 {
-                commit(&mut store, [entry(1, index)]).await;
+                append_and_apply(&mut store, [sample_entry(1, index)]).await;
             }
-            commit(&mut store, [blank_entry(6)]).await;
+            append_and_apply(&mut store, [blank_entry(6)]).await;
             assert!(store.control.checkpoint().await);
             let answers =
                 [Some(2), Some(5), Some(6), None].map(|revision| store.applied.digest_at(revision));
@@ -212,7 +213,7 @@ fn digest_is_equal_on_every_node_and_after_a_restart() {
         ((2, 2), (5, 5), (6, 5))
     );
     assert_eq!(sixth, DigestAnswer::NotYet);
-    simulate(async {
+    run_simulated_process(async {
         let store = one.open().expect("the directory opens again");
         assert_eq!(
             store.applied.digest_at(Some(5)),
@@ -229,9 +230,9 @@ fn digest_is_equal_on_every_node_and_after_a_restart() {
 #[test]
 fn results_are_kept_only_for_entries_proposed_since_startup() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry_with_many_commands(1, 1)]).await;
+        append_entries(&mut store, [entry_with_many_commands(1, 1)]).await;
         store.keep_answers_only_of(1);
         let applied = store
             .machine

@@ -11,27 +11,28 @@ use raft_store::env::{Env, RealEnv};
 use raft_store::{OpenError, Store, StoreOptions, open};
 
 use crate::world::{
-    SimHost, advance_time, commit, digest, entry, log_id, read_all_entries, simulate,
+    SimHost, advance_time, append_and_apply, log_id, read_all_entries, run_simulated_process,
+    sample_entry, state_digest,
 };
 
 #[test]
 fn restart_restores_the_state_from_the_last_checkpoint() {
     let host = SimHost::new(1);
-    let before = simulate(async {
+    let before = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=50 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         assert!(store.control.checkpoint().await);
-        let at_checkpoint = digest(&store);
-        commit(&mut store, [entry(1, 51)]).await;
+        let at_checkpoint = state_digest(&store);
+        append_and_apply(&mut store, [sample_entry(1, 51)]).await;
         at_checkpoint
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens again");
         assert_eq!(store.applied.last(), Some(log_id(1, 50)));
-        assert_eq!(digest(&store), before);
+        assert_eq!(state_digest(&store), before);
         assert_eq!(host.applied.moved_aside(), 0);
     });
 }
@@ -39,9 +40,9 @@ fn restart_restores_the_state_from_the_last_checkpoint() {
 #[test]
 fn periodic_checkpoint_is_taken_only_after_changes() {
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, [entry(1, 1)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 1)]).await;
         assert_eq!(store.control.stats().checkpoint_last, None);
         advance_time(Duration::from_secs(2)).await;
         assert_eq!(store.control.stats().checkpoint_last, Some(log_id(1, 1)));
@@ -58,18 +59,18 @@ fn periodic_checkpoint_is_taken_only_after_changes() {
 #[test]
 fn queued_snapshot_captures_the_state_when_it_starts() {
     let host = SimHost::new(9);
-    simulate(async {
+    run_simulated_process(async {
         let mut options = host.options();
         options.background.bytes_per_second = 1;
         let mut store = host.open_with(options).expect("a new directory opens");
-        commit(&mut store, [entry(1, 1)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(2)).await;
         assert!(host.applied.rows() > 0, "a checkpoint has begun");
         let mut builder = store.machine.get_snapshot_builder().await;
         let building = tokio::spawn(async move { builder.build_snapshot().await });
         advance_time(Duration::from_secs(2)).await;
         assert_eq!(store.control.stats().checkpoint_last, None, "it goes on");
-        commit(&mut store, [entry(1, 2)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 2)]).await;
         let built = building
             .await
             .expect("no panic")
@@ -82,17 +83,17 @@ fn queued_snapshot_captures_the_state_when_it_starts() {
 fn full_disk_postpones_checkpoints_without_stopping_the_store() {
     for (seed, mended) in [(10, true), (11, false)] {
         let host = SimHost::new(seed);
-        let expected = simulate(async {
+        let expected = run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
-            commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+            append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
             assert!(store.control.checkpoint().await);
-            let first = digest(&store);
+            let first = state_digest(&store);
             // The pages fit on the disk, but the manifest does not.
             host.applied.set_free_bytes(FREE_BYTES_MIN + 1);
-            commit(&mut store, (4..=6).map(|index| entry(1, index))).await;
+            append_and_apply(&mut store, (4..=6).map(|index| sample_entry(1, index))).await;
             assert!(!store.control.checkpoint().await, "it is given up");
             assert!(store.control.warnings().next().is_some());
-            commit(&mut store, [entry(1, 7)]).await;
+            append_and_apply(&mut store, [sample_entry(1, 7)]).await;
             advance_time(Duration::from_mins(10)).await;
             assert!(store.control.failure().is_none());
             let written = store.control.stats().checkpoint_last;
@@ -105,14 +106,14 @@ fn full_disk_postpones_checkpoints_without_stopping_the_store() {
             let written = store.control.stats().checkpoint_last;
             assert_eq!(written, Some(log_id(1, 7)), "by itself");
             assert_eq!(store.control.warnings().next(), None);
-            digest(&store)
+            state_digest(&store)
         });
         host.crash();
-        simulate(async {
+        run_simulated_process(async {
             let store = host.open().expect("the directory opens again");
             let last = if mended { 7 } else { 3 };
             assert_eq!(store.applied.last(), Some(log_id(1, last)));
-            assert_eq!(digest(&store), expected);
+            assert_eq!(state_digest(&store), expected);
             assert_eq!(host.applied.moved_aside(), 0);
         });
     }
@@ -121,11 +122,11 @@ fn full_disk_postpones_checkpoints_without_stopping_the_store() {
 #[test]
 fn rows_of_older_checkpoints_are_removed() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let mut rows = Vec::new();
         for index in 1..=20 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
             assert!(store.control.checkpoint().await);
             advance_time(Duration::from_millis(100)).await;
             rows.push(host.applied.rows());
@@ -140,13 +141,13 @@ fn rows_of_older_checkpoints_are_removed() {
 
 /// A store whose checkpoint has all entries, of which the log still has every one.
 fn create_checkpointed_store(host: &SimHost, entries: u64) -> u128 {
-    let digest = simulate(async {
+    let digest = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=entries {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         assert!(store.control.checkpoint().await);
-        let digest = digest(&store);
+        let digest = state_digest(&store);
         store.close().await;
         digest
     });
@@ -176,11 +177,11 @@ fn checkpoint_without_its_current_row_is_moved_aside() {
     let host = SimHost::new(4);
     let expected = create_checkpointed_store(&host, 12);
     assert!(host.applied.lose(0), "the row of the cut is the first");
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the log has everything");
         assert_eq!(host.applied.moved_aside(), 1);
         replay_committed_log(&mut store).await;
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
     });
 }
 
@@ -208,13 +209,13 @@ fn disk_full_or_permission_error_does_not_discard_the_checkpoint() {
     ] {
         let mut options = host.options();
         options.applied = Some(Arc::new(UnopenableBackend(kind)));
-        simulate(async {
+        run_simulated_process(async {
             let error = host.open_with(options).map(|_| ());
             let error = error.expect_err("it is for somebody to mend");
             assert!(matches!(error, OpenError::Applied(_)), "{error:?}");
         });
     }
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the checkpoint is there");
         assert_eq!(store.applied.last(), Some(log_id(1, 12)));
     });
@@ -232,7 +233,7 @@ fn corrupt_checkpoint_row_is_detected_and_the_state_is_rebuilt() {
             let host = SimHost::new(4);
             create_checkpointed_store(&host, 12);
             assert!(host.applied.damage(row, offset, 0x10));
-            simulate(async {
+            run_simulated_process(async {
                 let mut store = host
                     .open()
                     .expect("damage in the applied store is not fatal");
@@ -242,7 +243,7 @@ fn corrupt_checkpoint_row_is_detected_and_the_state_is_rebuilt() {
                     "row {row}, byte {offset} is found"
                 );
                 replay_committed_log(&mut store).await;
-                assert_eq!(digest(&store), expected);
+                assert_eq!(state_digest(&store), expected);
             });
             tried += 1;
         }
@@ -284,10 +285,10 @@ fn corrupt_page_in_sled_is_detected_and_the_state_is_rebuilt() {
     let expected = block_on(async {
         let mut store = open_real_store(dir.path());
         for index in 1..=12 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         assert!(store.control.checkpoint().await);
-        let digest = digest(&store);
+        let digest = state_digest(&store);
         store.close().await;
         digest
     });
@@ -315,7 +316,7 @@ fn corrupt_page_in_sled_is_detected_and_the_state_is_rebuilt() {
             rebuilt += u32::from(store.applied.last().is_none());
             replay_committed_log(&mut store).await;
             assert_eq!(
-                digest(&store),
+                state_digest(&store),
                 expected,
                 "byte {byte_offset} of sled's file"
             );
@@ -330,7 +331,7 @@ fn sled_opens_after_an_interrupted_start_with_leftover_files() {
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
     block_on(async {
         let mut store = open_real_store(dir.path());
-        commit(&mut store, [entry(1, 1)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 1)]).await;
         assert!(store.control.checkpoint().await);
         store.close().await;
     });
@@ -404,22 +405,22 @@ fn large_page_is_split_and_reassembled() {
             .collect();
         crate::world::create_tenants_payload(&names)
     };
-    let expected = simulate(async {
+    let expected = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=40 {
-            let mut large = entry(1, index);
+            let mut large = sample_entry(1, index);
             large.payload = openraft::EntryPayload::Normal(payload(index));
-            commit(&mut store, [large]).await;
+            append_and_apply(&mut store, [large]).await;
         }
         assert!(store.control.checkpoint().await);
-        let digest = digest(&store);
+        let digest = state_digest(&store);
         store.close().await;
         digest
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
         assert_eq!(
-            (digest(&store), store.applied.last()),
+            (state_digest(&store), store.applied.last()),
             (expected, Some(log_id(1, 40)))
         );
         let mut builder = store.machine.get_snapshot_builder().await;

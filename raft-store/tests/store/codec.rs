@@ -51,7 +51,7 @@ fn check_golden_encoding<T: Record + PartialEq + Debug>(record: &T, golden: &Exp
     ));
 }
 
-fn membership() -> Membership {
+fn sample_membership() -> Membership {
     let member = |instance: u128| Member {
         instance,
         peer_address: "10.0.0.1:7401".to_owned(),
@@ -79,7 +79,7 @@ fn entry_encoding_is_stable() {
         &expect!["01010301fb2c0101030101aa"],
     );
     check_golden_encoding(
-        &entry(EntryPayload::Membership(membership())),
+        &entry(EntryPayload::Membership(sample_membership())),
         &expect![
             "01010301fb2c01020102010203010a0d31302e302e302e313a3734303114687474703a2f2f31302e302e302e313a37343030020b0d31302e302e302e313a3734303114687474703a2f2f31302e302e302e313a3734303003feffffffffffffffffffffffffffffffff0d31302e302e302e313a3734303114687474703a2f2f31302e302e302e313a37343030"
         ],
@@ -104,7 +104,7 @@ fn vote_and_snapshot_encoding_is_stable() {
     );
     let meta = SnapshotMeta {
         last_log_id: Some(log_id(3, 300)),
-        last_membership: StoredMembership::new(Some(log_id(2, 7)), membership()),
+        last_membership: StoredMembership::new(Some(log_id(2, 7)), sample_membership()),
         snapshot_id: "3-1-300".to_owned(),
     };
     let record = SnapshotMetaRecord::from(meta.clone());
@@ -122,7 +122,7 @@ fn openraft_types_round_trip_through_records() {
     for payload in [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from_bytes(vec![1, 2, 3].into())),
-        EntryPayload::Membership(membership()),
+        EntryPayload::Membership(sample_membership()),
         EntryPayload::Membership(Membership::default()),
     ] {
         let record = EntryRecord::from(LogEntry {

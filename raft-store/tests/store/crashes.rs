@@ -14,8 +14,8 @@ use raft_store::env::sim::SimRng;
 use raft_store::types::{LogEntry, LogId, Vote};
 
 use crate::world::{
-    DATA_DIR, SimHost, append, create_tenants_payload, digest, entry, ids, log_id,
-    read_all_entries, simulate,
+    DATA_DIR, SimHost, append_entries, create_tenants_payload, log_id, read_all_entries,
+    run_simulated_process, sample_entry, state_digest, terms_and_indexes,
 };
 
 /// The data that a correct store must have, and may have.
@@ -36,14 +36,14 @@ struct ExpectedStoreModel {
 }
 
 impl ExpectedStoreModel {
-    fn last(&self) -> u64 {
+    fn last_index(&self) -> u64 {
         self.acknowledged
             .last_key_value()
             .map_or(self.purged, |(index, _)| *index)
     }
 
     fn next_entries(&mut self, count: u64) -> Vec<LogEntry> {
-        let first = self.last() + 1;
+        let first = self.last_index() + 1;
         let entry = |index| {
             let names = [
                 format!("t{}-{index}", self.term),
@@ -86,7 +86,7 @@ async fn apply_and_check_digests(
             .await
             .expect("the entry can be applied");
         assert_eq!(applied.len(), 1, "one answer for each entry");
-        let found = digest(store);
+        let found = state_digest(store);
         let known = *model.digests.entry(index).or_insert(found);
         assert_eq!(
             found, known,
@@ -151,7 +151,7 @@ async fn check_after_start(store: &mut Store, model: &mut ExpectedStoreModel) {
     );
     if applied > 0 {
         assert_eq!(
-            digest(store),
+            state_digest(store),
             model.digests[&applied],
             "the state is the one after entry {applied}"
         );
@@ -177,7 +177,7 @@ async fn run_random_operation(store: &mut Store, model: &mut ExpectedStoreModel,
             model.acknowledge(&entries);
         }
         5 | 6 => {
-            let upto = model.last();
+            let upto = model.last_index();
             let entries = read_all_entries(store).await;
             let rest = entries
                 .into_iter()
@@ -259,14 +259,14 @@ fn run_crash_cycles(seed: u64) {
         ..ExpectedStoreModel::default()
     };
     for _ in 0..6 {
-        simulate(run_until_crash(&host, &mut model, &mut rng));
+        run_simulated_process(run_until_crash(&host, &mut model, &mut rng));
         if rng.chance(4) {
             host.disk.kill();
         } else {
             host.crash();
         }
     }
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the store opens after the last crash");
         check_after_start(&mut store, &mut model).await;
     });
@@ -298,12 +298,12 @@ fn acknowledged_writes_survive_a_crash_at_any_moment() {
 fn interrupted_directory_creation_is_redone() {
     for seed in 0..200 {
         let host = SimHost::new(seed);
-        simulate(async {
+        run_simulated_process(async {
             // Nothing is awaited: the directory is created, and unsynced data may be lost.
             drop(host.open().expect("a new directory opens"));
         });
         host.crash();
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host
                 .open()
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
@@ -318,17 +318,17 @@ fn unsynced_data_directory_is_durable_before_the_first_acknowledgement() {
         let host = SimHost::new(seed);
         // Created by a process that was killed at once, or by the operator.
         Fs::create_dir_all(&host.disk, Path::new(DATA_DIR)).expect("the disk is sound");
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("an empty directory opens");
-            append(&mut store, [entry(1, 1)]).await;
+            append_entries(&mut store, [sample_entry(1, 1)]).await;
         });
         host.crash();
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host
                 .open()
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
             assert_eq!(
-                ids(&read_all_entries(&mut store).await),
+                terms_and_indexes(&read_all_entries(&mut store).await),
                 [(1, 1)],
                 "seed {seed}"
             );

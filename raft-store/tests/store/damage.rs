@@ -10,7 +10,8 @@ use raft_store::types::Vote;
 use raft_store::{OpenError, WalError};
 
 use crate::world::{
-    SimHost, advance_time, append, entry, ids, log_id, read_all_entries, save_vote, simulate,
+    SimHost, advance_time, append_entries, log_id, read_all_entries, run_simulated_process,
+    sample_entry, save_vote, terms_and_indexes,
 };
 
 const DISK_BLOCK_BYTES: usize = 512;
@@ -24,20 +25,20 @@ enum RecoveryOutcome {
 }
 
 /// A vote in term 3, then a group for each of the entries 1 to 6.
-async fn write_log(host: &SimHost) -> raft_store::Store {
+async fn write_sample_log(host: &SimHost) -> raft_store::Store {
     let mut store = host.open().expect("a new directory opens");
     save_vote(&mut store, 3).await;
     for index in 1..=6 {
-        append(&mut store, [entry(3, index)]).await;
+        append_entries(&mut store, [sample_entry(3, index)]).await;
     }
     store
 }
 
 fn try_recovery(host: &SimHost) -> RecoveryOutcome {
-    simulate(async {
+    run_simulated_process(async {
         match host.open() {
             Ok(mut store) => {
-                let entries = ids(&read_all_entries(&mut store).await);
+                let entries = terms_and_indexes(&read_all_entries(&mut store).await);
                 let expected: Vec<_> = (1..=entries.len() as u64).map(|index| (3, index)).collect();
                 assert_eq!(
                     entries, expected,
@@ -75,8 +76,8 @@ fn full_recovery_outcome() -> RecoveryOutcome {
 #[test]
 fn corruption_in_the_synced_part_of_the_log_is_rejected() {
     let host = SimHost::new(1);
-    simulate(async {
-        let _store = write_log(&host).await;
+    run_simulated_process(async {
+        let _store = write_sample_log(&host).await;
         advance_time(Duration::from_secs(1)).await;
     });
     host.disk.kill();
@@ -106,9 +107,9 @@ fn corruption_in_the_synced_part_of_the_log_is_rejected() {
 #[test]
 fn corruption_in_the_last_unsynced_write_truncates_the_log() {
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         // Dropped at once, before the log becomes idle.
-        drop(write_log(&host).await);
+        drop(write_sample_log(&host).await);
     });
     host.disk.kill();
     let (starts, end) = wal_group_offsets(&host);
@@ -136,7 +137,7 @@ fn corruption_in_the_last_unsynced_write_truncates_the_log() {
 #[test]
 fn shortened_segment_is_rejected() {
     let host = SimHost::new(3);
-    simulate(async { drop(write_log(&host).await) });
+    run_simulated_process(async { drop(write_sample_log(&host).await) });
     host.disk.kill();
     let (_, end) = wal_group_offsets(&host);
     let whole = host.read_file(&host.segments()[0]).len();
@@ -157,7 +158,7 @@ fn shortened_segment_is_rejected() {
 #[test]
 fn lost_log_tail_leaves_a_correct_prefix() {
     let host = SimHost::new(4);
-    simulate(async { drop(write_log(&host).await) });
+    run_simulated_process(async { drop(write_sample_log(&host).await) });
     host.disk.kill();
     let (starts, end) = wal_group_offsets(&host);
     let bytes = host.read_file(&host.segments()[0]);
@@ -188,10 +189,10 @@ fn lost_log_tail_leaves_a_correct_prefix() {
 }
 
 #[test]
-fn valid_writes_after_a_torn_write_are_discarded_for_good() {
+fn valid_writes_after_a_torn_write_are_permanently_discarded() {
     let host = SimHost::new(5);
-    let before = simulate(async {
-        let mut store = write_log(&host).await;
+    let before = run_simulated_process(async {
+        let mut store = write_sample_log(&host).await;
         let before = wal_group_offsets(&host).1;
         // A truncation is not synced by itself, so two groups are not marked as synced.
         for index in [6, 5] {
@@ -211,19 +212,19 @@ fn valid_writes_after_a_torn_write_are_discarded_for_good() {
     host.disk
         .damage(&host.segments()[0], before + 100, 0xff)
         .expect("the byte is there");
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("what is damaged was not synced");
         assert_eq!(
-            ids(&read_all_entries(&mut store).await).last(),
+            terms_and_indexes(&read_all_entries(&mut store).await).last(),
             Some(&(3, 6))
         );
-        append(&mut store, [entry(3, 7)]).await;
+        append_entries(&mut store, [sample_entry(3, 7)]).await;
     });
     host.disk.kill();
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the log is sound");
         assert_eq!(
-            ids(&read_all_entries(&mut store).await).last(),
+            terms_and_indexes(&read_all_entries(&mut store).await).last(),
             Some(&(3, 7))
         );
     });
@@ -232,7 +233,7 @@ fn valid_writes_after_a_torn_write_are_discarded_for_good() {
 #[test]
 fn vote_survives_the_loss_of_one_copy_but_not_both() {
     let host = SimHost::new(6);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         save_vote(&mut store, 1).await;
         save_vote(&mut store, 2).await;
@@ -240,7 +241,7 @@ fn vote_survives_the_loss_of_one_copy_but_not_both() {
     host.disk.kill();
     let vote_file = Path::new("/node/data/wal/vote");
     let vote_of = |host: &SimHost| {
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("the vote is there once more");
             store.log.read_vote().await.expect("the vote is in memory")
         })
@@ -264,7 +265,7 @@ fn vote_survives_the_loss_of_one_copy_but_not_both() {
     host.disk
         .damage(vote_file, 4_096, 0x01)
         .expect("the byte is there");
-    simulate(async {
+    run_simulated_process(async {
         let error = host
             .open()
             .expect_err("neither copy in the file can be read");
@@ -284,10 +285,10 @@ fn vote_survives_the_loss_of_one_copy_but_not_both() {
 #[test]
 fn missing_segment_is_rejected() {
     let host = SimHost::new(7);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=60 {
-            append(&mut store, [entry(3, index)]).await;
+            append_entries(&mut store, [sample_entry(3, index)]).await;
         }
     });
     host.disk.kill();
@@ -296,7 +297,7 @@ fn missing_segment_is_rejected() {
     let open = |lost: &Path| {
         let host = host.fork();
         host.disk.remove(lost).expect("the segment is there");
-        simulate(async { host.open().map(|_| ()) })
+        run_simulated_process(async { host.open().map(|_| ()) })
     };
     let first = open(&segments[0]).expect_err("the first entries are missing");
     assert!(

@@ -9,20 +9,21 @@ use raft_store::env::sim::Latency;
 use tokio::time::timeout;
 
 use crate::world::{
-    SimHost, advance_time, append, commit, entry, ids, log_id, read_all_entries, simulate,
+    SimHost, advance_time, append_and_apply, append_entries, log_id, read_all_entries,
+    run_simulated_process, sample_entry, terms_and_indexes,
 };
 
 #[test]
 fn failed_sync_stops_the_log_and_is_never_retried() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(1)).await;
         host.disk.fail_syncs(1);
         store
             .log
-            .blocking_append([entry(1, 2)])
+            .blocking_append([sample_entry(1, 2)])
             .await
             .expect_err("its sync failed");
         assert!(matches!(
@@ -32,7 +33,7 @@ fn failed_sync_stops_the_log_and_is_never_retried() {
         let syncs = host.disk.syncs();
         store
             .log
-            .blocking_append([entry(1, 3)])
+            .blocking_append([sample_entry(1, 3)])
             .await
             .expect_err("the log has ended");
         store
@@ -43,9 +44,9 @@ fn failed_sync_stops_the_log_and_is_never_retried() {
         assert_eq!(host.disk.syncs(), syncs, "no further sync");
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("what was synced is there");
-        let found = ids(&read_all_entries(&mut store).await);
+        let found = terms_and_indexes(&read_all_entries(&mut store).await);
         assert!(
             found == [(1, 1)],
             "the entry whose sync failed was lost by the kernel: {found:?}"
@@ -64,15 +65,15 @@ fn failed_write_or_full_disk_stops_the_log() {
     ];
     for (number, fault) in faults.iter().enumerate() {
         let host = SimHost::new(2);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
-            append(&mut store, [entry(1, 1)]).await;
+            append_entries(&mut store, [sample_entry(1, 1)]).await;
             advance_time(Duration::from_secs(1)).await;
             fault(&host);
             let mut acknowledged = 1;
             while store
                 .log
-                .blocking_append([entry(1, acknowledged + 1)])
+                .blocking_append([sample_entry(1, acknowledged + 1)])
                 .await
                 .is_ok()
             {
@@ -92,15 +93,15 @@ fn failed_write_or_full_disk_stops_the_log() {
 fn segment_preallocation_does_not_fill_the_disk() {
     let host = SimHost::new(8);
     let used = || -> u64 { host.disk.files().iter().map(|(_, size)| size).sum() };
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(1)).await;
         let (half, mut index) = (4 << 10, 1);
         host.disk.set_capacity(Some(used() + half));
         while store.control.problem().is_none() {
             index += 1;
-            append(&mut store, [entry(1, index)]).await;
+            append_entries(&mut store, [sample_entry(1, index)]).await;
             advance_time(Duration::from_secs(1)).await;
             assert!(index < 200, "the next segment is wanted at some time");
         }
@@ -115,7 +116,7 @@ fn segment_preallocation_does_not_fill_the_disk() {
         assert_eq!(used(), before, "nothing is taken ahead");
         while store
             .log
-            .blocking_append([entry(1, index + 1)])
+            .blocking_append([sample_entry(1, index + 1)])
             .await
             .is_ok()
         {
@@ -129,9 +130,9 @@ fn segment_preallocation_does_not_fill_the_disk() {
 #[test]
 fn sync_that_hangs_for_ten_seconds_is_fatal() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(1)).await;
         let hour = Duration::from_hours(1);
         host.disk.set_latency(Latency {
@@ -139,7 +140,7 @@ fn sync_that_hangs_for_ten_seconds_is_fatal() {
             sync: (hour, hour),
         });
         let mut watch = store.control.failure_watch();
-        let append = store.log.blocking_append([entry(1, 2)]);
+        let append = store.log.blocking_append([sample_entry(1, 2)]);
         let failed = async {
             watch
                 .wait_for(Option::is_some)
@@ -157,9 +158,9 @@ fn sync_that_hangs_for_ten_seconds_is_fatal() {
 #[test]
 fn write_that_hangs_for_ten_seconds_is_fatal() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(1)).await;
         let hour = Duration::from_hours(1);
         host.disk.set_latency(Latency {
@@ -167,7 +168,7 @@ fn write_that_hangs_for_ten_seconds_is_fatal() {
             sync: (Duration::ZERO, Duration::ZERO),
         });
         // The write hangs; the timeout covers writes too.
-        let appending = store.log.blocking_append([entry(1, 2)]);
+        let appending = store.log.blocking_append([sample_entry(1, 2)]);
         assert!(timeout(Duration::from_secs(12), appending).await.is_err());
         let failure = store.control.failure();
         assert!(
@@ -180,14 +181,14 @@ fn write_that_hangs_for_ten_seconds_is_fatal() {
 #[test]
 fn sync_that_takes_nine_seconds_is_not_fatal() {
     let host = SimHost::new(4);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let slow = Duration::from_secs(9);
         host.disk.set_latency(Latency {
             write: (Duration::ZERO, Duration::ZERO),
             sync: (slow, slow),
         });
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         assert!(store.control.failure().is_none());
     });
 }
@@ -195,9 +196,9 @@ fn sync_that_takes_nine_seconds_is_not_fatal() {
 #[test]
 fn undecodable_entry_stops_the_node_instead_of_being_skipped() {
     let host = SimHost::new(5);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        let mut unknown = entry(1, 1);
+        let mut unknown = sample_entry(1, 1);
         let payload = raft_store::types::Payload::from_bytes(vec![1, 99, 0].into());
         unknown.payload = openraft::EntryPayload::Normal(payload);
         let result =
@@ -214,9 +215,9 @@ fn undecodable_entry_stops_the_node_instead_of_being_skipped() {
 #[test]
 fn failed_snapshot_build_is_retried_without_stopping_the_store() {
     let host = SimHost::new(6);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=5).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=5).map(|index| sample_entry(1, index))).await;
         advance_time(Duration::from_secs(1)).await;
         let used: u64 = host.disk.files().iter().map(|(_, size)| size).sum();
         host.disk.set_capacity(Some(used));
@@ -232,7 +233,7 @@ fn failed_snapshot_build_is_retried_without_stopping_the_store() {
         assert!(is_disk_full(&store), "somebody can do something about it");
         let now: u64 = host.disk.files().iter().map(|(_, size)| size).sum();
         assert_eq!(now, used, "the attempts leave the free space unused");
-        commit(&mut store, [entry(1, 6)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 6)]).await;
         host.disk.set_capacity(None);
         let built = building
             .await
@@ -250,9 +251,9 @@ fn failed_snapshot_build_is_retried_without_stopping_the_store() {
 #[test]
 fn failing_snapshot_build_does_not_block_shutdown() {
     let host = SimHost::new(7);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, [entry(1, 1)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 1)]).await;
         host.disk.set_capacity(Some(0));
         let mut builder = store.machine.get_snapshot_builder().await;
         let building = tokio::spawn(async move { builder.build_snapshot().await });

@@ -8,25 +8,25 @@ use raft_store::codec::EntryRecord;
 use raft_store::types::Vote;
 
 use crate::world::{
-    SimHost, advance_time, append, commit, entry, ids, log_id, read_all_entries, save_vote,
-    simulate,
+    SimHost, advance_time, append_and_apply, append_entries, log_id, read_all_entries,
+    run_simulated_process, sample_entry, save_vote, terms_and_indexes,
 };
 
 #[test]
 fn written_entries_survive_a_restart() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         save_vote(&mut store, 2).await;
-        commit(&mut store, (1..=5).map(|index| entry(2, index))).await;
+        append_and_apply(&mut store, (1..=5).map(|index| sample_entry(2, index))).await;
         assert!(store.control.checkpoint().await);
-        append(&mut store, (6..=9).map(|index| entry(2, index))).await;
+        append_entries(&mut store, (6..=9).map(|index| sample_entry(2, index))).await;
         store
             .log
             .truncate(log_id(2, 7))
             .await
             .expect("the log is sound");
-        append(&mut store, [entry(4, 7)]).await;
+        append_entries(&mut store, [sample_entry(4, 7)]).await;
         store
             .log
             .purge(log_id(2, 2))
@@ -35,16 +35,19 @@ fn written_entries_survive_a_restart() {
         save_vote(&mut store, 4).await;
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
         let state = store.log.get_log_state().await.expect("the log is sound");
         assert_eq!(state.last_purged_log_id, Some(log_id(2, 2)));
         assert_eq!(state.last_log_id, Some(log_id(4, 7)));
         let entries = read_all_entries(&mut store).await;
-        assert_eq!(ids(&entries), [(2, 3), (2, 4), (2, 5), (2, 6), (4, 7)]);
+        assert_eq!(
+            terms_and_indexes(&entries),
+            [(2, 3), (2, 4), (2, 5), (2, 6), (4, 7)]
+        );
         assert_eq!(
             EntryRecord::from(entries[4].clone()),
-            EntryRecord::from(entry(4, 7))
+            EntryRecord::from(sample_entry(4, 7))
         );
         assert_eq!(
             store.log.read_vote().await.expect("it is in memory"),
@@ -60,17 +63,17 @@ fn written_entries_survive_a_restart() {
 #[test]
 fn evicted_entries_are_read_from_disk() {
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=100 {
-            append(&mut store, [entry(1, index)]).await;
+            append_entries(&mut store, [sample_entry(1, index)]).await;
         }
         let read = read_all_entries(&mut store).await;
         assert_eq!(read.len(), 100);
         for (read, index) in read.iter().zip(1..) {
             assert_eq!(
                 EntryRecord::from(read.clone()),
-                EntryRecord::from(entry(1, index))
+                EntryRecord::from(sample_entry(1, index))
             );
         }
     });
@@ -79,17 +82,17 @@ fn evicted_entries_are_read_from_disk() {
 #[test]
 fn replication_reads_at_most_a_mebibyte_but_at_least_one_entry() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let large = |index: u64, size: usize| {
-            let mut one = entry(1, index);
+            let mut one = sample_entry(1, index);
             let bytes = vec![7; size].into();
             one.payload =
                 openraft::EntryPayload::Normal(raft_store::types::Payload::from_bytes(bytes));
             one
         };
-        append(&mut store, (1..=5).map(|index| large(index, 300 << 10))).await;
-        append(&mut store, [large(6, 1_500 << 10)]).await;
+        append_entries(&mut store, (1..=5).map(|index| large(index, 300 << 10))).await;
+        append_entries(&mut store, [large(6, 1_500 << 10)]).await;
         let cases = [
             (1, 7, vec![1, 2, 3]),
             (4, 7, vec![4, 5]),
@@ -112,9 +115,9 @@ fn replication_reads_at_most_a_mebibyte_but_at_least_one_entry() {
 #[test]
 fn concurrent_appends_share_one_sync() {
     let host = SimHost::new(4);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         // Wait until the log is idle and the next segment is ready, so that nothing else is synced.
         advance_time(Duration::from_secs(1)).await;
         let before = host.disk.syncs();
@@ -122,7 +125,7 @@ fn concurrent_appends_share_one_sync() {
             for index in 2..=40 {
                 store
                     .log
-                    .blocking_append([entry(1, index)])
+                    .blocking_append([sample_entry(1, index)])
                     .await
                     .expect("the log is sound");
             }
@@ -131,7 +134,7 @@ fn concurrent_appends_share_one_sync() {
         let one_by_one = host.disk.syncs() - before;
         advance_time(Duration::from_secs(1)).await;
         let before = host.disk.syncs();
-        append(&mut store, (41..=80).map(|index| entry(1, index))).await;
+        append_entries(&mut store, (41..=80).map(|index| sample_entry(1, index))).await;
         let together = host.disk.syncs() - before;
         assert!(
             one_by_one >= 39,
@@ -153,9 +156,9 @@ fn first_segment_data_end(host: &SimHost) -> Option<usize> {
 #[test]
 fn idle_log_writes_its_sync_marker_only_once() {
     let host = SimHost::new(5);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         let size = || first_segment_data_end(&host);
         let busy = size();
         advance_time(Duration::from_secs(1)).await;
@@ -175,20 +178,20 @@ fn idle_log_writes_its_sync_marker_only_once() {
 fn commit_index_is_written_only_with_the_next_write() {
     let host = SimHost::new(8);
     let committed = |index| Some(log_id(2, index));
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(2, 1)]).await;
+        append_entries(&mut store, [sample_entry(2, 1)]).await;
         advance_time(Duration::from_millis(1)).await;
         let size = first_segment_data_end(&host);
         let saved = store.log.save_committed(committed(1)).await;
         saved.expect("the log is sound");
         advance_time(Duration::from_millis(20)).await;
         assert_eq!(first_segment_data_end(&host), size, "nobody waits for it");
-        append(&mut store, [entry(2, 2)]).await;
+        append_entries(&mut store, [sample_entry(2, 2)]).await;
         drop(store);
     });
     host.disk.kill();
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the log is sound");
         let read = store.log.read_committed().await;
         assert_eq!(read.expect("it is in memory"), committed(1));
@@ -198,11 +201,11 @@ fn commit_index_is_written_only_with_the_next_write() {
 #[test]
 fn purge_deletes_segments_but_keeps_their_metadata() {
     let host = SimHost::new(6);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         save_vote(&mut store, 5).await;
         for index in 1..=80 {
-            append(&mut store, [entry(5, index)]).await;
+            append_entries(&mut store, [sample_entry(5, index)]).await;
         }
         let before = host.segments().len();
         store
@@ -229,12 +232,12 @@ fn purge_deletes_segments_but_keeps_their_metadata() {
         );
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
         let state = store.log.get_log_state().await.expect("the log is sound");
         assert_eq!(state.last_purged_log_id, Some(log_id(5, 70)));
         assert_eq!(
-            ids(&read_all_entries(&mut store).await).first(),
+            terms_and_indexes(&read_all_entries(&mut store).await).first(),
             Some(&(5, 71))
         );
         assert_eq!(
@@ -247,13 +250,13 @@ fn purge_deletes_segments_but_keeps_their_metadata() {
 #[test]
 fn append_at_an_existing_index_is_an_error() {
     let host = SimHost::new(7);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, (1..=3).map(|index| entry(1, index))).await;
-        let error = store.log.blocking_append([entry(2, 3)]).await;
+        append_entries(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
+        let error = store.log.blocking_append([sample_entry(2, 3)]).await;
         assert!(error.is_err(), "entry 3 is there");
         assert_eq!(
-            ids(&read_all_entries(&mut store).await),
+            terms_and_indexes(&read_all_entries(&mut store).await),
             [(1, 1), (1, 2), (1, 3)]
         );
     });

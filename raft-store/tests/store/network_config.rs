@@ -14,18 +14,19 @@ use raft_store::Store;
 use raft_store::types::{LogEntry, Payload};
 
 use crate::world::{
-    SimHost, build_snapshot, commit, digest, install_unverified_snapshot, log_id, simulate,
+    SimHost, append_and_apply, build_snapshot, install_unverified_snapshot, log_id,
+    run_simulated_process, state_digest,
 };
 
 /// More than one page of them.
 const POOL_COUNT: u8 = 9;
 
-fn name(text: &str) -> Name {
+fn parse_name(text: &str) -> Name {
     Name::new(text).expect("the test's names are names")
 }
 
 /// The largest allowed network configuration.
-fn largest_config() -> NetworkConfig {
+fn largest_network_config() -> NetworkConfig {
     let words = |bytes: usize| vec![Box::from("x".repeat(bytes)); DNS_ENTRIES_MAX];
     let route = |table: usize| Route {
         dst: "2001:db8::/32".parse().expect("a CIDR"),
@@ -58,7 +59,7 @@ fn largest_config() -> NetworkConfig {
 /// A tenant, pools with the largest network configuration, and a claim from the last one.
 fn largest_config_entry() -> LogEntry {
     let mut commands = vec![Command::TenantCreate(Box::new(TenantSpec {
-        name: name("t"),
+        name: parse_name("t"),
         labels: Labels::new(),
         annotations: Labels::new(),
         description: "".into(),
@@ -74,17 +75,17 @@ fn largest_config_entry() -> LogEntry {
             }],
         };
         commands.push(Command::PoolCreate(Box::new(PoolSpec {
-            network_config: largest_config(),
-            ..PoolSpec::new(name("t"), name(&format!("p{number}")), source)
+            network_config: largest_network_config(),
+            ..PoolSpec::new(parse_name("t"), parse_name(&format!("p{number}")), source)
         })));
     }
     let pool = PoolRef {
         tenant: None,
-        name: name(&format!("p{}", POOL_COUNT - 1)),
+        name: parse_name(&format!("p{}", POOL_COUNT - 1)),
     };
     commands.push(Command::ClaimCreate(Box::new(ClaimSpec::new(
-        name("t"),
-        name("c"),
+        parse_name("t"),
+        parse_name("c"),
         pool,
     ))));
     let envelope = |command| Envelope {
@@ -106,9 +107,9 @@ fn largest_config_entry() -> LogEntry {
 fn assert_claim_inherits_config(store: &Store) {
     store.applied.read(|state| {
         let claim = state
-            .claim(&name("t"), &name("c"))
+            .claim(&parse_name("t"), &parse_name("c"))
             .expect("the claim is there");
-        assert_eq!(claim.network_config, largest_config());
+        assert_eq!(claim.network_config, largest_network_config());
         state.verify().expect("the state is sound");
     });
 }
@@ -116,18 +117,18 @@ fn assert_claim_inherits_config(store: &Store) {
 #[test]
 fn largest_network_config_survives_a_restart_and_a_snapshot() {
     let host = SimHost::new(1);
-    let expected = simulate(async {
+    let expected = run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, [largest_config_entry()]).await;
+        append_and_apply(&mut store, [largest_config_entry()]).await;
         assert_claim_inherits_config(&store);
         assert!(store.control.checkpoint().await);
-        digest(&store)
+        state_digest(&store)
     });
     host.crash();
-    let (snapshot, bytes) = simulate(async {
+    let (snapshot, bytes) = run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
         assert_eq!(store.applied.last(), Some(log_id(1, 1)));
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
         assert_claim_inherits_config(&store);
         let snapshot = build_snapshot(&mut store).await;
         let size = snapshot.snapshot.size().expect("it is open");
@@ -137,11 +138,11 @@ fn largest_network_config_survives_a_restart_and_a_snapshot() {
         (snapshot, bytes)
     });
     let other = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = other.open().expect("a new directory opens");
         let installed = install_unverified_snapshot(&mut store, &snapshot, &bytes).await;
         installed.expect("the snapshot is sound");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
         assert_claim_inherits_config(&store);
     });
 }

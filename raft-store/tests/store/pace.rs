@@ -8,12 +8,13 @@ use parking_lot::Mutex;
 use raft_store::{Store, StoreObserver};
 
 use crate::world::{
-    SimHost, advance_time, build_snapshot, commit, create_tenants_payload, entry, simulate,
+    SimHost, advance_time, append_and_apply, build_snapshot, create_tenants_payload,
+    run_simulated_process, sample_entry,
 };
 
 /// The background write rate when there is no urgency. sled writes three bytes for each that it is given.
 const THROTTLED_BYTES_PER_SECOND: u32 = 8 << 20;
-const SLED_AMPLIFICATION: u64 = 3;
+const SLED_WRITE_AMPLIFICATION: u64 = 3;
 
 /// The duration as a multiple of the time needed at that rate.
 fn ratio_to_throttled_duration(took: Duration, bytes: u64) -> f64 {
@@ -60,17 +61,17 @@ async fn commit_mebibytes(store: &mut Store, before: u64, mebibytes: u64) {
         let names: Vec<String> = (0..TENANTS_PER_ENTRY)
             .map(|tenant| format!("{index}-{tenant}-{}", "x".repeat(240)))
             .collect();
-        let mut large = entry(1, index);
+        let mut large = sample_entry(1, index);
         large.payload = EntryPayload::Normal(create_tenants_payload(&names));
         large
     });
-    commit(store, entries).await;
+    append_and_apply(store, entries).await;
 }
 
 /// A checkpoint's duration as a multiple of the time needed at that rate, while this much log is written.
 fn checkpoint_duration_ratio(log_meanwhile: u64) -> f64 {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let (mut store, written) = open_observed_store(&host);
         commit_mebibytes(&mut store, 0, 3).await;
         advance_time(Duration::from_millis(10_100)).await;
@@ -79,12 +80,12 @@ fn checkpoint_duration_ratio(log_meanwhile: u64) -> f64 {
         advance_time(Duration::from_secs(5)).await;
         let (took, bytes) = written.checkpoint.lock().expect("it is written");
         assert!(bytes > 3 << 20, "{bytes}");
-        ratio_to_throttled_duration(took, bytes * SLED_AMPLIFICATION)
+        ratio_to_throttled_duration(took, bytes * SLED_WRITE_AMPLIFICATION)
     })
 }
 
 #[test]
-fn checkpoint_is_throttled_until_the_log_needs_the_next_one() {
+fn checkpoint_is_throttled_unless_the_next_one_is_already_due() {
     let gently = checkpoint_duration_ratio(0);
     assert!((0.9..1.2).contains(&gently), "{gently}");
     let behind = checkpoint_duration_ratio(5);
@@ -94,7 +95,7 @@ fn checkpoint_is_throttled_until_the_log_needs_the_next_one() {
 #[test]
 fn snapshot_is_throttled_and_synced_incrementally() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let (mut store, written) = open_observed_store(&host);
         commit_mebibytes(&mut store, 0, 3).await;
         let syncs = host.disk.syncs();

@@ -8,9 +8,9 @@ use raft_store::types::{Snapshot, StorageError};
 use raft_store::{OpenError, SnapshotError, Store};
 
 use crate::world::{
-    SimHost, advance_time, append, build_snapshot, build_snapshot_up_to, commit,
-    deliver_snapshot_bytes, digest, entry, ids, install_unverified_snapshot, log_id,
-    read_all_entries, simulate,
+    SimHost, advance_time, append_and_apply, append_entries, build_snapshot, build_snapshot_up_to,
+    deliver_snapshot_bytes, install_unverified_snapshot, log_id, read_all_entries,
+    run_simulated_process, sample_entry, state_digest, terms_and_indexes,
 };
 
 /// Receives a snapshot as the node does, then installs it and purges the log concurrently, as openraft does.
@@ -57,28 +57,28 @@ fn crash_at_each_step(
     for moment in 0..60 {
         for seed in 0..12 {
             let host = SimHost::new(seed);
-            simulate(async {
+            run_simulated_process(async {
                 let mut store = host.open().expect("a new directory opens");
-                commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+                append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
                 set_fixed_disk_latency(&host);
                 tokio::time::timeout(Duration::from_millis(moment), async {
                     begin(&mut store, &snapshot, &bytes)
                         .await
                         .expect("the snapshot is sound");
-                    append(&mut store, [entry(1, 21)]).await;
+                    append_entries(&mut store, [sample_entry(1, 21)]).await;
                     advance_time(Duration::from_secs(1)).await;
                 })
                 .await
                 .ok();
             });
             host.crash();
-            simulate(async {
+            run_simulated_process(async {
                 let mut store = host
                     .open()
                     .unwrap_or_else(|error| panic!("{moment} ms, seed {seed}: {error:?}"));
-                let found = ids(&read_all_entries(&mut store).await);
+                let found = terms_and_indexes(&read_all_entries(&mut store).await);
                 if store.applied.last() == Some(log_id(1, 20)) {
-                    assert_eq!(digest(&store), expected, "{moment} ms, seed {seed}");
+                    assert_eq!(state_digest(&store), expected, "{moment} ms, seed {seed}");
                     assert!(
                         found.is_empty() || found == [(1, 21)],
                         "{moment} ms, seed {seed}: {found:?}"
@@ -116,9 +116,9 @@ fn purge_waits_for_the_snapshot_that_covers_it() {
 #[test]
 fn purge_without_a_durable_snapshot_blocks_until_the_store_fails() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=5).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=5).map(|index| sample_entry(1, index))).await;
         let waited = Duration::from_millis(400);
         tokio::time::timeout(waited, store.log.purge(log_id(1, 5)))
             .await
@@ -136,7 +136,7 @@ fn purge_without_a_durable_snapshot_blocks_until_the_store_fails() {
             .expect("the checkpoint covers it");
         host.disk.fail_syncs(1);
         let Store { log, .. } = &mut store;
-        openraft::storage::RaftLogStorageExt::blocking_append(log, [entry(1, 6)])
+        openraft::storage::RaftLogStorageExt::blocking_append(log, [sample_entry(1, 6)])
             .await
             .expect_err("its sync failed");
         log.purge(log_id(1, 6)).await.expect_err("and it ends here");
@@ -147,9 +147,9 @@ fn purge_without_a_durable_snapshot_blocks_until_the_store_fails() {
 fn startup_uses_a_received_snapshot_ahead_of_log_and_checkpoint() {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
         assert!(store.control.checkpoint().await);
         let file = deliver_snapshot_bytes(&store, &bytes);
         let received = store.control.snapshot_receive(snapshot.meta.clone(), file);
@@ -161,17 +161,20 @@ fn startup_uses_a_received_snapshot_ahead_of_log_and_checkpoint() {
         );
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the snapshot explains the gap");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
         let state = store.log.get_log_state().await.expect("the log is sound");
         assert_eq!(state.last_log_id, Some(log_id(1, 20)));
-        append(&mut store, [entry(1, 21)]).await;
+        append_entries(&mut store, [sample_entry(1, 21)]).await;
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
-        assert_eq!(ids(&read_all_entries(&mut store).await), [(1, 21)]);
+        assert_eq!(
+            terms_and_indexes(&read_all_entries(&mut store).await),
+            [(1, 21)]
+        );
     });
 }
 
@@ -179,9 +182,9 @@ fn startup_uses_a_received_snapshot_ahead_of_log_and_checkpoint() {
 fn crash_after_second_snapshot(host: &SimHost) -> u128 {
     let (first, first_bytes, _) = build_snapshot_up_to(&SimHost::new(1), 10);
     let (second, second_bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
         install_unverified_snapshot(&mut store, &first, &first_bytes)
             .await
             .expect("the snapshot is sound");
@@ -198,15 +201,18 @@ fn crash_after_second_snapshot(host: &SimHost) -> u128 {
 fn checkpoint_ahead_of_the_log_is_accepted_with_a_received_snapshot() {
     let host = SimHost::new(2);
     let expected = crash_after_second_snapshot(&host);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the snapshot replaces the log");
-        assert_eq!(digest(&store), expected);
-        append(&mut store, [entry(1, 21)]).await;
+        assert_eq!(state_digest(&store), expected);
+        append_entries(&mut store, [sample_entry(1, 21)]).await;
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
-        assert_eq!(ids(&read_all_entries(&mut store).await), [(1, 21)]);
+        assert_eq!(
+            terms_and_indexes(&read_all_entries(&mut store).await),
+            [(1, 21)]
+        );
     });
 }
 
@@ -214,9 +220,9 @@ fn checkpoint_ahead_of_the_log_is_accepted_with_a_received_snapshot() {
 fn local_snapshot_does_not_replace_an_equal_received_one() {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 10);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
         install_unverified_snapshot(&mut store, &snapshot, &bytes)
             .await
             .expect("the snapshot is sound");
@@ -225,14 +231,14 @@ fn local_snapshot_does_not_replace_an_equal_received_one() {
     });
     // The log has no record of the installation; only the file name shows it.
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the received one explains the state");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
     });
 }
 
 #[test]
-fn corrupt_received_snapshot_does_not_justify_a_state_ahead_of_the_log() {
+fn state_ahead_of_log_is_rejected_if_received_snapshot_is_corrupt() {
     let host = SimHost::new(2);
     crash_after_second_snapshot(&host);
     // Update the checksum too, so that only the contents are wrong.
@@ -253,7 +259,7 @@ fn corrupt_received_snapshot_does_not_justify_a_state_ahead_of_the_log() {
         let damaged = host.disk.damage(path, offset, old ^ new);
         damaged.expect("the byte is there");
     }
-    simulate(async {
+    run_simulated_process(async {
         let error = host.open().expect_err("the checkpoint is ahead of the log");
         assert!(matches!(error, OpenError::AheadOfLog { .. }), "{error:?}");
     });
@@ -263,7 +269,7 @@ fn corrupt_received_snapshot_does_not_justify_a_state_ahead_of_the_log() {
 fn corrupt_incoming_snapshot_does_not_fail_the_receiver() {
     let (snapshot, bytes, _) = build_snapshot_up_to(&SimHost::new(1), 3);
     let mut rng = SimRng::new(7);
-    simulate(async {
+    run_simulated_process(async {
         let host = SimHost::new(2);
         let store = host.open().expect("a new directory opens");
         for offset in 0..bytes.len() {
@@ -295,9 +301,9 @@ fn corrupt_incoming_snapshot_does_not_fail_the_receiver() {
 #[test]
 fn corrupt_snapshot_is_rebuilt_after_a_receiver_rejects_it() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=20).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=20).map(|index| sample_entry(1, index))).await;
         let built = build_snapshot(&mut store).await;
         store.control.snapshot_recheck().await;
         let current = store.machine.get_current_snapshot().await;
@@ -324,12 +330,12 @@ fn corrupt_snapshot_is_rebuilt_after_a_receiver_rejects_it() {
 }
 
 #[test]
-fn built_snapshot_does_not_report_the_index_of_an_uninstalled_one() {
+fn built_snapshot_reports_applied_index_despite_newer_received_one() {
     let (snapshot, bytes, _) = build_snapshot_up_to(&SimHost::new(1), 20);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
         let file = deliver_snapshot_bytes(&store, &bytes);
         let received = store.control.snapshot_receive(snapshot.meta, file).await;
         received.expect("the snapshot is sound");
@@ -347,9 +353,9 @@ fn built_snapshot_does_not_report_the_index_of_an_uninstalled_one() {
 fn local_snapshot_never_replaces_a_newer_received_one() {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=3).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
         let mut builder = store.machine.get_snapshot_builder().await;
         install_unverified_snapshot(&mut store, &snapshot, &bytes)
             .await
@@ -364,8 +370,8 @@ fn local_snapshot_never_replaces_a_newer_received_one() {
             .expect("the log is sound");
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the received one is still there");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
     });
 }

@@ -9,38 +9,41 @@ use raft_store::types::Vote;
 use raft_store::{OpenError, WalError};
 
 use crate::world::{
-    SimHost, advance_time, append, commit, entry, ids, log_id, read_all_entries, save_vote,
-    simulate,
+    SimHost, advance_time, append_and_apply, append_entries, log_id, read_all_entries,
+    run_simulated_process, sample_entry, save_vote, terms_and_indexes,
 };
 
 #[test]
 fn entries_recovered_after_a_failed_sync_are_made_durable() {
     for seed in 0..40 {
         let host = SimHost::new(seed);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
-            append(&mut store, [entry(1, 1)]).await;
+            append_entries(&mut store, [sample_entry(1, 1)]).await;
             advance_time(Duration::from_secs(1)).await;
             host.disk.fail_syncs(1);
             store
                 .log
-                .blocking_append([entry(1, 2)])
+                .blocking_append([sample_entry(1, 2)])
                 .await
                 .expect_err("its sync failed");
         });
         // The host keeps running: the entry is readable, but the kernel will never write it.
         host.disk.kill();
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("the log is sound");
-            assert_eq!(ids(&read_all_entries(&mut store).await), [(1, 1), (1, 2)]);
-            append(&mut store, [entry(1, 3)]).await;
+            assert_eq!(
+                terms_and_indexes(&read_all_entries(&mut store).await),
+                [(1, 1), (1, 2)]
+            );
+            append_entries(&mut store, [sample_entry(1, 3)]).await;
         });
         host.crash();
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host
                 .open()
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
-            let found = ids(&read_all_entries(&mut store).await);
+            let found = terms_and_indexes(&read_all_entries(&mut store).await);
             assert_eq!(found, [(1, 1), (1, 2), (1, 3)], "seed {seed}");
         });
     }
@@ -50,7 +53,7 @@ fn entries_recovered_after_a_failed_sync_are_made_durable() {
 fn vote_recovered_after_a_failed_sync_is_made_durable() {
     for seed in 0..40 {
         let host = SimHost::new(seed);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
             save_vote(&mut store, 1).await;
             advance_time(Duration::from_secs(1)).await;
@@ -63,7 +66,7 @@ fn vote_recovered_after_a_failed_sync_is_made_durable() {
         });
         host.disk.kill();
         let read = || {
-            simulate(async {
+            run_simulated_process(async {
                 let mut store = host
                     .open()
                     .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
@@ -79,9 +82,9 @@ fn vote_recovered_after_a_failed_sync_is_made_durable() {
 #[test]
 fn saved_vote_marks_the_log_before_it_as_synced() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         save_vote(&mut store, 2).await;
     });
     host.disk.kill();
@@ -90,7 +93,7 @@ fn saved_vote_marks_the_log_before_it_as_synced() {
     host.disk
         .damage(segment, 512 * 3 + 80, 0x01)
         .expect("the byte is there");
-    simulate(async {
+    run_simulated_process(async {
         let error = host.open().expect_err("a synced group was cut");
         let OpenError::Log { source, .. } = &error else {
             panic!("{error:?}")
@@ -102,7 +105,7 @@ fn saved_vote_marks_the_log_before_it_as_synced() {
 #[test]
 fn corrupt_copy_of_the_vote_is_repaired_at_startup() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         save_vote(&mut store, 1).await;
         save_vote(&mut store, 2).await;
@@ -113,7 +116,7 @@ fn corrupt_copy_of_the_vote_is_repaired_at_startup() {
         host.disk
             .damage(file, offset, 0x01)
             .expect("the byte is there");
-        let vote = simulate(async {
+        let vote = run_simulated_process(async {
             let mut store = host.open().expect("one copy is sound");
             store.log.read_vote().await.expect("it is in memory")
         });
@@ -125,7 +128,7 @@ fn corrupt_copy_of_the_vote_is_repaired_at_startup() {
 #[test]
 fn first_vote_is_saved_on_a_full_disk() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         advance_time(Duration::from_secs(1)).await;
         host.disk.set_capacity(Some(0));
@@ -137,14 +140,14 @@ fn first_vote_is_saved_on_a_full_disk() {
 
 /// Entries 1 to 60 in several segments, of which a checkpoint has those up to 50.
 fn setup_several_segments(host: &SimHost) -> usize {
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=50 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         assert!(store.control.checkpoint().await);
         for index in 51..=60 {
-            append(&mut store, [entry(1, index)]).await;
+            append_entries(&mut store, [sample_entry(1, index)]).await;
         }
         advance_time(Duration::from_secs(1)).await;
         let before = host.segments().len();
@@ -179,16 +182,16 @@ fn undeletable_segment_blocks_deletion_of_later_ones() {
 fn segments_before_a_gap_are_ignored_if_the_rest_is_complete() {
     let host = SimHost::new(1);
     let first = std::path::Path::new("/node/data/wal/0000000000000001.wal");
-    simulate(async { drop(host.open().expect("a new directory opens")) });
+    run_simulated_process(async { drop(host.open().expect("a new directory opens")) });
     let bytes = host.read_file(first);
     host.disk.kill();
     setup_several_segments(&host);
     host.disk.kill();
     let file = host.disk.create(first).expect("it was deleted");
     file.write_at(0, &bytes).expect("it can be written");
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("what follows the gap is complete");
-        let found = ids(&read_all_entries(&mut store).await);
+        let found = terms_and_indexes(&read_all_entries(&mut store).await);
         assert_eq!(found.first(), Some(&(1, 51)));
         assert_eq!(found.len(), 10);
     });
@@ -198,9 +201,9 @@ fn segments_before_a_gap_are_ignored_if_the_rest_is_complete() {
 #[test]
 fn only_the_last_segment_may_lack_a_header() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        append(&mut store, [entry(1, 1)]).await;
+        append_entries(&mut store, [sample_entry(1, 1)]).await;
         advance_time(Duration::from_secs(1)).await;
     });
     host.disk.kill();
@@ -209,7 +212,7 @@ fn only_the_last_segment_may_lack_a_header() {
     let third = segments[0].with_file_name("0000000000000003.wal");
     let file = host.disk.create(&third).expect("it is not there");
     file.allocate(8 << 10).expect("the disk has space");
-    simulate(async {
+    run_simulated_process(async {
         let error = host
             .open()
             .expect_err("the second was synced when the third was made");
@@ -230,13 +233,13 @@ fn only_the_last_segment_may_lack_a_header() {
 #[test]
 fn non_consecutive_entry_is_rejected() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, (1..=5).map(|index| entry(1, index))).await;
+        append_and_apply(&mut store, (1..=5).map(|index| sample_entry(1, index))).await;
         for index in [5, 7] {
             store
                 .log
-                .blocking_append([entry(1, index)])
+                .blocking_append([sample_entry(1, index)])
                 .await
                 .expect_err("6 is next");
         }
@@ -247,16 +250,23 @@ fn non_consecutive_entry_is_rejected() {
             .await
             .expect("the log is sound");
         let read = store.log.limited_get_log_entries(3, 6).await;
-        assert_eq!(ids(&read.expect("no error")), [], "3 is purged");
+        assert_eq!(
+            terms_and_indexes(&read.expect("no error")),
+            [],
+            "3 is purged"
+        );
         let read = store.log.limited_get_log_entries(4, 6).await;
-        assert_eq!(ids(&read.expect("no error")), [(1, 4), (1, 5)]);
+        assert_eq!(
+            terms_and_indexes(&read.expect("no error")),
+            [(1, 4), (1, 5)]
+        );
     });
 }
 
 #[test]
 fn failed_segment_preallocation_is_reported_and_retried() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         advance_time(Duration::from_secs(1)).await;
         assert_eq!(store.control.problem(), None);
@@ -265,7 +275,7 @@ fn failed_segment_preallocation_is_reported_and_retried() {
         let mut index = 0;
         while store.control.problem().is_none() {
             index += 1;
-            append(&mut store, [entry(1, index)]).await;
+            append_entries(&mut store, [sample_entry(1, index)]).await;
             advance_time(Duration::from_millis(10)).await;
             assert!(index < 100, "the second segment is begun");
         }

@@ -7,23 +7,23 @@ use expect_test::{Expect, expect};
 use raft_store::env::{Env, Fs, RealEnv};
 use raft_store::{OpenError, StoreOptions, open};
 
-use crate::world::{DATA_DIR, SimHost, simulate};
+use crate::world::{DATA_DIR, SimHost, run_simulated_process};
 
 /// The error message.
 fn assert_open_refused(host: &SimHost, options: StoreOptions, expected: &Expect) {
-    let text = simulate(async { host.open_with(options).map(|_| ()) });
+    let text = run_simulated_process(async { host.open_with(options).map(|_| ()) });
     expected.assert_eq(&text.expect_err("the directory is refused").to_string());
 }
 
-fn world_with_data_dir() -> SimHost {
+fn host_with_empty_store() -> SimHost {
     let host = SimHost::new(1);
-    simulate(async { drop(host.open().expect("a new directory opens")) });
+    run_simulated_process(async { drop(host.open().expect("a new directory opens")) });
     host
 }
 
 #[test]
 fn directory_of_another_node_is_rejected() {
-    let host = world_with_data_dir();
+    let host = host_with_empty_store();
     let mut options = host.options();
     options.node_id = 2;
     assert_open_refused(
@@ -38,7 +38,7 @@ fn directory_of_another_node_is_rejected() {
 #[test]
 fn locked_directory_is_rejected() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let _store = host.open().expect("a new directory opens");
         let error = host
             .open()
@@ -74,7 +74,7 @@ async fn locked_directory_on_a_real_file_system_is_rejected() {
 
 #[test]
 fn unknown_directory_format_is_rejected() {
-    let host = world_with_data_dir();
+    let host = host_with_empty_store();
     edit_identity_file(&host, "format 2", "format 9");
     assert_open_refused(
         &host,
@@ -87,7 +87,7 @@ fn unknown_directory_format_is_rejected() {
 
 #[test]
 fn corrupt_identity_file_is_rejected() {
-    let host = world_with_data_dir();
+    let host = host_with_empty_store();
     host.disk
         .damage(&Path::new(DATA_DIR).join("identity"), 40, 0x01)
         .expect("the byte is there");
@@ -120,7 +120,7 @@ fn directory_with_unknown_files_is_rejected() {
 
 #[test]
 fn directory_without_its_log_is_rejected() {
-    let host = world_with_data_dir();
+    let host = host_with_empty_store();
     for segment in host.segments() {
         host.disk.remove(&segment).expect("it is there");
     }
@@ -145,17 +145,17 @@ fn failure_to_create_the_directory_is_reported() {
 
 #[test]
 fn log_of_another_directory_is_rejected() {
-    let host = world_with_data_dir();
+    let host = host_with_empty_store();
     let other = SimHost::new(2);
-    simulate(async { drop(other.open().expect("a new directory opens")) });
+    run_simulated_process(async { drop(other.open().expect("a new directory opens")) });
     let segment = &host.segments()[0];
     let bytes = other.read_file(segment);
     host.disk
         .open(segment)
         .and_then(|file| file.write_at(0, &bytes))
         .expect("it can be written");
-    let error =
-        simulate(async { host.open().map(|_| ()) }).expect_err("the log is another directory's");
+    let error = run_simulated_process(async { host.open().map(|_| ()) })
+        .expect_err("the log is another directory's");
     assert!(
         matches!(
             error,
@@ -170,8 +170,8 @@ fn log_of_another_directory_is_rejected() {
 
 #[test]
 fn directory_of_another_cluster_is_rejected() {
-    let host = world_with_data_dir();
-    simulate(async {
+    let host = host_with_empty_store();
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens");
         store.identity.set_cluster(7).expect("it has none yet");
         store.identity.set_cluster(7).expect("it is the same");
@@ -192,7 +192,7 @@ fn directory_of_another_cluster_is_rejected() {
         );
     });
     host.disk.kill();
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens");
         assert_eq!(store.identity.get().cluster, Some(7));
     });

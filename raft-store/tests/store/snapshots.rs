@@ -7,21 +7,22 @@ use raft_store::OpenError;
 use raft_store::env::sim::SimRng;
 
 use crate::world::{
-    SimHost, advance_time, append, build_snapshot, build_snapshot_up_to, commit, digest, entry,
-    ids, install_unverified_snapshot, log_id, read_all_entries, simulate,
+    SimHost, advance_time, append_and_apply, append_entries, build_snapshot, build_snapshot_up_to,
+    install_unverified_snapshot, log_id, read_all_entries, run_simulated_process, sample_entry,
+    state_digest, terms_and_indexes,
 };
 
 #[test]
 fn installed_snapshot_equals_the_senders_state() {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
-        commit(&mut store, [entry(1, 1)]).await;
+        append_and_apply(&mut store, [sample_entry(1, 1)]).await;
         install_unverified_snapshot(&mut store, &snapshot, &bytes)
             .await
             .expect("the snapshot is sound");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
         assert_eq!(store.applied.last(), Some(log_id(1, 20)));
         let current = store
             .machine
@@ -35,13 +36,13 @@ fn installed_snapshot_equals_the_senders_state() {
             .purge(log_id(1, 20))
             .await
             .expect("the log is sound");
-        append(&mut store, [entry(1, 21)]).await;
+        append_entries(&mut store, [sample_entry(1, 21)]).await;
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let store = host.open().expect("the directory opens again");
         assert_eq!(
-            (digest(&store), store.applied.last()),
+            (state_digest(&store), store.applied.last()),
             (expected, Some(log_id(1, 20)))
         );
     });
@@ -54,9 +55,9 @@ fn crash_during_snapshot_install_leaves_the_old_or_the_new_state() {
     for seed in 0..150 {
         let host = SimHost::new(seed);
         let mut rng = SimRng::new(seed);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
-            commit(&mut store, [entry(1, 1)]).await;
+            append_and_apply(&mut store, [sample_entry(1, 1)]).await;
             let moment = Duration::from_millis(rng.below(40));
             tokio::time::timeout(moment, async {
                 install_unverified_snapshot(&mut store, &snapshot, &bytes)
@@ -73,13 +74,13 @@ fn crash_during_snapshot_install_leaves_the_old_or_the_new_state() {
             .ok();
         });
         host.crash();
-        simulate(async {
+        run_simulated_process(async {
             let store = host
                 .open()
                 .unwrap_or_else(|error| panic!("seed {seed}: {error:?}"));
             match store.applied.last().map(|id| id.index) {
                 Some(20) => {
-                    assert_eq!(digest(&store), expected, "seed {seed}");
+                    assert_eq!(state_digest(&store), expected, "seed {seed}");
                     seen[1] += 1;
                 }
                 None => seen[0] += 1,
@@ -97,36 +98,39 @@ fn crash_during_snapshot_install_leaves_the_old_or_the_new_state() {
 fn crash_after_snapshot_install_does_not_restore_conflicting_entries() {
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let host = SimHost::new(2);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         // Entries of a leader that was never followed: up to and beyond the snapshot's last.
-        append(&mut store, (1..=25).map(|index| entry(0, index))).await;
+        append_entries(&mut store, (1..=25).map(|index| sample_entry(0, index))).await;
         install_unverified_snapshot(&mut store, &snapshot, &bytes)
             .await
             .expect("the snapshot is sound");
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the installation explains the state");
-        assert_eq!(digest(&store), expected);
+        assert_eq!(state_digest(&store), expected);
         let state = store.log.get_log_state().await.expect("the log is sound");
         assert_eq!(
             (state.last_purged_log_id, state.last_log_id),
             (Some(log_id(1, 20)), Some(log_id(1, 20)))
         );
-        append(&mut store, [entry(1, 21)]).await;
+        append_entries(&mut store, [sample_entry(1, 21)]).await;
         store.close().await;
     });
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
-        assert_eq!(ids(&read_all_entries(&mut store).await), [(1, 21)]);
+        assert_eq!(
+            terms_and_indexes(&read_all_entries(&mut store).await),
+            [(1, 21)]
+        );
     });
 }
 
 #[test]
-fn uninstalled_snapshot_leaves_no_files() {
+fn abandoned_incoming_snapshot_leaves_no_files() {
     let host = SimHost::new(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let received = store
             .machine
@@ -158,14 +162,14 @@ fn any_corrupt_byte_in_a_received_snapshot_is_detected() {
         let mut damaged = bytes.clone();
         damaged[offset] ^= 0x04;
         let host = SimHost::new(2);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
-            let before = digest(&store);
+            let before = state_digest(&store);
             install_unverified_snapshot(&mut store, &snapshot, &damaged)
                 .await
                 .expect_err("the snapshot is damaged");
             assert_eq!(
-                digest(&store),
+                state_digest(&store),
                 before,
                 "byte {offset}; the header ends at {meta_end}"
             );
@@ -174,7 +178,7 @@ fn any_corrupt_byte_in_a_received_snapshot_is_detected() {
     }
     for size in [0, 5, meta_end, bytes.len() / 2, bytes.len() - 1] {
         let host = SimHost::new(2);
-        simulate(async {
+        run_simulated_process(async {
             let mut store = host.open().expect("a new directory opens");
             install_unverified_snapshot(&mut store, &snapshot, &bytes[..size])
                 .await
@@ -198,7 +202,7 @@ fn corrupt_snapshot_is_moved_aside_at_startup() {
     host.disk
         .damage(&snapshot, bytes.len() / 2, 0x80)
         .expect("the byte is there");
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the log has everything");
         assert!(
             store
@@ -218,10 +222,10 @@ fn corrupt_snapshot_is_moved_aside_at_startup() {
 #[test]
 fn gap_between_state_and_log_is_rejected() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=20 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         build_snapshot(&mut store).await;
         assert!(store.control.checkpoint().await);
@@ -248,7 +252,7 @@ fn gap_between_state_and_log_is_rejected() {
             raft_store::env::Fs::remove(&host.disk, &snapshot.expect("it is there"))
                 .expect("it can be removed");
         }
-        simulate(async { host.open().map(|store| store.applied.last()) })
+        run_simulated_process(async { host.open().map(|store| store.applied.last()) })
     };
     assert_eq!(
         without(false, false).expect("both are there"),
@@ -273,18 +277,18 @@ fn gap_between_state_and_log_is_rejected() {
 #[test]
 fn state_ahead_of_the_log_is_rejected() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=5 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         store.close().await;
     });
     let earlier = host.disk.fork(3);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("the directory opens again");
         for index in 6..=9 {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         assert!(store.control.checkpoint().await);
         store.close().await;
@@ -294,7 +298,7 @@ fn state_ahead_of_the_log_is_rejected() {
         disk: earlier,
         ..host
     };
-    simulate(async {
+    run_simulated_process(async {
         let error = host
             .open()
             .expect_err("the state has entries that the log has lost");
@@ -305,12 +309,12 @@ fn state_ahead_of_the_log_is_rejected() {
 #[test]
 fn snapshot_is_due_by_log_size_and_purge_keeps_recent_entries() {
     let host = SimHost::new(1);
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         let mut index = 0;
         while !store.control.snapshot_due() {
             index += 1;
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
             assert!(index < 1_000, "4 KiB of log are reached");
         }
         assert_eq!(
@@ -322,7 +326,7 @@ fn snapshot_is_due_by_log_size_and_purge_keeps_recent_entries() {
         assert!(!store.control.snapshot_due());
         assert_eq!(store.control.purge_due(), None, "the checkpoint is missing");
         for further in index + 1..=index + 40 {
-            commit(&mut store, [entry(1, further)]).await;
+            append_and_apply(&mut store, [sample_entry(1, further)]).await;
         }
         build_snapshot(&mut store).await;
         assert!(store.control.checkpoint().await);

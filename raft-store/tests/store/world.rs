@@ -66,7 +66,7 @@ impl SimHost {
         options
     }
 
-    /// Opens the store. To be called inside [`simulate`].
+    /// Opens the store. To be called inside [`run_simulated_process`].
     pub(crate) fn open(&self) -> Result<Store, OpenError> {
         self.open_with(self.options())
     }
@@ -106,7 +106,7 @@ impl SimHost {
 }
 
 /// Runs one process: its tasks end with it, wherever they are.
-pub(crate) fn simulate<R>(process: impl Future<Output = R>) -> R {
+pub(crate) fn run_simulated_process<R>(process: impl Future<Output = R>) -> R {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -141,7 +141,7 @@ pub(crate) fn create_tenants_payload(names: &[String]) -> Payload {
 }
 
 /// An entry that makes one tenant, named by term and index.
-pub(crate) fn entry(term: u64, index: u64) -> LogEntry {
+pub(crate) fn sample_entry(term: u64, index: u64) -> LogEntry {
     let payload = EntryPayload::Normal(create_tenants_payload(&[format!("t{term}-{index}")]));
     LogEntry {
         log_id: log_id(term, index),
@@ -149,7 +149,10 @@ pub(crate) fn entry(term: u64, index: u64) -> LogEntry {
     }
 }
 
-pub(crate) async fn append(store: &mut Store, entries: impl IntoIterator<Item = LogEntry> + Send) {
+pub(crate) async fn append_entries(
+    store: &mut Store,
+    entries: impl IntoIterator<Item = LogEntry> + Send,
+) {
     let entries: Vec<_> = entries.into_iter().collect();
     store
         .log
@@ -159,9 +162,12 @@ pub(crate) async fn append(store: &mut Store, entries: impl IntoIterator<Item = 
 }
 
 /// Appends entries, notes them as committed, and applies them.
-pub(crate) async fn commit(store: &mut Store, entries: impl IntoIterator<Item = LogEntry> + Send) {
+pub(crate) async fn append_and_apply(
+    store: &mut Store,
+    entries: impl IntoIterator<Item = LogEntry> + Send,
+) {
     let entries: Vec<_> = entries.into_iter().collect();
-    append(store, entries.clone()).await;
+    append_entries(store, entries.clone()).await;
     store
         .log
         .save_committed(entries.last().map(|entry| entry.log_id))
@@ -191,14 +197,14 @@ pub(crate) async fn read_all_entries(store: &mut Store) -> Vec<LogEntry> {
 }
 
 /// Ids of entries, for assertions.
-pub(crate) fn ids(entries: &[LogEntry]) -> Vec<(u64, u64)> {
+pub(crate) fn terms_and_indexes(entries: &[LogEntry]) -> Vec<(u64, u64)> {
     entries
         .iter()
         .map(|entry| (entry.log_id.leader_id.term, entry.log_id.index))
         .collect()
 }
 
-pub(crate) fn digest(store: &Store) -> u128 {
+pub(crate) fn state_digest(store: &Store) -> u128 {
     store.applied.read(allocator::State::digest)
 }
 
@@ -217,10 +223,10 @@ pub(crate) async fn build_snapshot(store: &mut Store) -> Snapshot {
 
 /// A snapshot of the entries 1 to `last`, as bytes, with its metadata and the state's digest.
 pub(crate) fn build_snapshot_up_to(host: &SimHost, last: u64) -> (Snapshot, Vec<u8>, u128) {
-    simulate(async {
+    run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=last {
-            commit(&mut store, [entry(1, index)]).await;
+            append_and_apply(&mut store, [sample_entry(1, index)]).await;
         }
         let snapshot = build_snapshot(&mut store).await;
         let mut bytes = vec![
@@ -232,7 +238,7 @@ pub(crate) fn build_snapshot_up_to(host: &SimHost, last: u64) -> (Snapshot, Vec<
             .snapshot
             .read_at(0, &mut bytes)
             .expect("it can be read");
-        (snapshot, bytes, digest(&store))
+        (snapshot, bytes, state_digest(&store))
     })
 }
 

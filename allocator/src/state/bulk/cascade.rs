@@ -226,16 +226,16 @@ impl State {
             Holder::Reservation { .. } => CascadeRemainder::Nothing,
             Holder::Claim(claim) if claim.tenant != decision.tenant => {
                 decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
-                self.cascade_record_other_tenant(decision, id)
+                self.cascade_record_blocking_tenant(decision, id)
             }
             Holder::Child { pool } if self.tables.pool(*pool).tenant != decision.tenant => {
                 decision.other_tenants.1 = decision.other_tenants.1.saturating_add(1);
-                self.cascade_record_other_tenant(decision, id)
+                self.cascade_record_blocking_tenant(decision, id)
             }
             Holder::Claim(_) | Holder::Child { .. } if !given => {
                 decision.tally_remaining_object(CascadeRemainder::NewerAllocations)
             }
-            Holder::Claim(_) => decision.schedule_removal(allocation_removal(id, allocation)),
+            Holder::Claim(_) => decision.schedule_removal(to_cascade_removal(id, allocation)),
             Holder::Child { pool } => match self.cascade_schedule_pool(decision, *pool) {
                 CascadeRemainder::Nothing => {
                     let left = decision.schedule_child_removal(
@@ -253,7 +253,7 @@ impl State {
     }
 
     /// Records another tenant's allocation, which causes the whole cascade to be rejected.
-    fn cascade_record_other_tenant(
+    fn cascade_record_blocking_tenant(
         &self,
         decision: &mut CascadeDeleteStep,
         id: AllocationId,
@@ -301,7 +301,7 @@ impl State {
     }
 }
 
-fn allocation_removal(id: AllocationId, allocation: &Allocation) -> CascadeRemoval {
+fn to_cascade_removal(id: AllocationId, allocation: &Allocation) -> CascadeRemoval {
     if allocation.grace_period().is_some() {
         CascadeRemoval::GraceBlock(id)
     } else {

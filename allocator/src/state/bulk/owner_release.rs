@@ -140,7 +140,7 @@ impl State {
             .find_map(|(_, allocations)| allocations.into_iter().rev().find(is_match));
         let Some(id) = existing else {
             return self
-                .check_not_held_elsewhere(tenant, index, holding)
+                .check_generation_not_live(tenant, index, holding)
                 .map(|()| None);
         };
         let allocation = self.tables.allocation(id);
@@ -160,7 +160,7 @@ impl State {
 
     /// Checks that an allocation that was not found has really ended: the events must not show it elsewhere in the
     /// tenant.
-    fn check_not_held_elsewhere(
+    fn check_generation_not_live(
         &self,
         tenant: TenantId,
         index: usize,

@@ -234,7 +234,9 @@ impl State {
                 Box::new(
                     claims
                         .take_while(move |id| claim(id).is_some_and(|one| one.tenant == tenant))
-                        .filter(move |id| claim(id).is_some_and(|one| has_labels(one, labels))),
+                        .filter(move |id| {
+                            claim(id).is_some_and(|one| claim_has_all_labels(one, labels))
+                        }),
                 )
             }
         }
@@ -517,7 +519,7 @@ fn holder_group_key(claim: &Claim) -> (bool, &str) {
     )
 }
 
-fn has_labels(claim: &Claim, labels: &Labels) -> bool {
+fn claim_has_all_labels(claim: &Claim, labels: &Labels) -> bool {
     labels
         .iter()
         .all(|(key, value)| claim.label(key) == Some(&**value))

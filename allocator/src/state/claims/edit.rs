@@ -14,7 +14,7 @@ use crate::types::{
 };
 
 use super::create::optional_fields_from_spec;
-use super::lifecycle::{claim_lifecycle_check, range_lifecycle_check};
+use super::lifecycle::{check_range_claim_lifecycle, claim_lifecycle_check};
 
 impl State {
     pub(crate) fn claim_edit(
@@ -149,7 +149,7 @@ impl State {
             .is_none_or(|claim| claim.requested_lifecycle() != spec.lifecycle)
         {
             if allocation.is_range_claim() {
-                range_lifecycle_check(&spec.lifecycle)?;
+                check_range_claim_lifecycle(&spec.lifecycle)?;
             }
             let limits = self.lifecycle_limits(spec.class(), pool);
             claim_lifecycle_check(spec.reservation, &spec.lifecycle, &limits)?;

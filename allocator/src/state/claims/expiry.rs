@@ -18,12 +18,12 @@ use crate::types::{
 };
 
 /// Maximum number of overdue allocations that a claim on a full pool ends before it is rejected.
-const SWEEP_ENDED_MAX: usize = 64;
+const EXPIRY_SWEEP_ENDED_MAX: usize = 64;
 /// Maximum number of overdue allocations examined to find those. An expired lease frees nothing if a grace period
 /// follows.
-const SWEEP_EXAMINED_MAX: usize = 1_000;
+const EXPIRY_SWEEP_EXAMINED_MAX: usize = 1_000;
 /// Maximum number of allocations that one command may end and then roll back because that did not help.
-const SWEEP_WASTED_MAX: usize = 256;
+const EXPIRY_SWEEP_ROLLED_BACK_MAX: usize = 256;
 
 /// The minimum time by which a closed pool postpones the end of a lease or grace period.
 const EXPIRY_POSTPONEMENT_MIN_MS: u64 = 10_000;
@@ -92,9 +92,9 @@ impl State {
             .lifecycle
             .pool_allocations_by_expiry(&self.tables, pool)
             .take_while(|id| self.is_allocation_expired(*id))
-            .take(SWEEP_EXAMINED_MAX)
+            .take(EXPIRY_SWEEP_EXAMINED_MAX)
             .filter(|id| self.is_freed_at_next_deadline(*id))
-            .take(SWEEP_ENDED_MAX)
+            .take(EXPIRY_SWEEP_ENDED_MAX)
     }
 
     /// Estimates when a full pool will have a free block of this length again.
@@ -121,7 +121,7 @@ impl State {
             .index
             .lifecycle
             .pool_allocations_by_expiry(&self.tables, pool);
-        let ends = ends.take(SWEEP_EXAMINED_MAX);
+        let ends = ends.take(EXPIRY_SWEEP_EXAMINED_MAX);
         // Blocks of that length, each with the number of allocations that must end first and the latest deadline.
         let mut rooms: BTreeMap<Prefix, (usize, u64)> = BTreeMap::new();
         for id in ends.filter(|id| self.is_freed_at_next_deadline(*id)) {
@@ -268,7 +268,7 @@ impl State {
         attempt: &impl Fn(&mut Self) -> Result<Outcome, Rejection>,
     ) -> Result<Outcome, Rejection> {
         for pool in pools {
-            let room = SWEEP_WASTED_MAX.saturating_sub(self.swept_rolled_back);
+            let room = EXPIRY_SWEEP_ROLLED_BACK_MAX.saturating_sub(self.swept_rolled_back);
             let allocations: Vec<AllocationId> =
                 self.freeable_overdue_allocations(pool).take(room).collect();
             if allocations.is_empty() {
@@ -345,7 +345,7 @@ impl State {
         Ok(id)
     }
 
-    pub(crate) fn clock_advance(&mut self, ms: u64) -> Outcome {
+    pub(crate) fn clock_advance_for_test(&mut self, ms: u64) -> Outcome {
         if ms > 0 {
             self.ensure_command_revision();
             self.meta.clock.advance_by(ms);

@@ -96,7 +96,7 @@ impl State {
         if let Some(id) = restored
             && let Outcome::ClaimRepeated(view) = &mut outcome
         {
-            self.import_update_restored_range(actor, spec, id);
+            self.import_update_range_claim(actor, spec, id);
             **view = self.claim_view_by_id(id);
         }
         let is_taken_over = spec.recovery || matches!(outcome, Outcome::ClaimCreated(_));
@@ -111,7 +111,7 @@ impl State {
         Ok(outcome)
     }
 
-    fn import_update_restored_range(
+    fn import_update_range_claim(
         &mut self,
         actor: RequestActor<'_>,
         spec: &ClaimSpec,

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, MOVED_ANNOTATION, PoolId,
+    Allocation, AllocationId, Claim, Holder, Lease, Lifecycle, MOVED_CLAIM_ANNOTATION, PoolId,
     PreviousAllocationTimes, TenantId,
 };
 use crate::rules::VersionedRule;
@@ -268,7 +268,7 @@ impl State {
             && kept.grace_period().is_some()
             && kept
                 .claim()
-                .is_some_and(|claim| claim.annotation(MOVED_ANNOTATION).is_some())
+                .is_some_and(|claim| claim.annotation(MOVED_CLAIM_ANNOTATION).is_some())
     }
 
     /// Returns a block in its grace period to its previous holder, as a new allocation.
@@ -360,7 +360,7 @@ pub(crate) fn claim_lifecycle_check(
 }
 
 /// Checks that a range claim has neither a lease nor a grace period, since its release can be refused.
-pub(crate) fn range_lifecycle_check(asked: &ClaimLifecycle) -> Result<(), Rejection> {
+pub(crate) fn check_range_claim_lifecycle(asked: &ClaimLifecycle) -> Result<(), Rejection> {
     let stated = first_differing_field([
         ("ttlSeconds", asked.ttl_seconds.is_none()),
         ("graceSeconds", asked.grace_seconds.is_none()),

@@ -12,8 +12,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Lifecycle, MOVED_ANNOTATION, PreviousAllocationTimes,
-    TenantId,
+    Allocation, AllocationId, Claim, Holder, Lifecycle, MOVED_CLAIM_ANNOTATION,
+    PreviousAllocationTimes, TenantId,
 };
 use crate::state::State;
 use crate::state::pools::closing::check_pool_open;
@@ -28,7 +28,7 @@ use crate::types::{
 };
 
 use super::create::optional_fields_from_spec;
-use super::succession::GenerationChange;
+use super::succession::GenerationEventKinds;
 
 /// The start of the names that the CNI plugin gives to its claims.
 const CNI_CLAIM_PREFIX: &str = "cni.";
@@ -39,7 +39,7 @@ const KUBERNETES_ANNOTATION: &str = "ipamd/namespace";
 /// The annotation by which a Terraform resource recognizes its claim.
 const TERRAFORM_ANNOTATION: &str = "terraform.ipamd/marker";
 
-const RENAME: GenerationChange = GenerationChange {
+const RENAME_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     freed_by: FreedBy::Rename,
     end_event: EventKind::Released,
     start_event: EventKind::Allocated,
@@ -65,7 +65,7 @@ impl State {
         if namesake == Some(id) {
             return Ok(self.claim_edited_outcome(id));
         }
-        let claim = self.check_claim_may_change(id, rename.marker.as_deref())?;
+        let claim = self.check_claim_may_move_or_rename(id, rename.marker.as_deref())?;
         if namesake.is_some() {
             return Err(plan_blocked_rejection(format!(
                 "Another claim has the name {}.",
@@ -81,7 +81,7 @@ impl State {
             ));
         }
         let lifecycle = before.lifecycle_for_update();
-        let past = self.times_before_change(before);
+        let past = self.previous_allocation_times(before);
         let after = Allocation {
             holder: Holder::Claim(Claim {
                 name: rename.new_name.clone(),
@@ -94,7 +94,7 @@ impl State {
             }),
             ..before.clone()
         };
-        let id = self.replace_with_next_generation(actor, id, after, RENAME);
+        let id = self.replace_with_next_generation(actor, id, after, RENAME_EVENT_KINDS);
         if self.tables.allocation(id).phase == Phase::InUse {
             self.event_push(
                 actor,
@@ -127,16 +127,20 @@ impl State {
         if is_there {
             return Ok(self.claim_edited_outcome(id));
         }
-        if self.check_claim_may_change(id, None)?.asked.reservation {
+        if self
+            .check_claim_may_move_or_rename(id, None)?
+            .asked
+            .reservation
+        {
             return Err(plan_blocked_rejection(format!(
                 "The claim {} is a reservation, which has no grace period for its old block. Create another one, and release this one later.",
                 request.name
             )));
         }
         let spec = self.claim_spec_after_move(tenant, id, request)?;
-        let past = self.times_before_change(before);
+        let past = self.previous_allocation_times(before);
         self.with_rollback_on_rejection(|state| {
-            state.release_old_block(actor, id)?;
+            state.release_block_after_move(actor, id)?;
             state.claim_create_or_recover(actor, &spec)?;
             let id = state.claim_find(tenant, &spec.name);
             let id = id.expect("the claim was just created");
@@ -154,7 +158,7 @@ impl State {
     }
 
     /// A claim keeps its age, by which the older of two duplicate hosts is published.
-    fn times_before_change(&self, before: &Allocation) -> PreviousAllocationTimes {
+    fn previous_allocation_times(&self, before: &Allocation) -> PreviousAllocationTimes {
         let past = before.lifecycle().and_then(|it| it.returned);
         PreviousAllocationTimes {
             first_allocated_at_ms: past
@@ -179,7 +183,7 @@ impl State {
     }
 
     /// Checks that a claim holds a block in an open pool, and that no program manages it but the Terraform resource with this marker.
-    fn check_claim_may_change(
+    fn check_claim_may_move_or_rename(
         &self,
         id: AllocationId,
         marker: Option<&str>,
@@ -222,7 +226,7 @@ impl State {
         let before = self.claim_view_by_id(id);
         let pool = match &request.pool {
             Some(pool) => pool.clone(),
-            None => self.pool_for_new_address(tenant, id, request.cidr.unwrap_or(before.block)),
+            None => self.move_target_pool(tenant, id, request.cidr.unwrap_or(before.block)),
         };
         let (family, length) = (before.block.family(), before.block.length());
         let mut is_default_length = true;
@@ -246,7 +250,7 @@ impl State {
     }
 
     /// The tenant's innermost pool around a block in the claim's space, or else the claim's own pool.
-    fn pool_for_new_address(&self, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
+    fn move_target_pool(&self, tenant: TenantId, id: AllocationId, cidr: Prefix) -> PoolRef {
         let own = self.tables.pool(self.tables.allocation(id).pool);
         let (around, _) = self.containment_chain(tenant, &own.space, cidr);
         let innermost = around.last().map(|id| self.tables.pool(*id));
@@ -258,14 +262,14 @@ impl State {
     }
 
     /// Releases the block that a claim moves from. If it would have no grace period, it is retained.
-    fn release_old_block(
+    fn release_block_after_move(
         &mut self,
         actor: RequestActor<'_>,
         id: AllocationId,
     ) -> Result<(), Rejection> {
         let mut spec = self.claim_view_by_id(id).spec;
         spec.annotations
-            .insert(MOVED_ANNOTATION.into(), "true".into());
+            .insert(MOVED_CLAIM_ANNOTATION.into(), "true".into());
         check_label_counts(&spec.labels, &spec.annotations)?;
         let mut allocation = self.tables.allocation(id).clone();
         let pool = self.tables.pool(allocation.pool);

@@ -29,18 +29,18 @@ use super::lifecycle::range_claim_field_rejection;
 
 /// How the history and the events report that one generation has replaced another.
 #[derive(Clone, Copy)]
-pub(super) struct GenerationChange {
+pub(super) struct GenerationEventKinds {
     pub(super) freed_by: FreedBy,
     pub(super) end_event: EventKind,
     pub(super) start_event: EventKind,
 }
 
-const GROWTH: GenerationChange = GenerationChange {
+const GROWTH_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     freed_by: FreedBy::Growth,
     end_event: EventKind::ClaimSuperseded,
     start_event: EventKind::ClaimGrown,
 };
-const HANDOVER: GenerationChange = GenerationChange {
+const HANDOVER_EVENT_KINDS: GenerationEventKinds = GenerationEventKinds {
     freed_by: FreedBy::Handover,
     end_event: EventKind::ClaimSuperseded,
     start_event: EventKind::ClaimHandedOver,
@@ -55,7 +55,7 @@ impl State {
         let mut id = self.find_modifiable_claim(&grow.tenant, &grow.name, "prefixLength")?;
         let before = self.tables.allocation(id);
         let is_done = before.block.length() == grow.prefix_length;
-        if self.check_generation_needs_change(
+        if self.check_generation_unless_retry(
             id,
             grow.generation,
             is_done.then_some(FreedBy::Growth),
@@ -79,7 +79,7 @@ impl State {
                 holder: Holder::Claim(claim),
                 ..before.clone()
             };
-            id = self.replace_with_next_generation(actor, id, after, GROWTH);
+            id = self.replace_with_next_generation(actor, id, after, GROWTH_EVENT_KINDS);
         }
         Ok(Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id))))
     }
@@ -94,7 +94,7 @@ impl State {
         let before = self.tables.allocation(id);
         let claim = before.claim().expect("the name index refers to a claim");
         let is_done = claim.owner() == Some(&handover.owner);
-        if self.check_generation_needs_change(
+        if self.check_generation_unless_retry(
             id,
             handover.generation,
             is_done.then_some(FreedBy::Handover),
@@ -117,7 +117,7 @@ impl State {
                 }),
                 ..before.clone()
             };
-            id = self.replace_with_next_generation(actor, id, after, HANDOVER);
+            id = self.replace_with_next_generation(actor, id, after, HANDOVER_EVENT_KINDS);
         }
         Ok(Outcome::ClaimEdited(Box::new(self.claim_view_by_id(id))))
     }
@@ -143,7 +143,7 @@ impl State {
 
     /// Whether there is something to do. `done` is set if the claim already is as requested; the request may then be a
     /// retry, and name the generation that its first attempt replaced.
-    fn check_generation_needs_change(
+    fn check_generation_unless_retry(
         &self,
         id: AllocationId,
         given: u64,
@@ -230,7 +230,7 @@ impl State {
         actor: RequestActor<'_>,
         id: AllocationId,
         mut after: Allocation,
-        succession: GenerationChange,
+        succession: GenerationEventKinds,
     ) -> AllocationId {
         let revision = self.ensure_command_revision();
         if let Holder::Claim(claim) = &mut after.holder

@@ -5,7 +5,7 @@
 
 use core::iter;
 
-use crate::record::{Allocation, AllocationId, PoolId, TAKEN_FROM_ANNOTATION, TenantId};
+use crate::record::{Allocation, AllocationId, CLAIMS_TAKEN_FROM_ANNOTATION, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::types::{ClaimSpec, Name, PoolRef};
@@ -18,7 +18,8 @@ impl State {
         asked: &PoolRef,
         caller: &Name,
     ) -> bool {
-        let mut pools = iter::once(allocation.pool).chain(self.former_pools(allocation.pool));
+        let mut pools =
+            iter::once(allocation.pool).chain(self.claim_transfer_source_pools(allocation.pool));
         pools.any(|id| self.is_block_in_referenced_pool((id, allocation.block), asked, caller))
     }
 
@@ -35,7 +36,7 @@ impl State {
         kept.into_iter().find_map(|id| {
             let kept = self.tables.allocation(id);
             let pool = self.tables.pool(kept.pool);
-            let mut former = self.former_pools(kept.pool).peekable();
+            let mut former = self.claim_transfer_source_pools(kept.pool).peekable();
             former.peek()?;
             let candidates = self.claim_candidate_pools(spec).ok()?;
             let is_requested = former.any(|id| candidates.contains(&id))
@@ -52,10 +53,13 @@ impl State {
     }
 
     /// The ancestors of a pool that has taken in claims; none for another pool.
-    fn former_pools(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
+    fn claim_transfer_source_pools(&self, id: PoolId) -> impl Iterator<Item = PoolId> {
         let pool = self.tables.pool(id);
         let has_taken_in = self.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
-            && pool.spec.annotations.contains_key(TAKEN_FROM_ANNOTATION);
+            && pool
+                .spec
+                .annotations
+                .contains_key(CLAIMS_TAKEN_FROM_ANNOTATION);
         let parent = pool.parent_id().filter(|_| has_taken_in);
         iter::successors(parent, |id| self.tables.pool(*id).parent_id())
     }

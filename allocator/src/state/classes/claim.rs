@@ -8,7 +8,7 @@ use crate::record::{Allocation, Claim, PoolId, TenantId};
 use crate::state::State;
 use crate::state::claims::create::validate_claim_fields;
 use crate::state::claims::lifecycle::{
-    claim_lifecycle_check, range_claim_field_rejection, range_lifecycle_check,
+    check_range_claim_lifecycle, claim_lifecycle_check, range_claim_field_rejection,
 };
 use crate::state::claims::recover::missing_cidr_rejection;
 use crate::state::store::RequestActor;
@@ -19,7 +19,7 @@ use crate::types::{
 };
 
 use super::chain::CarvedPoolRequest;
-use super::fields::check_scope;
+use super::fields::check_scope_roles;
 
 impl State {
     pub(crate) fn claim_create_from_class(
@@ -275,7 +275,7 @@ fn validate_class_choice(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), R
         return Err(missing_cidr_rejection());
     }
     let mut problems = FieldProblems::default();
-    check_scope(&choice.scope, &mut problems);
+    check_scope_roles(&choice.scope, &mut problems);
     for (field, is_stated) in [
         ("nodeBlock", spec.node_block.is_some()),
         ("purpose", spec.reservation),
@@ -292,7 +292,7 @@ fn validate_class_choice(spec: &ClaimSpec, choice: &ClassChoice) -> Result<(), R
     if !choice.range {
         return Ok(());
     }
-    range_lifecycle_check(&spec.lifecycle)?;
+    check_range_claim_lifecycle(&spec.lifecycle)?;
     let stated = first_differing_field([
         ("prefixLength", spec.prefix_length.is_none()),
         ("preferred", spec.preferred.is_none()),

@@ -76,7 +76,7 @@ pub(super) fn check_name_list(
 }
 
 /// Checks the scope of a pool or a claim.
-pub(super) fn check_scope(scope: &Labels, problems: &mut FieldProblems) {
+pub(super) fn check_scope_roles(scope: &Labels, problems: &mut FieldProblems) {
     if scope.len() > ROLES_MAX {
         let allowed = format_args!("at most {ROLES_MAX}");
         problems.add(&"scope", "has too many roles", &allowed);

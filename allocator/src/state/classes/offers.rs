@@ -12,7 +12,7 @@ use crate::types::{
     PoolSource, PoolSpec, Prefix, Rejection, len_to_u64,
 };
 
-use super::fields::{check_name_list, check_scope};
+use super::fields::{check_name_list, check_scope_roles};
 
 impl State {
     /// The pools that offer a class and whose whole scope the claim repeats, by priority and name. If some contain
@@ -58,7 +58,7 @@ impl State {
     ) -> Result<(), Rejection> {
         let mut problems = FieldProblems::default();
         check_name_list("classes", &spec.classes, POOL_CLASSES_MAX, &mut problems);
-        check_scope(&spec.scope, &mut problems);
+        check_scope_roles(&spec.scope, &mut problems);
         problems.into_result()?;
         let mut problems = FieldProblems::default();
         let is_new = |name: &&Name| before.is_none_or(|before| !before.classes.contains(name));

@@ -465,7 +465,7 @@ impl State {
         };
         let lost_by = match moment {
             Moment::Revision(revision) => self.restore_that_lost(revision),
-            Moment::Time(at_ms) => self.restore_with_gap_at(at_ms),
+            Moment::Time(at_ms) => self.find_restore_gap_containing(at_ms),
         };
         if let Some(restore) = lost_by {
             return Err(PastError::Compacted(self.lost_history_error(restore)));

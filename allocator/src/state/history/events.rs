@@ -127,7 +127,7 @@ mod tests {
         Name::new(text).unwrap()
     }
 
-    fn apply(state: &mut State, mono_ms: u64, commands: Vec<Command>) {
+    fn apply_and_verify(state: &mut State, mono_ms: u64, commands: Vec<Command>) {
         let envelope = |command| Envelope {
             credential: None,
             actor: Box::from("a"),
@@ -156,7 +156,7 @@ mod tests {
         state.verify().unwrap();
     }
 
-    const UNLIMITED: u64 = u64::MAX;
+    const NO_EVENT_LIMIT: u64 = u64::MAX;
 
     /// A state with a tenant and a pool, which are two events, and bounds on age, number and bytes.
     fn state_with_event_limits(age_ms: u64, count: u64, bytes: u64) -> State {
@@ -183,7 +183,7 @@ mod tests {
                 cidrs: vec![cidr],
             },
         );
-        apply(
+        apply_and_verify(
             &mut state,
             0,
             vec![
@@ -224,9 +224,9 @@ mod tests {
 
     #[test]
     fn events_are_compacted_by_count() {
-        let mut state = state_with_event_limits(UNLIMITED, 5, UNLIMITED);
+        let mut state = state_with_event_limits(NO_EVENT_LIMIT, 5, NO_EVENT_LIMIT);
         for number in 0..10 {
-            apply(
+            apply_and_verify(
                 &mut state,
                 0,
                 claim_and_release_commands(&format!("c{number}")),
@@ -243,9 +243,9 @@ mod tests {
     #[test]
     fn events_are_compacted_by_bytes_including_their_records() {
         let bytes = 1_000;
-        let mut state = state_with_event_limits(UNLIMITED, UNLIMITED, bytes);
+        let mut state = state_with_event_limits(NO_EVENT_LIMIT, NO_EVENT_LIMIT, bytes);
         for number in 0..30 {
-            apply(
+            apply_and_verify(
                 &mut state,
                 0,
                 claim_and_release_commands(&format!("c{number}")),
@@ -258,12 +258,12 @@ mod tests {
 
     #[test]
     fn events_are_compacted_by_age_and_older_reads_fail() {
-        let mut state = state_with_event_limits(1_000, UNLIMITED, UNLIMITED);
-        apply(&mut state, 100, claim_and_release_commands("c"));
+        let mut state = state_with_event_limits(1_000, NO_EVENT_LIMIT, NO_EVENT_LIMIT);
+        apply_and_verify(&mut state, 100, claim_and_release_commands("c"));
         let seen = state.events(None, 3).unwrap().next.unwrap();
-        apply(&mut state, 1_000, vec![Command::Tick]);
+        apply_and_verify(&mut state, 1_000, vec![Command::Tick]);
         assert_eq!(retained_event_count(&state), 4);
-        apply(&mut state, 1_001, vec![Command::Tick]);
+        apply_and_verify(&mut state, 1_001, vec![Command::Tick]);
         assert_eq!(
             retained_event_count(&state),
             2,
@@ -274,7 +274,7 @@ mod tests {
             1,
             "delivered events need not be retained"
         );
-        apply(&mut state, 1_101, vec![Command::Tick]);
+        apply_and_verify(&mut state, 1_101, vec![Command::Tick]);
         assert!(state.events(None, 10).unwrap().items.is_empty());
         assert_eq!(state.events(Some(seen), 10), Err(Compacted { oldest: 5 }));
         // The end of the allocation is no longer known.
@@ -287,24 +287,24 @@ mod tests {
 
     #[test]
     fn an_entry_drops_a_bounded_number_of_events() {
-        let mut state = state_with_event_limits(1_000, UNLIMITED, UNLIMITED);
+        let mut state = state_with_event_limits(1_000, NO_EVENT_LIMIT, NO_EVENT_LIMIT);
         for _ in 0..200 {
-            apply(&mut state, 100, claim_and_release_commands("c"));
+            apply_and_verify(&mut state, 100, claim_and_release_commands("c"));
         }
         assert_eq!(state.tables.events.len(), 402);
-        apply(&mut state, 10_000, vec![Command::Tick]);
+        apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
         assert_eq!(
             state.tables.events.len(),
             402 - crate::state::EVENTS_DROPPED_PER_ENTRY_MAX
         );
-        apply(&mut state, 10_000, vec![Command::Tick]);
+        apply_and_verify(&mut state, 10_000, vec![Command::Tick]);
         assert_eq!(state.tables.events.len(), 0);
     }
 
     #[test]
-    fn compacted_allocation_does_not_hide_its_successor() {
-        let mut state = state_with_event_limits(UNLIMITED, 4, UNLIMITED);
-        apply(
+    fn compaction_keeps_newest_ended_allocation_of_a_claim_name() {
+        let mut state = state_with_event_limits(NO_EVENT_LIMIT, 4, NO_EVENT_LIMIT);
+        apply_and_verify(
             &mut state,
             0,
             vec![
@@ -359,19 +359,19 @@ mod tests {
 
     #[test]
     fn dry_run_deletion_keeps_interned_string_ids() {
-        let mut state = state_with_event_limits(1_000, UNLIMITED, UNLIMITED);
+        let mut state = state_with_event_limits(1_000, NO_EVENT_LIMIT, NO_EVENT_LIMIT);
         for text in ["u", "v"] {
             let mut spec = TenantSpec::clone(&state.tables.tenant(0).spec);
             spec.name = name(text);
-            apply(&mut state, 0, vec![Command::TenantCreate(Box::new(spec))]);
+            apply_and_verify(&mut state, 0, vec![Command::TenantCreate(Box::new(spec))]);
         }
-        apply(
+        apply_and_verify(
             &mut state,
             0,
             vec![Command::TenantDelete { tenant: name("u") }],
         );
         // No event is left: only the tenant refers to its name, and the earlier ids are vacant.
-        apply(&mut state, 2_000, vec![Command::Tick]);
+        apply_and_verify(&mut state, 2_000, vec![Command::Tick]);
         let string_id = state.interner.find(&state.tables, "v");
         assert!(
             string_id

@@ -23,7 +23,7 @@ impl State {
     }
 
     fn to_feed_event(&self, event: &Event) -> FeedEvent {
-        let allocation = self.allocation_rewind_to_event(event);
+        let allocation = self.allocation_view_at_event(event);
         let mut recorded =
             self.space_moves_in_revisions(event.revision..event.revision.saturating_add(1));
         let moved = recorded
@@ -59,7 +59,7 @@ impl State {
         }
     }
 
-    fn allocation_rewind_to_event(&self, event: &Event) -> Option<HoldingView> {
+    fn allocation_view_at_event(&self, event: &Event) -> Option<HoldingView> {
         // The events of its carved pool report the block of a range claim.
         let holding = self.event_allocation_record(event);
         let extras = holding.as_ref().and_then(EventAllocation::optional_fields);

@@ -52,7 +52,7 @@ impl State {
         });
         if let Moment::Time(_) = moment
             && let Some(restore) =
-                self.restore_with_uncertain_holder(tenant, space, query, innermost, at)
+                self.find_restore_obscuring_holder(tenant, space, query, innermost, at)
         {
             return Err(PastError::Compacted(self.lost_history_error(restore)));
         }
@@ -105,7 +105,7 @@ impl State {
 
     /// The last restore, if the block's pool was still closed at that time and nobody has confirmed the holder since. The
     /// state then showed the backup's holder, who may have lost the block before.
-    fn restore_with_uncertain_holder(
+    fn find_restore_obscuring_holder(
         &self,
         tenant: &Name,
         space: &Name,
@@ -116,7 +116,7 @@ impl State {
         let restore = self.meta.restores.last()?;
         let tenant = self.tenant_find_or_reject(tenant).ok()?;
         let mut spaces = self
-            .block_spaces_since(space, query, at.revision)
+            .spaces_block_moved_through(space, query, at.revision)
             .into_iter();
         let pool = spaces.find_map(|space| self.containment_chain(tenant, space, query).0.pop())?;
         let was_closed = at.revision >= restore.revision
@@ -141,7 +141,7 @@ impl State {
         at: HistoryPoint,
     ) -> Vec<PastAllocation<'_>> {
         let mut chain: Vec<PastAllocation<'_>> = Vec::new();
-        for later in self.block_spaces_since(space, query, at.revision) {
+        for later in self.spaces_block_moved_through(space, query, at.revision) {
             if let Ok(tenant) = self.tenant_find_or_reject(tenant) {
                 let (_, allocations) = self.containment_chain(tenant, later, query);
                 let held = allocations.into_iter();
@@ -269,7 +269,7 @@ impl State {
         }
         if let (true, Ok(tenant)) = (pools.is_empty(), self.tenant_find_or_reject(tenant)) {
             let spaces = self
-                .block_spaces_since(space, query, at.revision)
+                .spaces_block_moved_through(space, query, at.revision)
                 .into_iter();
             let mut roots = spaces.filter_map(|it| self.index.root_overlapping(tenant, it, query));
             let root = roots.find(|(cidr, pool)| {
@@ -410,7 +410,7 @@ impl State {
             }
         }
         let spaces = self
-            .block_spaces_since(space, query, at.revision)
+            .spaces_block_moved_through(space, query, at.revision)
             .into_iter();
         let mut held =
             spaces.map(|now| self.has_allocation_inside_since(tenant, (space, now), query, at));

@@ -35,7 +35,7 @@ impl State {
     }
 
     /// A space, and those to which a part of the block has moved from it after a revision.
-    pub(super) fn block_spaces_since<'a>(
+    pub(super) fn spaces_block_moved_through<'a>(
         &'a self,
         space: &'a Name,
         block: Prefix,

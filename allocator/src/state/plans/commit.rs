@@ -202,9 +202,17 @@ impl State {
                 .ok()?
                 .first()
                 .copied()?;
-            Some((name.clone(), self.tables.pool(holder).origin_of_name(name)))
+            Some((
+                name.clone(),
+                self.tables.pool(holder).origin_for_name_or_alias(name),
+            ))
         };
-        let own = before.map(|it| (pool.spec.name.clone(), it.origin_of_name(&it.spec.name)));
+        let own = before.map(|it| {
+            (
+                pool.spec.name.clone(),
+                it.origin_for_name_or_alias(&it.spec.name),
+            )
+        });
         let all = pool
             .spec
             .aliases

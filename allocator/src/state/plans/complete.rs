@@ -13,8 +13,8 @@ use crate::record::{Closure, GatewayRolesByAddress, Holder, Pool, PoolBlock, Poo
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{
-    self, current_and_former_gateways, gateways_within_blocks, is_positional_gateway,
-    resolve_gateway, shortest_prefix_length, single_address_mode,
+    self, address_reservation_mode, current_and_former_gateways, gateways_within_blocks,
+    is_positional_gateway, resolve_gateway, shortest_prefix_length,
 };
 use crate::state::pools::aliases::clip_aliases_to_cidrs;
 use crate::state::pools::fields::{self, POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
@@ -198,7 +198,7 @@ impl State {
                 block.rule == Some(*rule)
                     || (is_positional_gateway(Some(*rule))
                         && block.rule.is_some()
-                        && (can_state_rule(block)
+                        && (is_gateway_rule_expressible(block)
                             || !self.is_rule_active(VersionedRule::GatewaysAreReserved)))
             };
             blocks.iter().all(has_it)
@@ -271,7 +271,7 @@ impl State {
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Vec<Exclusion> {
-        let now = single_address_mode(spec.usable_only, fields.bounds.default, fields.family);
+        let now = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
         let excluded_blocks = layout::excluded_blocks(
             &fields.blocks,
             fields.family,
@@ -368,7 +368,7 @@ impl State {
 
 /// The gateway, network and broadcast addresses that a pool reserves, with the reasons.
 pub(super) fn reserved_special_addresses(pool: &Pool) -> BTreeMap<Prefix, Arc<str>> {
-    let singles = single_address_mode(
+    let singles = address_reservation_mode(
         pool.spec.usable_only,
         pool.default_prefix_length,
         pool.family,
@@ -392,12 +392,12 @@ fn block_to_cidr_spec(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -
     PoolCidr {
         cidr: block.cidr,
         subnet: (!follows).then_some(block.subnet),
-        gateway: (block.rule).filter(|_| rule != block.rule && can_state_rule(block)),
+        gateway: (block.rule).filter(|_| rule != block.rule && is_gateway_rule_expressible(block)),
     }
 }
 
 /// Whether a request may give the block its gateway rule. An inherited address may lie outside the subnet.
-fn can_state_rule(block: &PoolBlock) -> bool {
+fn is_gateway_rule_expressible(block: &PoolBlock) -> bool {
     block.rule == Some(Gateway::Off) || resolve_gateway(block.subnet, block.rule).is_some()
 }
 

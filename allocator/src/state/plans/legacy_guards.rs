@@ -200,7 +200,7 @@ impl State {
     }
 
     /// Whether a resize to these CIDRs must be refused, because it gives up the address of a block's gateway.
-    pub(super) fn resize_gives_up_gateway(&self, block: &PoolBlock, cidrs: &[Prefix]) -> bool {
+    pub(super) fn resize_drops_gateway(&self, block: &PoolBlock, cidrs: &[Prefix]) -> bool {
         let is_lost = |gateway| {
             block.cidr.contains_address(gateway)
                 && !cidrs.iter().any(|cidr| cidr.contains_address(gateway))

@@ -16,7 +16,7 @@ use crate::state::pools::constraints::{check_pool_not_draining, resolve_pool_pre
 use crate::state::pools::create::HOLDERS_SHOWN_MAX;
 use crate::state::tenant::check_usage_within_quota;
 use crate::state::validation::plan_blocked_rejection;
-use crate::types::prefix_set::intersection;
+use crate::types::prefix_set::intersect_blocks;
 use crate::types::{Alias, Name, Obstacle, PLAN_CLAIMS_MAX, Prefix, Rejection, len_to_u64};
 
 use super::complete::reserved_special_addresses;
@@ -232,7 +232,7 @@ impl State {
             if !had.contains(&cidr) {
                 resolve_pool_prefix_length("cidrs", Some(cidr.length()), parent)?;
             }
-            if intersection(&[cidr], &had) == [cidr] {
+            if intersect_blocks(&[cidr], &had) == [cidr] {
                 continue;
             }
             check_pool_not_draining(parent)?;

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{PoolBlock, PoolId, TAKEN_FROM_ANNOTATION};
+use crate::record::{CLAIMS_TAKEN_FROM_ANNOTATION, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
@@ -169,7 +169,7 @@ impl State {
             {
                 check_claims_may_leave_pool(other)?;
                 check_child_has_no_other_owner(spec, &other.spec)?;
-                carry_over_taken_from(spec, &other.spec);
+                inherit_taken_from_annotation(spec, &other.spec);
             } else {
                 self.check_pools_mergeable(id, other_id)?;
                 add_missing_metadata(spec, &other.spec);
@@ -232,8 +232,11 @@ fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result
 }
 
 /// Passes on that a dissolved child has taken in claims, unless they are back in the pool that their hosts name.
-fn carry_over_taken_from(parent: &mut PoolSpec, child: &PoolSpec) {
-    let Some((key, from)) = child.annotations.get_key_value(TAKEN_FROM_ANNOTATION) else {
+fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
+    let Some((key, from)) = child
+        .annotations
+        .get_key_value(CLAIMS_TAKEN_FROM_ANNOTATION)
+    else {
         return;
     };
     let aliases = parent.aliases.iter().map(|alias| &alias.name);

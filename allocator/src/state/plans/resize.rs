@@ -120,7 +120,7 @@ impl State {
         else {
             return Ok(());
         };
-        let is_given_up = self.resize_gives_up_gateway(before, cidrs);
+        let is_given_up = self.resize_drops_gateway(before, cidrs);
         let stays = block.gateway == Some(gateway);
         let may_move = is_positional_gateway(before.rule) && !self.has_single_address_claims(id);
         if (stays && !is_given_up) || (!stays && may_move) {

@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId, TAKEN_FROM_ANNOTATION};
+use crate::record::{AllocationId, CLAIMS_TAKEN_FROM_ANNOTATION, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::State;
 use crate::state::layout::{is_former_gateway, shortest_prefix_length};
@@ -22,7 +22,7 @@ use super::draft::PlanDraft;
 
 impl State {
     /// Extends the draft of an insertion, if claims of the parent lie in the new pool.
-    pub(super) fn draft_taking_in_claims(
+    pub(super) fn draft_claim_transfer(
         &self,
         redraft: &mut PlanDraft,
         new: PoolId,
@@ -33,7 +33,7 @@ impl State {
             return Ok(());
         }
         let parent = self.tables.pool(parent_id);
-        let taken_in = self.allocations_to_take_in(new, parent_id, cidrs)?;
+        let taken_in = self.allocations_to_transfer(new, parent_id, cidrs)?;
         let is_claim = |id: &AllocationId| self.tables.allocation(*id).claim().is_some();
         if !taken_in.keys().any(is_claim) {
             return Ok(());
@@ -60,7 +60,7 @@ impl State {
 
     /// The parent's claims in the CIDRs, and its reservations that overlap them. A claim whose tenant could not use the new pool
     /// stays, and so conflicts.
-    fn allocations_to_take_in(
+    fn allocations_to_transfer(
         &self,
         new: PoolId,
         parent_id: PoolId,
@@ -131,7 +131,10 @@ fn spec_with_parents_policy(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix])
         exclude: parent.exclude.clone(),
         lifecycle: parent.lifecycle,
         max_retention_seconds: parent.max_retention_seconds,
-        annotations: Labels::from([(TAKEN_FROM_ANNOTATION.into(), parent.name.as_str().into())]),
+        annotations: Labels::from([(
+            CLAIMS_TAKEN_FROM_ANNOTATION.into(),
+            parent.name.as_str().into(),
+        )]),
         ..own.clone()
     }
 }

@@ -13,7 +13,7 @@ use crate::state::State;
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::state::views::{cidr_view, utilization_e4};
-use crate::types::prefix_set::{coalesce_blocks, intersection};
+use crate::types::prefix_set::{coalesce_blocks, intersect_blocks};
 use crate::types::{
     Alias, Capacity, ChildBlock, ClaimCounts, EventKind, Name, Outcome, PLAN_PARTS_MAX, PoolCidr,
     PoolCidrView, PoolSource, PoolSpec, PoolView, Prefix, Rejection, add_counts, len_to_u64,
@@ -26,7 +26,7 @@ pub(crate) fn clip_aliases_to_cidrs(
 ) -> Vec<Alias> {
     let mut kept: Vec<Alias> = Vec::new();
     for mut alias in aliases {
-        alias.cidrs = intersection(&alias.cidrs, cidrs);
+        alias.cidrs = intersect_blocks(&alias.cidrs, cidrs);
         if alias.cidrs.is_empty() {
             continue;
         }
@@ -88,7 +88,7 @@ impl State {
                     allowed,
                 ));
             }
-            let inside = intersection(&alias.cidrs, cidrs);
+            let inside = intersect_blocks(&alias.cidrs, cidrs);
             if inside.is_empty() || inside != coalesce_blocks(alias.cidrs.iter().copied()) {
                 let allowed = String::from("at least one block, and only blocks of the pool");
                 return Err(invalid_field_rejection(
@@ -192,7 +192,7 @@ impl State {
 fn alias_cidr_views(pool: &Pool, name: &Name) -> Vec<PoolCidrView> {
     let cidrs = pool.spec.alias(name).map_or(&[][..], |alias| &alias.cidrs);
     let parts = pool.blocks.iter().flat_map(|block| {
-        let parts = intersection(&[block.cidr], cidrs).into_iter();
+        let parts = intersect_blocks(&[block.cidr], cidrs).into_iter();
         parts.map(|cidr| PoolCidrView {
             cidr,
             ..cidr_view(block)

@@ -39,11 +39,11 @@ enum PoolCreateDecision {
     /// An identical pool already exists.
     Existing(PoolId),
     /// The pool is created.
-    NewPool(Box<NewPool>),
+    NewPool(Box<ValidatedNewPool>),
 }
 
 /// The validated fields of a new pool.
-struct NewPool {
+struct ValidatedNewPool {
     tenant: TenantId,
     fields: fields::ResolvedPoolFields,
     /// The pool from which the blocks of a child pool are carved.
@@ -52,7 +52,7 @@ struct NewPool {
     excluded_blocks: BTreeMap<Prefix, Arc<str>>,
 }
 
-impl NewPool {
+impl ValidatedNewPool {
     fn cidrs(&self) -> Vec<Prefix> {
         self.fields.blocks.iter().map(|block| block.cidr).collect()
     }
@@ -169,7 +169,7 @@ impl State {
                     self.check_no_root_overlap(tenant, &fields.space, block.cidr)?;
                 }
                 self.pool_quota_check(tenant)?;
-                NewPool {
+                ValidatedNewPool {
                     tenant,
                     fields,
                     parent: None,
@@ -177,7 +177,7 @@ impl State {
                 }
             }
             PoolSource::Child { parent, block } => {
-                self.child_pool_decide_among(spec, tenant, parent, *block, origin)?
+                self.child_pool_decide_among_parents(spec, tenant, parent, *block, origin)?
             }
         };
         self.check_new_pool_aliases(tenant, spec, &make.cidrs())?;
@@ -187,14 +187,14 @@ impl State {
     }
 
     /// Decides a child pool in its parent or, if that is an alias, in the first of its pools that has the block.
-    fn child_pool_decide_among(
+    fn child_pool_decide_among_parents(
         &self,
         spec: &PoolSpec,
         tenant: TenantId,
         parent: &PoolRef,
         asked: ChildBlock,
         origin: PoolCreationOrigin,
-    ) -> Result<NewPool, Rejection> {
+    ) -> Result<ValidatedNewPool, Rejection> {
         let mut parents =
             self.resolve_pools_for_block((tenant, &spec.tenant), parent, asked.cidr())?;
         if let ChildBlock::Cidr(cidr) = asked {
@@ -217,7 +217,7 @@ impl State {
         (parent_id, named): (PoolId, &Name),
         asked: ChildBlock,
         origin: PoolCreationOrigin,
-    ) -> Result<NewPool, Rejection> {
+    ) -> Result<ValidatedNewPool, Rejection> {
         let parent = self.tables.pool(parent_id);
         fields::check_pool_depth(parent)?;
         check_family_matches_pool("family", spec.family, parent.family)?;
@@ -253,7 +253,7 @@ impl State {
                 self.next_free_block(parent_id, length, &spans)
                     .or_else(|full| {
                         if let Some(block) =
-                            self.block_free_except_gateways(parent_id, length, named)
+                            self.find_block_ignoring_gateways(parent_id, length, named)
                         {
                             return Ok(block);
                         }
@@ -284,7 +284,7 @@ impl State {
             self.check_siblings_reserve_gateway(parent_id, block)?;
         }
         self.pool_quota_check(tenant)?;
-        Ok(NewPool {
+        Ok(ValidatedNewPool {
             tenant,
             fields,
             parent: Some(parent_id),
@@ -293,7 +293,7 @@ impl State {
     }
 
     /// A block that is free but for gateways.
-    fn block_free_except_gateways(&self, id: PoolId, length: u8, named: &Name) -> Option<Prefix> {
+    fn find_block_ignoring_gateways(&self, id: PoolId, length: u8, named: &Name) -> Option<Prefix> {
         let pool = self.tables.pool(id);
         let mut around = (pool.gateways.keys().copied())
             .chain(pool.blocks.iter().filter_map(|block| block.gateway))
@@ -327,7 +327,7 @@ impl State {
         &mut self,
         actor: RequestActor<'_>,
         spec: &PoolSpec,
-        make: NewPool,
+        make: ValidatedNewPool,
         origin: PoolCreationOrigin,
     ) -> PoolId {
         let closure = self.new_pool_closed_state(spec, make.parent, origin);

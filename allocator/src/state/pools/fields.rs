@@ -10,8 +10,8 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{GatewayRolesByAddress, Pool, PoolBlock};
 use crate::state::layout;
 use crate::state::layout::{
-    RESERVATIONS_MAX, SingleAddressMode, is_former_gateway_outside, is_positional_gateway,
-    shortest_prefix_length, single_address_mode,
+    AddressReservationMode, RESERVATIONS_MAX, address_reservation_mode, is_former_gateway_outside,
+    is_positional_gateway, shortest_prefix_length,
 };
 use crate::state::validation::{
     FieldProblems, count_limit_check, format_block_list, invalid_field_rejection,
@@ -22,7 +22,7 @@ use crate::types::{
 };
 
 use super::constraints::check_family_matches_pool;
-use super::lifecycle::check_lifecycle;
+use super::lifecycle::check_pool_lifecycle;
 
 /// Maximum number of CIDRs per pool.
 pub(crate) const CIDRS_PER_POOL_MAX: usize = 256;
@@ -122,7 +122,7 @@ pub(crate) fn validate_pool_fields(spec: &PoolSpec) -> Result<(), Rejection> {
             &format_args!("at most {EXCLUSIONS_MAX}"),
         );
     }
-    check_lifecycle(&spec.lifecycle, &mut problems);
+    check_pool_lifecycle(&spec.lifecycle, &mut problems);
     if spec.max_retention_seconds == Some(0) {
         let allowed = format_args!("1 to {}, or absent", u32::MAX);
         problems.add(&"maxRetentionSeconds", "is 0", &allowed);
@@ -416,8 +416,8 @@ pub(crate) fn excluded_blocks(
         check_end_reservations(ends, fields.family, narrowest.unwrap_or(0), &mut problems);
     }
     problems.into_result()?;
-    let singles = single_address_mode(spec.usable_only, fields.bounds.default, fields.family);
-    if spec.usable_only && singles == SingleAddressMode::None {
+    let singles = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
+    if spec.usable_only && singles == AddressReservationMode::None {
         return Err(invalid_field_rejection(
             "usableOnly",
             "it is for pools of single addresses",

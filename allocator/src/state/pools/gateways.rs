@@ -14,8 +14,8 @@ use core::ops::ControlFlow;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::{
-    GATEWAY_REASON, SPECIAL_ADDRESS_REASONS, SingleAddressMode, is_former_gateway,
-    is_former_gateway_outside, is_positional_gateway, single_address_mode,
+    AddressReservationMode, GATEWAY_REASON, SPECIAL_ADDRESS_REASONS, address_reservation_mode,
+    is_former_gateway, is_former_gateway_outside, is_positional_gateway,
 };
 use crate::state::store::{NewEvent, RequestActor};
 use crate::state::{State, layout};
@@ -24,7 +24,7 @@ use crate::types::{Address, EventKind, Exclusion, PoolSpec, Prefix, Rejection, a
 use super::fields::ResolvedPoolFields;
 
 /// The prefix of the reason of an automatically added exclusion.
-const FORMER_REASON_PREFIX: &str = "former ";
+const AUTO_EXCLUSION_REASON_PREFIX: &str = "former ";
 /// Maximum number of allocations that are examined to find a host in a block. Beyond that, it is assumed to have one.
 const ALLOCATIONS_EXAMINED_MAX: usize = 1_024;
 
@@ -49,19 +49,19 @@ pub(crate) fn former_address_exclusions(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
 ) -> Vec<Exclusion> {
-    let now = single_address_mode(spec.usable_only, fields.bounds.default, fields.family);
-    let was = single_address_mode(
+    let now = address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family);
+    let was = address_reservation_mode(
         before.spec.usable_only,
         before.default_prefix_length,
         before.family,
     );
     // An edit that turns off a whole kind of reservation is meant to free those addresses.
     let both = match (was, now) {
-        (SingleAddressMode::None, _) | (_, SingleAddressMode::None) => return Vec::new(),
-        (SingleAddressMode::UsableOnly, SingleAddressMode::UsableOnly) => {
-            SingleAddressMode::UsableOnly
+        (AddressReservationMode::None, _) | (_, AddressReservationMode::None) => return Vec::new(),
+        (AddressReservationMode::UsableOnly, AddressReservationMode::UsableOnly) => {
+            AddressReservationMode::UsableOnly
         }
-        _ => SingleAddressMode::All,
+        _ => AddressReservationMode::All,
     };
     let exclusions = layout::effective_exclusions(spec, &fields.blocks);
     let excluded_blocks = layout::excluded_blocks(
@@ -93,7 +93,7 @@ pub(crate) fn former_address_exclusion(address: Prefix, reason: &str) -> Exclusi
     Exclusion {
         first: address.first(),
         last: address.last(),
-        reason: format!("{FORMER_REASON_PREFIX}{reason}").into(),
+        reason: format!("{AUTO_EXCLUSION_REASON_PREFIX}{reason}").into(),
         text: address.first().to_string().into(),
     }
 }
@@ -109,7 +109,7 @@ pub(crate) fn omitted_automatic_exclusions(
         return Vec::new();
     }
     let is_former = |one: &&Exclusion| {
-        let reason = one.reason.strip_prefix(FORMER_REASON_PREFIX);
+        let reason = one.reason.strip_prefix(AUTO_EXCLUSION_REASON_PREFIX);
         reason.is_some_and(|reason| SPECIAL_ADDRESS_REASONS.contains(&reason))
     };
     let is_left_out = |one: &&Exclusion| {
@@ -238,8 +238,8 @@ impl State {
         spec: &PoolSpec,
         fields: &ResolvedPoolFields,
     ) -> Result<(), Rejection> {
-        if single_address_mode(spec.usable_only, fields.bounds.default, fields.family)
-            == SingleAddressMode::None
+        if address_reservation_mode(spec.usable_only, fields.bounds.default, fields.family)
+            == AddressReservationMode::None
         {
             return Ok(());
         }

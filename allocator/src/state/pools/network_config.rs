@@ -27,7 +27,7 @@ pub(crate) fn check_network_config(
         check_dns(dns, &mut problems);
     }
     if let Some(parameters) = &network_config.parameters {
-        check_parameters(parameters, &mut problems);
+        check_network_parameters(parameters, &mut problems);
     }
     problems.into_result()
 }
@@ -124,7 +124,7 @@ fn check_no_whitespace_value(
     }
 }
 
-fn check_parameters(parameters: &Labels, problems: &mut FieldProblems) {
+fn check_network_parameters(parameters: &Labels, problems: &mut FieldProblems) {
     check_item_count("parameters", parameters.len(), PARAMETERS_MAX, problems);
     for (key, value) in parameters.iter().take(PARAMETERS_MAX) {
         if key.is_empty() || key.len() > LABEL_KEY_BYTES_MAX {

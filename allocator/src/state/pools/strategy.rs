@@ -83,7 +83,7 @@ impl State {
         }
         let mut skipped: Vec<Address> = self.skipped_special_addresses(pool).collect();
         skipped.sort_unstable();
-        choose(&spans_without(spans, &skipped)).map_err(|mut full| {
+        choose(&spans_without_addresses(spans, &skipped)).map_err(|mut full| {
             if let Rejection::PoolExhausted {
                 within,
                 skipped: shown,
@@ -160,7 +160,7 @@ impl State {
 }
 
 /// The spans without some addresses, which are in order.
-fn spans_without(spans: &[AddressSpan], addresses: &[Address]) -> Vec<AddressSpan> {
+fn spans_without_addresses(spans: &[AddressSpan], addresses: &[Address]) -> Vec<AddressSpan> {
     let mut parts = Vec::new();
     for span in spans {
         let mut next = Some(span.first);

@@ -126,7 +126,7 @@ impl State {
             }
             _ => {
                 let allocation = tables.allocations.get(index)?;
-                let claim = active_claim_of(allocation, tenant)?;
+                let claim = active_claim_of_allocation(allocation, tenant)?;
                 matches(&searchable_claim_fields(claim, allocation.block))
                     .then(|| Found::Claim(Box::new(self.claim_view(allocation, claim))))
             }
@@ -165,7 +165,7 @@ impl Searched {
                 SEARCH_STAGE_POOLS => searchable_pool_fields(self.pools.get(index), self.tenant),
                 _ => self.allocations.get(index).and_then(|allocation| {
                     Some(searchable_claim_fields(
-                        active_claim_of(allocation, self.tenant)?,
+                        active_claim_of_allocation(allocation, self.tenant)?,
                         allocation.block,
                     ))
                 }),
@@ -207,7 +207,7 @@ fn searchable_pool_fields(pool: Option<&Pool>, of: Option<TenantId>) -> Option<S
 }
 
 /// The allocation's active claim; `None` for a block in its grace period.
-fn active_claim_of(allocation: &Allocation, of: Option<TenantId>) -> Option<&Claim> {
+fn active_claim_of_allocation(allocation: &Allocation, of: Option<TenantId>) -> Option<&Claim> {
     let claim = allocation
         .claim()
         .filter(|_| allocation.grace_period().is_none())?;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::record::PoolId;
 use crate::state::State;
-use crate::state::views::{capacity, utilization_e4};
+use crate::state::views::{pool_address_capacity, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 
 /// Maximum number of pools in a tree view.
@@ -59,7 +59,7 @@ impl State {
     fn pool_tree_node(&self, id: PoolId) -> TreeNode {
         let pool = self.tables.pool(id);
         let index = self.pool_index(id);
-        let capacity = capacity(index);
+        let capacity = pool_address_capacity(index);
         TreeNode {
             tenant: pool.spec.tenant.clone(),
             name: pool.spec.name.clone(),

@@ -153,14 +153,17 @@ impl State {
 
     /// Builds all derived data from the records, and reports any contradiction between them.
     fn rebuild_all_indexes(&mut self) -> Result<(), InconsistencyReason> {
-        index_objects(&self.tables, &mut self.index)?;
+        build_object_indexes(&self.tables, &mut self.index)?;
         self.index.gateways.dirty_addresses.clear();
-        index_history(&self.tables, &mut self.interner, &mut self.index.ended)
+        build_history_indexes(&self.tables, &mut self.interner, &mut self.index.ended)
     }
 }
 
 /// Indexes the current objects.
-fn index_objects(tables: &Tables, index: &mut StateIndexes) -> Result<(), InconsistencyReason> {
+fn build_object_indexes(
+    tables: &Tables,
+    index: &mut StateIndexes,
+) -> Result<(), InconsistencyReason> {
     for (id, tenant) in tables.tenants.iter() {
         index.tenant_add(tables, id, tenant)?;
     }
@@ -214,7 +217,7 @@ fn index_objects(tables: &Tables, index: &mut StateIndexes) -> Result<(), Incons
 }
 
 /// Indexes the interned strings, their references, and the ended allocations.
-pub(crate) fn index_history(
+pub(crate) fn build_history_indexes(
     tables: &Tables,
     interner: &mut StringInterner,
     index: &mut EndedAllocationIndex,

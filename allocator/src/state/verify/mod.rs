@@ -22,7 +22,7 @@ use crate::state::store::index::update_tenant_usage;
 use crate::state::store::index::usage::{AddOrRemove, PoolUsage};
 use crate::state::store::interner::{StringInterner, slot_to_string_id};
 use crate::state::store::memory::MemoryCounts;
-use crate::state::store::persistence::index_history;
+use crate::state::store::persistence::build_history_indexes;
 use crate::types::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, add_counts, len_to_u64};
 
 use super::State;
@@ -225,7 +225,7 @@ impl State {
         for (id, pool) in self.tables.pools.iter() {
             let is_valid = match pool.parent {
                 None => pool.depth == 1 && pool.further.is_empty(),
-                Some((parent, _)) => self.child_is_valid(id, pool, parent),
+                Some((parent, _)) => self.is_child_pool_consistent(id, pool, parent),
             };
             check_invariant(is_valid, 3, || format!("pool {}", pool.spec.name))?;
             let revisions = pool.created_revision.max(pool.replanned_revision) <= pool.revision
@@ -251,7 +251,7 @@ impl State {
         Ok(())
     }
 
-    fn child_is_valid(&self, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
+    fn is_child_pool_consistent(&self, id: PoolId, pool: &Pool, parent_id: PoolId) -> bool {
         let Some(parent) = self.tables.pools.get(parent_id) else {
             return false;
         };
@@ -401,9 +401,11 @@ impl State {
     fn verify_interned_strings(&self) -> Result<(), VerifyFailure> {
         let (mut interner, mut ended) =
             (StringInterner::default(), EndedAllocationIndex::default());
-        index_history(&self.tables, &mut interner, &mut ended).map_err(|what| VerifyFailure {
-            invariant: 10,
-            detail: String::from(what),
+        build_history_indexes(&self.tables, &mut interner, &mut ended).map_err(|what| {
+            VerifyFailure {
+                invariant: 10,
+                detail: String::from(what),
+            }
         })?;
         check_invariant(ended == self.index.ended, 7, || {
             String::from("what has ended")

@@ -8,7 +8,7 @@ use crate::record::Pool;
 use crate::state::State;
 use crate::state::store::index::aliases::AliasIndex;
 use crate::state::store::index::usage::AddOrRemove;
-use crate::types::prefix_set::intersection;
+use crate::types::prefix_set::intersect_blocks;
 use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_DEFAULT};
 
 use super::{VerifyFailure, check_invariant};
@@ -59,7 +59,7 @@ impl State {
             let aliases = &pool.spec.aliases;
             let is_valid_alias = |alias: &Alias| {
                 !alias.cidrs.is_empty()
-                    && alias.cidrs == intersection(&alias.cidrs, &pool.cidrs())
+                    && alias.cidrs == intersect_blocks(&alias.cidrs, &pool.cidrs())
                     && self.pool_find(pool.tenant, &alias.name).is_none()
             };
             let is_valid = aliases.iter().all(is_valid_alias)

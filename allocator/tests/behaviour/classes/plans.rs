@@ -3,7 +3,7 @@
 use super::*;
 use crate::plans::{PlanAction, PoolPlace, plan_change};
 
-fn split(length: u8) -> PlanAction {
+fn split_action(length: u8) -> PlanAction {
     PlanAction::Split {
         length,
         routed: false,
@@ -11,27 +11,29 @@ fn split(length: u8) -> PlanAction {
     }
 }
 
-fn resize(cidr: &str) -> PlanAction {
-    PlanAction::Resize(vec![block(cidr)])
+fn resize_action(cidr: &str) -> PlanAction {
+    PlanAction::Resize(vec![parse_cidr(cidr)])
 }
 
 #[test]
 fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
     let mut harness = class_chain_harness();
-    let first = harness.claim(class_claim_spec("a", "nic", RED_AMS));
+    let first = harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     harness.ok(plan_change(
         first.pool.as_str(),
         PlanAction::Rename(name("ams")),
     ));
-    harness.ok(plan_change("all", split(22)));
-    harness.ok(plan_change("ams", resize("10.0.0.0/23")));
-    harness.assert_treated_as_retry(class_claim_spec("a", "nic", RED_AMS));
+    harness.ok(plan_change("all", split_action(22)));
+    harness.ok(plan_change("ams", resize_action("10.0.0.0/23")));
+    harness.assert_treated_as_retry(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     assert_eq!(
-        harness.claim(class_claim_spec("b", "nic", RED_AMS)).pool,
+        harness
+            .claim(class_claim_spec("b", "nic", RED_AMS_SCOPE))
+            .pool,
         name("ams")
     );
     assert_eq!(
-        harness.claimed_block(class_claim_spec("c", "nic", RED_FRA)),
+        harness.claimed_block(class_claim_spec("c", "nic", RED_FRA_SCOPE)),
         "10.0.2.2/32"
     );
     assert_eq!(
@@ -45,19 +47,19 @@ fn a_carved_pool_serves_its_scope_after_a_rename_and_a_resize() {
 fn plan_change_that_breaks_a_class_is_rejected() {
     let mut harness = class_chain_harness();
     let red = harness.claim(range_claim_spec("red", "net", "network=red"));
-    let ams = harness.claim(class_claim_spec("a", "nic", RED_AMS));
-    let fra = harness.claim(class_claim_spec("b", "nic", RED_FRA));
-    harness.pool(root("plain", "10.0.8.0/21"));
+    let ams = harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
+    let fra = harness.claim(class_claim_spec("b", "nic", RED_FRA_SCOPE));
+    harness.create_pool(root_pool_spec("plain", "10.0.8.0/21"));
     let to_the_top = PlanAction::Move {
         to: PoolPlace::Top(Some(name("other"))),
         resize_parents: false,
     };
     for (pool, action) in [
-        (ams.pool.as_str(), split(25)),
+        (ams.pool.as_str(), split_action(25)),
         (ams.pool.as_str(), PlanAction::Merge(vec![fra.pool])),
         (ams.pool.as_str(), to_the_top),
-        (red.pool.as_str(), resize("10.0.0.0/23")),
-        ("plain", PlanAction::Merge(names("all"))),
+        (red.pool.as_str(), resize_action("10.0.0.0/23")),
+        ("plain", PlanAction::Merge(parse_names("all"))),
     ] {
         harness.assert_rejected(plan_change(pool, action), "plan_blocked");
     }
@@ -87,29 +89,35 @@ fn plan_change_that_breaks_a_class_is_rejected() {
 
 #[test]
 fn reserved_last_addresses_stay_reserved_when_pool_grows() {
-    let mut harness = Harness::newest();
-    harness.pool(PoolSpec {
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(PoolSpec {
         reservations: Some(EndReservations {
             leading: 1,
             ..EndReservations::default()
         }),
-        ..root("lan", "10.0.0.2/31")
+        ..root_pool_spec("lan", "10.0.0.2/31")
     });
-    harness.ok(plan_change("lan", resize("10.0.0.0/30")));
-    assert_eq!(harness.claimed_block(claim("a", "lan", "")), "10.0.0.1/32");
-    assert_eq!(harness.claimed_block(claim("b", "lan", "")), "10.0.0.3/32");
+    harness.ok(plan_change("lan", resize_action("10.0.0.0/30")));
+    assert_eq!(
+        harness.claimed_block(claim_request("a", "lan", "")),
+        "10.0.0.1/32"
+    );
+    assert_eq!(
+        harness.claimed_block(claim_request("b", "lan", "")),
+        "10.0.0.3/32"
+    );
 }
 
 #[test]
-fn a_retained_block_returns_after_a_growth_a_split_and_an_edit_of_the_scope() {
-    let mut harness = Harness::newest();
+fn retained_block_returns_to_its_claim_after_growth_split_and_scope_edit() {
+    let mut harness = StateHarness::at_newest_version();
     harness.ok(ClassSpec {
         min_prefix_length: Some(24),
         default_prefix_length: Some(26),
         reclaim_policy: Some(ReclaimPolicy::Retain),
-        ..class("c", 26, "", "")
+        ..ipv4_class_spec("c", 26, "", "")
     });
-    harness.pool(pool_offering_classes("p", "10.0.0.0/16", "c", ""));
+    harness.create_pool(pool_offering_classes("p", "10.0.0.0/16", "c", ""));
     let first = harness.claim(with_exact_cidr(
         "10.0.98.0/26",
         class_claim_spec("a", "c", ""),
@@ -120,10 +128,10 @@ fn a_retained_block_returns_after_a_growth_a_split_and_an_edit_of_the_scope() {
         generation: first.generation,
         prefix_length: 25,
     }));
-    harness.ok(plan_change("p", split(24)));
+    harness.ok(plan_change("p", split_action(24)));
     // By name, this pool is the last but one of 256.
     let late = ClaimSpec {
-        preferred: Some(block("10.0.97.0/26")),
+        preferred: Some(parse_cidr("10.0.97.0/26")),
         ..class_claim_spec("b", "c", "")
     };
     assert_eq!(harness.claimed_block(late), "10.0.97.0/26");

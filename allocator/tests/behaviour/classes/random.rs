@@ -3,7 +3,7 @@
 use super::*;
 
 /// No two blocks overlap, and each lies in the ranges of its own scope and in no other.
-fn check_claims(harness: &Harness) {
+fn assert_claims_nest_by_scope(harness: &StateHarness) {
     let claims = harness
         .state
         .claims(&name(TENANT), &ClaimFilter::default(), None, 1_000);
@@ -34,7 +34,7 @@ fn random_class_claims_overlap_only_ranges_of_their_own_scope() {
         (random >> 33) % end
     };
     let mut harness = class_chain_harness();
-    harness.ok(class_edit(
+    harness.ok(class_edit_command(
         "nic",
         vec![ClassChange::RetentionSeconds(Some(1))],
     ));
@@ -53,13 +53,13 @@ fn random_class_claims_overlap_only_ranges_of_their_own_scope() {
                 nic.into()
             }
             5 => Command::Expire { holds_max: 10 }.into(),
-            _ => release(&text, None).into(),
+            _ => release_request(&text, None).into(),
         };
         if let Ok(Outcome::ClaimReleased(view)) = harness.apply_and_verify(request).result {
             ranges_released += u32::from(view.spec.class().unwrap().range);
         }
         harness.advance_time(1_000);
-        check_claims(&harness);
+        assert_claims_nest_by_scope(&harness);
     }
     assert!(ranges_released > 5, "{ranges_released}");
     State::verify_snapshot(&harness.state.snapshot()).unwrap();

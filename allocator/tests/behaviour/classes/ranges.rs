@@ -3,33 +3,36 @@
 use super::*;
 
 #[test]
-fn a_range_claim_holds_the_pool_that_block_claims_use_in_either_order() {
+fn range_and_block_claims_share_a_carved_pool_whichever_comes_first() {
     let mut harness = class_chain_harness();
     assert_eq!(
         harness.claimed_block(range_claim_spec("red", "net", "network=red")),
         "10.0.0.0/22"
     );
-    let nic = harness.claim(class_claim_spec("a", "nic", RED_AMS));
-    let subnet = harness.claim(range_claim_spec("red-ams", "subnet", RED_AMS));
+    let nic = harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
+    let subnet = harness.claim(range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
     assert_eq!(
         (subnet.block, &subnet.pool),
-        (block("10.0.0.0/24"), &nic.pool)
+        (parse_cidr("10.0.0.0/24"), &nic.pool)
     );
-    harness.assert_treated_as_retry(range_claim_spec("red-ams", "subnet", RED_AMS));
-    harness.assert_rejected(range_claim_spec("other", "subnet", RED_AMS), "RangeHeld");
+    harness.assert_treated_as_retry(range_claim_spec("red-ams", "subnet", RED_AMS_SCOPE));
     harness.assert_rejected(
-        class_claim_spec("red-ams", "subnet", RED_AMS),
+        range_claim_spec("other", "subnet", RED_AMS_SCOPE),
+        "RangeHeld",
+    );
+    harness.assert_rejected(
+        class_claim_spec("red-ams", "subnet", RED_AMS_SCOPE),
         "claim_mismatch red-ams target",
     );
     harness.assert_rejected(
-        claim("red-ams", nic.pool.as_str(), ""),
+        claim_request("red-ams", nic.pool.as_str(), ""),
         "claim_mismatch red-ams target",
     );
-    harness.ok(claim_edit(
+    harness.ok(claim_edit_command(
         "red",
         vec![ClaimChange::Description("vpc".into())],
     ));
-    harness.ok(confirm("red", None, None));
+    harness.ok(confirm_command("red", None, None));
     assert_eq!(harness.pool_view(nic.pool.as_str()).claims.allocated, 1);
     State::verify_snapshot(&harness.state.snapshot()).unwrap();
 }
@@ -38,26 +41,26 @@ fn a_range_claim_holds_the_pool_that_block_claims_use_in_either_order() {
 fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
     let mut harness = class_chain_harness();
     let red = harness.claim(range_claim_spec("red", "net", "network=red"));
-    harness.claim(range_claim_spec("red-fra", "subnet", RED_FRA));
+    harness.claim(range_claim_spec("red-fra", "subnet", RED_FRA_SCOPE));
     harness.edit_pool(red.pool.as_str(), vec![PoolChange::GraceSeconds(Some(60))]);
-    harness.claim(class_claim_spec("a", "nic", RED_AMS));
+    harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     harness.assert_rejected(
-        pool_delete(harness.claim_view("red-fra").pool.as_str()),
+        pool_delete_command(harness.claim_view("red-fra").pool.as_str()),
         "RangeHeld",
     );
-    harness.assert_rejected(release("red", None), "RangeHeld");
+    harness.assert_rejected(release_request("red", None), "RangeHeld");
     harness.release("red-fra");
-    harness.assert_rejected(release("red", None), "pool_in_use");
+    harness.assert_rejected(release_request("red", None), "pool_in_use");
     harness.release("a");
-    harness.assert_rejected(release("red", None), "pool_in_use");
+    harness.assert_rejected(release_request("red", None), "pool_in_use");
     harness.advance_time(61_000);
     harness.expire();
-    harness.pool(child("by-hand", red.pool.as_str(), "28"));
-    harness.assert_rejected(release("red", None), "pool_in_use");
-    harness.ok(pool_delete("by-hand"));
+    harness.create_pool(child_pool_spec("by-hand", red.pool.as_str(), "28"));
+    harness.assert_rejected(release_request("red", None), "pool_in_use");
+    harness.ok(pool_delete_command("by-hand"));
     assert_eq!(harness.release("red").phase, Phase::Released);
     assert_eq!(harness.pool_count(), 1);
-    let again = harness.ok(release("red", Some(red.generation)));
+    let again = harness.ok(release_request("red", Some(red.generation)));
     assert!(matches!(again, Outcome::ClaimAlreadyReleased(_)));
     let history = harness.state.history(&HistoryFilter::default(), None, 100);
     let of_claims = history
@@ -71,7 +74,7 @@ fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
 }
 
 #[test]
-fn a_range_has_no_lease_even_in_a_pool_that_requires_one() {
+fn range_claim_has_no_lease_even_if_its_pool_requires_one() {
     let mut harness = class_chain_harness();
     harness.edit_pool("all", vec![PoolChange::MaxTtlSeconds(Some(10))]);
     assert_eq!(
@@ -81,17 +84,17 @@ fn a_range_has_no_lease_even_in_a_pool_that_requires_one() {
         None
     );
     harness.assert_rejected(
-        renew("red", None, None, Some(5)),
+        renew_command("red", None, None, Some(5)),
         "invalid_field ttlSeconds",
     );
-    let leased = claim_edit("red", vec![ClaimChange::TtlSeconds(Some(5))]);
+    let leased = claim_edit_command("red", vec![ClaimChange::TtlSeconds(Some(5))]);
     harness.assert_rejected(leased, "invalid_field ttlSeconds");
 }
 
 #[test]
 fn a_cascade_ends_range_claims_unless_they_are_newer() {
     let mut harness = class_chain_harness();
-    harness.claim(class_claim_spec("a", "nic", RED_AMS));
+    harness.claim(class_claim_spec("a", "nic", RED_AMS_SCOPE));
     let before = harness.state.revision();
     harness.claim(range_claim_spec("red", "net", "network=red"));
     let cascade = |as_of_revision| {

@@ -16,9 +16,11 @@ use proptest::prelude::*;
 
 use crate::prelude::*;
 
-use naive::{EndedBlocks, Model, ModelPool};
+use naive::{AllocatorModel, EndedBlocks, ModelPool};
 
-pub(crate) use world::{ModelFixture, RandomOp, commands, strategies};
+pub(crate) use world::{
+    ModelFixture, RandomOp, arbitrary_command_sequence, arbitrary_pool_strategy,
+};
 
 /// The model's name for a rejection.
 fn rejection_name(rejection: &Rejection) -> &'static str {
@@ -59,8 +61,8 @@ fn outcome_block(outcome: &Outcome) -> Prefix {
 
 /// Both sides of a run.
 struct ModelComparison {
-    harness: Harness,
-    model: Model,
+    harness: StateHarness,
+    model: AllocatorModel,
     fixture: ModelFixture,
     ended_blocks: EndedBlocks,
 }
@@ -68,7 +70,7 @@ struct ModelComparison {
 impl ModelComparison {
     fn new(strategy: Strategy, newest: bool) -> Self {
         let fixture = ModelFixture::new(strategy);
-        let mut harness = Harness::default();
+        let mut harness = StateHarness::default();
         let activated = rules::FIRST + 1..=rules::NEWEST;
         for version in activated.filter(|_| newest) {
             harness.ok(Command::ActivateVersion { version });
@@ -77,12 +79,12 @@ impl ModelComparison {
             harness.ok(command);
         }
         let reserved_blocks = (2..=4)
-            .map(|last| block(&format!("10.0.0.{last}/32")))
+            .map(|last| parse_cidr(&format!("10.0.0.{last}/32")))
             .collect();
         let pools = vec![
             ModelPool {
                 name: "pool0".into(),
-                blocks: vec![block("10.0.0.0/27"), block("10.0.9.0/27")],
+                blocks: vec![parse_cidr("10.0.0.0/27"), parse_cidr("10.0.9.0/27")],
                 parent: None,
                 default: 32,
                 reserved_blocks,
@@ -94,7 +96,7 @@ impl ModelComparison {
             },
             ModelPool {
                 name: "pool1".into(),
-                blocks: vec![block("2001:db8::ffc0/122")],
+                blocks: vec![parse_cidr("2001:db8::ffc0/122")],
                 parent: None,
                 default: 127,
                 reserved_blocks: vec![],
@@ -107,11 +109,11 @@ impl ModelComparison {
         ];
         Self {
             harness,
-            model: Model {
+            model: AllocatorModel {
                 strategy,
                 retry_ignores_omitted: newest,
                 pools,
-                ..Model::default()
+                ..AllocatorModel::default()
             },
             fixture,
             ended_blocks: BTreeMap::new(),
@@ -214,10 +216,10 @@ impl ModelComparison {
                 self.compare_node_block(spec, &result);
             }
             Command::ClaimCreate(spec) => {
-                self.compare(&Operation::CreateClaim(spec.clone()), &result);
+                self.compare_operation(&Operation::CreateClaim(spec.clone()), &result);
             }
             Command::ClaimRelease(release) => {
-                self.compare(&Operation::ReleaseClaim(release.clone()), &result);
+                self.compare_operation(&Operation::ReleaseClaim(release.clone()), &result);
             }
             Command::Batch {
                 atomic: false,
@@ -228,11 +230,11 @@ impl ModelComparison {
                     panic!("{result:?}")
                 };
                 for (operation, result) in operations.iter().zip(results) {
-                    self.compare(operation, result);
+                    self.compare_operation(operation, result);
                 }
             }
-            Command::Batch { operations, .. } => self.compare_atomic(operations, &result),
-            Command::PoolCreate(spec) => self.compare_carve(spec, &result),
+            Command::Batch { operations, .. } => self.compare_atomic_batch(operations, &result),
+            Command::PoolCreate(spec) => self.compare_child_pool_create(spec, &result),
             Command::PoolEdit(edit) => self.compare_edit(edit, &result),
             Command::PoolDelete { pool, .. } => {
                 let held = self
@@ -252,7 +254,7 @@ impl ModelComparison {
         }
     }
 
-    fn compare(&mut self, operation: &Operation, result: &Result<Outcome, Rejection>) {
+    fn compare_operation(&mut self, operation: &Operation, result: &Result<Outcome, Rejection>) {
         let expected = self.model.apply_operation(
             operation,
             &mut self.ended_blocks,
@@ -271,11 +273,15 @@ impl ModelComparison {
         }
     }
 
-    fn compare_atomic(&mut self, operations: &[Operation], result: &Result<Outcome, Rejection>) {
+    fn compare_atomic_batch(
+        &mut self,
+        operations: &[Operation],
+        result: &Result<Outcome, Rejection>,
+    ) {
         match result {
             Ok(Outcome::Batch(results)) => {
                 for (operation, result) in operations.iter().zip(results) {
-                    self.compare(operation, result);
+                    self.compare_operation(operation, result);
                 }
             }
             Err(Rejection::BatchRefused {
@@ -330,7 +336,7 @@ impl ModelComparison {
         }
     }
 
-    fn compare_carve(&mut self, spec: &PoolSpec, result: &Result<Outcome, Rejection>) {
+    fn compare_child_pool_create(&mut self, spec: &PoolSpec, result: &Result<Outcome, Rejection>) {
         let (
             text,
             PoolSource::Child {
@@ -387,7 +393,7 @@ impl ModelComparison {
             && widest.is_some_and(|widest| widest <= length)
             && family_bits.is_some_and(|bits| length <= bits);
         if allowed {
-            self.model.choose_or_sweep(
+            self.model.choose_block_with_sweep(
                 parent_name,
                 length,
                 &[],
@@ -427,7 +433,7 @@ impl ModelComparison {
                             .any(|run| run.first <= first && first <= run.last)
                     };
                     pool.reserved_blocks = (0..32)
-                        .map(|last| block(&format!("10.0.0.{last}/32")))
+                        .map(|last| parse_cidr(&format!("10.0.0.{last}/32")))
                         .filter(inside)
                         .collect();
                 }
@@ -443,7 +449,7 @@ impl ModelComparison {
     }
 
     /// Checks that the final state matches the model.
-    fn finish(&self) {
+    fn assert_final_state(&self) {
         let page = self
             .harness
             .state
@@ -510,13 +516,13 @@ proptest! {
 
     #[test]
     fn random_commands_match_reference_model(
-        commands in commands(80), strategy in strategies(), newest in any::<bool>(),
+        commands in arbitrary_command_sequence(80), strategy in arbitrary_pool_strategy(), newest in any::<bool>(),
     ) {
         let mut run = ModelComparison::new(strategy, newest);
         for one in &commands {
             run.step(one);
         }
-        run.finish();
+        run.assert_final_state();
     }
 }
 
@@ -524,11 +530,11 @@ proptest! {
     #![proptest_config(crate::prelude::property_test_config(500))]
 
     #[test]
-    fn random_node_block_commands_match_reference_model(commands in world::commands_with_node_blocks(80), strategy in strategies()) {
+    fn random_node_block_commands_match_reference_model(commands in world::arbitrary_node_block_commands(80), strategy in arbitrary_pool_strategy()) {
         let mut run = ModelComparison::new(strategy, true);
         for one in &commands {
             run.step(one);
         }
-        run.finish();
+        run.assert_final_state();
     }
 }

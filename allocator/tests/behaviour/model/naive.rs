@@ -9,7 +9,7 @@ pub(super) type EndedBlocks = BTreeMap<(String, u64), Prefix>;
 
 /// Pools, claims and blocks in their grace period, as lists.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Model {
+pub(super) struct AllocatorModel {
     /// A retry compares only the fields that it sets.
     pub(super) retry_ignores_omitted: bool,
     pub(super) strategy: Strategy,
@@ -74,12 +74,12 @@ fn holder_key(name: &str, owner: Option<&String>) -> Result<String, String> {
 }
 
 /// Some range holds all of the block, or there are none.
-fn lies_within(block: Prefix, within: &[Range]) -> bool {
+fn is_block_within_ranges(block: Prefix, within: &[Range]) -> bool {
     let inside = |range: &Range| range.first <= block.first() && block.last() <= range.last;
     within.is_empty() || within.iter().any(inside)
 }
 
-impl Model {
+impl AllocatorModel {
     pub(super) fn pool(&self, text: &str) -> Option<&ModelPool> {
         self.pools.iter().find(|pool| pool.name == text)
     }
@@ -143,7 +143,7 @@ impl Model {
     }
 
     /// All free blocks of the length, by address, each with the CIDR that it lies in.
-    fn free(&self, pool: &ModelPool, length: u8) -> Vec<(Prefix, Prefix)> {
+    fn free_blocks(&self, pool: &ModelPool, length: u8) -> Vec<(Prefix, Prefix)> {
         let held = self.occupied_blocks(pool);
         let mut free = Vec::new();
         for cidr in pool.blocks.iter().filter(|cidr| cidr.length() <= length) {
@@ -167,8 +167,8 @@ impl Model {
         length: u8,
         within: &[Range],
     ) -> Option<Prefix> {
-        let mut free = self.free(pool, length);
-        free.retain(|(block, _)| lies_within(*block, within));
+        let mut free = self.free_blocks(pool, length);
+        free.retain(|(block, _)| is_block_within_ranges(*block, within));
         let held = self.occupied_blocks(pool);
         // The first of those with the least key: they are in order of address.
         let least = |key: &dyn Fn(Prefix, Prefix) -> u128| {
@@ -268,7 +268,7 @@ impl Model {
             .unwrap_or(pool.lifecycle.policy());
         there.pool == from
             && there.owner == spec.owner.as_ref().map(ToString::to_string)
-            && lies_within(there.block, &spec.within)
+            && is_block_within_ranges(there.block, &spec.within)
             && spec.cidr.unwrap_or(there.block) == there.block
             && spec.prefix_length.unwrap_or(there.block.length()) == there.block.length()
             && spec.lifecycle.grace_seconds.unwrap_or(grace) == grace
@@ -354,7 +354,7 @@ impl Model {
             kept.pool == from
                 && kept.key == key
                 && fits
-                && lies_within(kept.block, &spec.within)
+                && is_block_within_ranges(kept.block, &spec.within)
                 && !pool.reserved_blocks.iter().any(reserved_blocks)
         });
         if back.is_none() && pool.drain {
@@ -378,7 +378,7 @@ impl Model {
                 Some(cidr) => cidr,
                 None => {
                     let block = self
-                        .choose_or_sweep(&from, length, &spec.within, ended, current)
+                        .choose_block_with_sweep(&from, length, &spec.within, ended, current)
                         .ok_or("exhausted")?;
                     self.move_cursor(&from, block);
                     block

@@ -3,10 +3,10 @@
 
 use crate::prelude::*;
 
-use super::naive::{Model, ModelPool};
+use super::naive::{AllocatorModel, ModelPool};
 use super::{ModelComparison, outcome_block};
 
-impl Model {
+impl AllocatorModel {
     pub(super) fn strategy_of(&self, pool: &ModelPool) -> Strategy {
         pool.host
             .as_ref()
@@ -102,7 +102,7 @@ impl ModelComparison {
     }
 
     fn claim_from_pool(&mut self, pool: &str, spec: &ClaimSpec) -> Option<Prefix> {
-        let mut direct = claim(spec.name.as_str(), pool, "");
+        let mut direct = claim_request(spec.name.as_str(), pool, "");
         direct.lifecycle = spec.lifecycle;
         let generations = &self.fixture.generations;
         self.model

@@ -11,19 +11,19 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use crate::plans::{PlanAction, PlanChange, PlanChanged, PoolPlace, plan_change};
 use crate::prelude::*;
 
-use super::plan_model::{Holder, PlanModel, PlanPool, split_block};
+use super::plan_model::{ModelHolder, PlanModel, PlanPool, split_block};
 
 /// The number of accepted changes after which a world ends, since its history makes each check slower.
 const CHANGES_PER_SIMULATION: u64 = 25;
 
 #[test]
-fn random_changes_among_claims_match_the_model() {
+fn random_plan_changes_with_live_claims_match_model() {
     run_random_plan_changes(scale_test_count(1_000).into());
 }
 
 #[test]
 #[ignore = "takes minutes"]
-fn random_changes_among_claims_match_the_model_at_full_size() {
+fn random_plan_changes_with_live_claims_match_model_at_full_size() {
     run_random_plan_changes(100_000);
 }
 
@@ -33,7 +33,7 @@ fn run_random_plan_changes(changes: u64) {
         while world.changes < CHANGES_PER_SIMULATION {
             match world.rng.random_range(0..10) {
                 0..=3 => world.random_host_action(),
-                _ => world.plan_step(),
+                _ => world.apply_random_plan_change(),
             }
         }
         State::verify_snapshot(&world.harness.state.snapshot()).unwrap();
@@ -43,7 +43,7 @@ fn run_random_plan_changes(changes: u64) {
 struct PlanSimulation {
     seed: u64,
     rng: TestRng,
-    harness: Harness,
+    harness: StateHarness,
     plan: PlanModel,
     has_networks: bool,
     /// The request of each host, which it changes only if it must.
@@ -57,17 +57,17 @@ impl PlanSimulation {
         let mut world = Self {
             seed,
             rng: TestRng::from_seed(RngAlgorithm::ChaCha, &bytes),
-            harness: Harness::newest(),
+            harness: StateHarness::at_newest_version(),
             plan: PlanModel::default(),
             has_networks: seed % 2 == 1,
             requests: BTreeMap::new(),
             changes: 0,
         };
         for mut spec in [
-            root("site", "10.0.0.0/26"),
-            child("east", "site", "10.0.0.0/28"),
-            child("west", "site", "10.0.0.16/28"),
-            root("lab", "10.0.0.96/28"),
+            root_pool_spec("site", "10.0.0.0/26"),
+            child_pool_spec("east", "site", "10.0.0.0/28"),
+            child_pool_spec("west", "site", "10.0.0.16/28"),
+            root_pool_spec("lab", "10.0.0.96/28"),
         ] {
             if world.has_networks && spec.name.as_str() != "site" {
                 spec.gateway = Some(*pick(&mut world.rng, &[Gateway::First, Gateway::Last]));
@@ -75,7 +75,7 @@ impl PlanSimulation {
             }
             world
                 .harness
-                .pool(with_lifecycle(spec, grace_lifecycle(86_400)));
+                .create_pool(with_lifecycle(spec, grace_lifecycle(86_400)));
         }
         world.plan = world.observed_plan();
         world
@@ -85,7 +85,7 @@ impl PlanSimulation {
     fn random_host_action(&mut self) {
         let host = name(&format!("h{}", self.rng.random_range(0..12)));
         match self.plan.holders.get(&host).cloned() {
-            None => self.first_claim(host),
+            None => self.claim_for_new_host(host),
             Some(holder)
                 if holder.is_released
                     && (self.rng.random_bool(0.3) || self.is_gateway(&holder)) =>
@@ -104,7 +104,7 @@ impl PlanSimulation {
                 let is_released = false;
                 self.plan.holders.insert(
                     host,
-                    Holder {
+                    ModelHolder {
                         generation,
                         is_released,
                         ..holder
@@ -114,8 +114,12 @@ impl PlanSimulation {
             Some(holder) => {
                 self.harness
                     .assert_treated_as_retry(self.requests[&host].clone());
-                self.harness
-                    .ok(renew(host.as_str(), None, Some(holder.generation), None));
+                self.harness.ok(renew_command(
+                    host.as_str(),
+                    None,
+                    Some(holder.generation),
+                    None,
+                ));
                 if self.rng.random_bool(0.4) {
                     if self.harness.release(host.as_str()).reclaim_at_ms
                         > self.harness.state.clock().wall_ms().into()
@@ -132,7 +136,7 @@ impl PlanSimulation {
     }
 
     /// Whether the block has become the gateway of a pool around it, so that its holder cannot return to it.
-    fn is_gateway(&self, holder: &Holder) -> bool {
+    fn is_gateway(&self, holder: &ModelHolder) -> bool {
         let around = self.plan.pool_and_ancestors(Some(&holder.pool)).into_iter();
         let cidrs = around.flat_map(|pool| self.harness.pool_view(pool.as_str()).cidrs);
         cidrs
@@ -140,14 +144,14 @@ impl PlanSimulation {
             .any(|gateway| holder.block.contains_address(gateway))
     }
 
-    fn first_claim(&mut self, host: Name) {
+    fn claim_for_new_host(&mut self, host: Name) {
         let pools = self.plan.pools.iter();
         let names: Vec<&Name> = pools
             .flat_map(|(name, pool)| pool.aliases.keys().chain([name]))
             .collect();
         let asked = (*pick(&mut self.rng, &names)).clone();
         let length = *pick(&mut self.rng, &[32, 32, 32, 31]);
-        let mut spec = claim(host.as_str(), asked.as_str(), &length.to_string());
+        let mut spec = claim_request(host.as_str(), asked.as_str(), &length.to_string());
         spec.lifecycle.ttl_seconds = Some(86_400);
         let got = match self.harness.apply_and_verify(spec.clone()).result {
             Ok(Outcome::ClaimCreated(view)) => Some(view),
@@ -164,7 +168,7 @@ impl PlanSimulation {
             );
         }
         if let Some(view) = got {
-            let holder = Holder {
+            let holder = ModelHolder {
                 pool: view.pool,
                 block: view.block,
                 generation: view.generation,
@@ -176,7 +180,7 @@ impl PlanSimulation {
         }
     }
 
-    fn plan_step(&mut self) {
+    fn apply_random_plan_change(&mut self) {
         let asked = self.random_plan_change();
         let expected = self.plan.with_change(&asked.pool, &asked.action);
         let before = self.networks();
@@ -258,7 +262,7 @@ impl PlanSimulation {
         let fresh = |number: usize| name(&format!("p{}-{number}", self.harness.index));
         let action = match rng.random_range(0..9) {
             0..=2 => {
-                let anywhere = split_block(block("10.0.0.0/25"), rng.random_range(27..=30));
+                let anywhere = split_block(parse_cidr("10.0.0.0/25"), rng.random_range(27..=30));
                 let new = match rng.random_range(0..4) {
                     0 => vec![wider],
                     1 => vec![*pick(rng, &split_block(cidr, finer))],
@@ -360,7 +364,7 @@ impl PlanSimulation {
             .harness
             .allocations(TENANT, &AllocationFilter::default());
         let holders = held.into_iter().filter_map(|view| {
-            let holder = Holder {
+            let holder = ModelHolder {
                 pool: view.pool,
                 block: view.cidr,
                 generation: view.generation,

@@ -16,7 +16,7 @@ pub(super) struct PlanPool {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Holder {
+pub(super) struct ModelHolder {
     pub(super) pool: Name,
     pub(super) block: Prefix,
     pub(super) generation: u64,
@@ -26,7 +26,7 @@ pub(super) struct Holder {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PlanModel {
     pub(super) pools: BTreeMap<Name, PlanPool>,
-    pub(super) holders: BTreeMap<Name, Holder>,
+    pub(super) holders: BTreeMap<Name, ModelHolder>,
 }
 
 impl PlanModel {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::prelude::*;
 
-use super::naive::{EndedBlocks, Model};
+use super::naive::{AllocatorModel, EndedBlocks};
 
 /// A timer action.
 #[derive(Debug, Clone, Copy)]
@@ -23,9 +23,9 @@ struct Timer {
     pool: String,
 }
 
-impl Model {
+impl AllocatorModel {
     /// The same, after sweeping the pool's expired blocks if that helps.
-    pub(super) fn choose_or_sweep(
+    pub(super) fn choose_block_with_sweep(
         &mut self,
         pool: &str,
         length: u8,

@@ -130,12 +130,14 @@ fn arbitrary_batch_operation() -> impl proptest::strategy::Strategy<Value = Rand
 }
 
 /// Random commands.
-pub(crate) fn commands(most: usize) -> impl proptest::strategy::Strategy<Value = Vec<RandomOp>> {
+pub(crate) fn arbitrary_command_sequence(
+    most: usize,
+) -> impl proptest::strategy::Strategy<Value = Vec<RandomOp>> {
     prop::collection::vec(arbitrary_command(), 1..most)
 }
 
 /// The same, among commands that need state version 3.
-pub(super) fn commands_with_node_blocks(
+pub(super) fn arbitrary_node_block_commands(
     most: usize,
 ) -> impl proptest::strategy::Strategy<Value = Vec<RandomOp>> {
     let one = prop_oneof![
@@ -175,7 +177,7 @@ fn arbitrary_command() -> impl proptest::strategy::Strategy<Value = RandomOp> {
 }
 
 /// All strategies.
-pub(crate) fn strategies() -> impl proptest::strategy::Strategy<Value = Strategy> {
+pub(crate) fn arbitrary_pool_strategy() -> impl proptest::strategy::Strategy<Value = Strategy> {
     prop::sample::select(&Strategy::ALL)
 }
 
@@ -220,16 +222,21 @@ impl ModelFixture {
     pub(crate) fn setup(&self) -> Vec<Command> {
         let [first, second] = Self::lifecycles();
         vec![
-            Command::TenantCreate(Box::new(tenant(TENANT))),
+            Command::TenantCreate(Box::new(tenant_spec(TENANT))),
             self.pool_create_command(with_lifecycle(
-                exclude(
-                    root("pool0", "10.0.0.0/27 10.0.9.0/27"),
+                with_exclusions(
+                    root_pool_spec("pool0", "10.0.0.0/27 10.0.9.0/27"),
                     &[("10.0.0.2-10.0.0.4", "edge")],
                 ),
                 first,
             )),
             self.pool_create_command(with_lifecycle(
-                with_prefix_lengths(root("pool1", "2001:db8::ffc0/122"), None, None, Some(127)),
+                with_prefix_lengths(
+                    root_pool_spec("pool1", "2001:db8::ffc0/122"),
+                    None,
+                    None,
+                    Some(127),
+                ),
                 second,
             )),
         ]
@@ -255,7 +262,7 @@ impl ModelFixture {
                 Operation::ReleaseClaim(release) => Command::ClaimRelease(release),
                 Operation::CreateClaim(spec) => Command::ClaimCreate(spec),
             },
-            RandomOp::Batch { atomic, operations } => batch(
+            RandomOp::Batch { atomic, operations } => batch_command(
                 *atomic,
                 operations
                     .iter()
@@ -268,7 +275,7 @@ impl ModelFixture {
                 length,
             } => {
                 let length = length + if parent % 2 == 0 { 26 } else { 122 };
-                self.pool_create_command(child(
+                self.pool_create_command(child_pool_spec(
                     &format!("pool{}", name + 2),
                     &format!("pool{parent}"),
                     &length.to_string(),
@@ -281,10 +288,10 @@ impl ModelFixture {
                     bounds[0].min(bounds[1]) % 32
                         + bounds[1] % (32 - bounds[0].min(bounds[1]) % 32)
                 );
-                pool_edit("pool0", vec![exclusions_change(&[(&run, "edge")])])
+                pool_edit_command("pool0", vec![exclusions_change(&[(&run, "edge")])])
             }
             RandomOp::Drain { pool, drain } => {
-                pool_edit(&format!("pool{pool}"), vec![PoolChange::Drain(*drain)])
+                pool_edit_command(&format!("pool{pool}"), vec![PoolChange::Drain(*drain)])
             }
             RandomOp::Resize { grow } => {
                 let blocks = if *grow {
@@ -292,16 +299,16 @@ impl ModelFixture {
                 } else {
                     "10.0.0.0/27"
                 };
-                pool_edit("pool0", vec![cidrs_change(blocks)])
+                pool_edit_command("pool0", vec![cidrs_change(blocks)])
             }
             RandomOp::SetMinLength { min } => {
-                pool_edit("pool0", vec![PoolChange::MinPrefixLength(*min)])
+                pool_edit_command("pool0", vec![PoolChange::MinPrefixLength(*min)])
             }
             RandomOp::SetMtu { pool, mtu } => {
                 let mtu = mtu.map(|more| 1_280 + u32::from(more));
-                pool_edit(&format!("pool{pool}"), vec![PoolChange::Mtu(mtu)])
+                pool_edit_command(&format!("pool{pool}"), vec![PoolChange::Mtu(mtu)])
             }
-            RandomOp::PoolDelete { name } => pool_delete(&format!("pool{name}")),
+            RandomOp::PoolDelete { name } => pool_delete_command(&format!("pool{name}")),
             RandomOp::Cascade { name } => {
                 crate::cascade::cascade_command(&format!("pool{name}"), self.revision, None)
             }
@@ -309,7 +316,7 @@ impl ModelFixture {
                 name,
                 owner: number,
             } => {
-                let mut spec = claim(&format!("claim{name}"), "pool0", "");
+                let mut spec = claim_request(&format!("claim{name}"), "pool0", "");
                 spec.owner = pick_node_owner(Some(*number));
                 spec.labels = labels(&[("node", "n")]);
                 spec.lifecycle.grace_seconds = Some(u32::from(number % 3) * 2);
@@ -321,7 +328,7 @@ impl ModelFixture {
                 ttl,
                 grace,
             } => {
-                let mut spec = claim(&format!("claim{name}"), &format!("pool{pool}"), "");
+                let mut spec = claim_request(&format!("claim{name}"), &format!("pool{pool}"), "");
                 spec.lifecycle.ttl_seconds = ttl.map(u32::from);
                 match grace {
                     Some(8) => spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain),
@@ -390,7 +397,7 @@ impl ModelFixture {
             },
             RandomOp::Invalid { choice } => invalid_command(*choice),
             RandomOp::PodAdd { pod } => {
-                let mut spec = claim(&format!("pod{pod}"), "pool0", "");
+                let mut spec = claim_request(&format!("pod{pod}"), "pool0", "");
                 spec.lifecycle.grace_seconds = Some(u32::from(pod % 3));
                 spec.node_block = Some(Box::new(allocator::command::NodeBlock {
                     node: name(&format!("host{}", pod % 2)),
@@ -401,9 +408,9 @@ impl ModelFixture {
                 Command::ClaimCreate(Box::new(spec))
             }
             RandomOp::PodDelete { pod } => {
-                Command::ClaimRelease(release(&format!("pod{pod}"), None))
+                Command::ClaimRelease(release_request(&format!("pod{pod}"), None))
             }
-            RandomOp::KeepEmpty { pool, seconds } => pool_edit(
+            RandomOp::KeepEmpty { pool, seconds } => pool_edit_command(
                 &format!("pool{pool}"),
                 vec![PoolChange::KeepEmptySeconds(*seconds)],
             ),
@@ -427,7 +434,7 @@ impl ModelFixture {
             RandomOp::Claim { name, pool, length } => {
                 let bits = if pool % 2 == 0 { 26 } else { 122 };
                 let wanted = length.map_or_else(String::new, |length| (bits + length).to_string());
-                create_claim(&format!("claim{name}"), &format!("pool{pool}"), &wanted)
+                claim_operation(&format!("claim{name}"), &format!("pool{pool}"), &wanted)
             }
             RandomOp::Exact {
                 name,
@@ -444,7 +451,7 @@ impl ModelFixture {
                 let number = address_number(base) + u128::from(bits % 64);
                 let address = address_of_number(Family::of(base), number).unwrap();
                 let cidr = Prefix::around(address, least + length).unwrap();
-                create_claim(
+                claim_operation(
                     &format!("claim{name}"),
                     &format!("pool{pool}"),
                     &cidr.to_string(),
@@ -467,7 +474,8 @@ impl ModelFixture {
                     address_of_number(Family::of(base), number).unwrap()
                 };
                 let wanted = length.map_or_else(String::new, |length| (bits + length).to_string());
-                let mut spec = claim(&format!("claim{name}"), &format!("pool{pool}"), &wanted);
+                let mut spec =
+                    claim_request(&format!("claim{name}"), &format!("pool{pool}"), &wanted);
                 spec.within = vec![Range {
                     first: end(bounds[0]).min(end(bounds[1])),
                     last: end(bounds[0]).max(end(bounds[1])),
@@ -476,7 +484,7 @@ impl ModelFixture {
             }
             RandomOp::Release { name, generation } => {
                 let text = format!("claim{name}");
-                release_claim(&text, self.pick_generation(&text, *generation))
+                release_operation(&text, self.pick_generation(&text, *generation))
             }
             RandomOp::Batch { .. }
             | RandomOp::Carve { .. }
@@ -518,13 +526,13 @@ fn invalid_command(which: u8) -> Command {
         0 => Command::TenantDelete {
             tenant: name(TENANT),
         },
-        1 => Command::PoolCreate(Box::new(root("other", "10.0.0.0/8"))),
-        2 => Command::ClaimCreate(Box::new(claim("claim99", "pool0", "99"))),
+        1 => Command::PoolCreate(Box::new(root_pool_spec("other", "10.0.0.0/8"))),
+        2 => Command::ClaimCreate(Box::new(claim_request("claim99", "pool0", "99"))),
         3 => Command::ActivateVersion { version: 9 },
-        4 => Command::PoolCreate(Box::new(exclude(
-            root("other", "10.1.0.0/24"),
+        4 => Command::PoolCreate(Box::new(with_exclusions(
+            root_pool_spec("other", "10.1.0.0/24"),
             &[("10.2.0.0", "")],
         ))),
-        _ => Command::ClaimCreate(Box::new(claim("claim99", "nothing", ""))),
+        _ => Command::ClaimCreate(Box::new(claim_request("claim99", "nothing", ""))),
     }
 }

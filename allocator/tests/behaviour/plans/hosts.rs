@@ -1,6 +1,6 @@
 //! Renames and moves of claims.
 
-use super::claims::history;
+use super::claims::claim_history;
 use super::*;
 
 fn rename_request(text: &str, generation: u64, to: &str) -> ClaimRename {
@@ -13,12 +13,12 @@ fn rename_request(text: &str, generation: u64, to: &str) -> ClaimRename {
     }
 }
 
-fn rename_claim(text: &str, generation: u64, to: &str) -> Command {
+fn claim_rename_command(text: &str, generation: u64, to: &str) -> Command {
     Command::ClaimRename(Box::new(rename_request(text, generation, to)))
 }
 
 /// An empty pool or block is left out.
-fn move_claim(text: &str, generation: u64, pool: &str, cidr: &str) -> Command {
+fn claim_move_command(text: &str, generation: u64, pool: &str, cidr: &str) -> Command {
     Command::ClaimMove(Box::new(ClaimMove {
         tenant: name(TENANT),
         name: name(text),
@@ -27,36 +27,43 @@ fn move_claim(text: &str, generation: u64, pool: &str, cidr: &str) -> Command {
             tenant: None,
             name: name(pool),
         }),
-        cidr: (!cidr.is_empty()).then(|| block(cidr)),
+        cidr: (!cidr.is_empty()).then(|| parse_cidr(cidr)),
     }))
 }
 
 /// The pool `old` has a grace period, and `new` has none.
-fn two_subnets() -> Harness {
-    let mut harness = Harness::newest();
-    harness.pool(with_gateway_and_grace(root("old", "10.0.0.0/24")));
-    harness.pool(gateway(root("new", "10.0.1.0/24"), Gateway::First));
+fn two_pools_harness() -> StateHarness {
+    let mut harness = StateHarness::at_newest_version();
+    harness.create_pool(with_gateway_and_grace(root_pool_spec("old", "10.0.0.0/24")));
+    harness.create_pool(with_gateway(
+        root_pool_spec("new", "10.0.1.0/24"),
+        Gateway::First,
+    ));
     harness
 }
 
-fn host(text: &str) -> ClaimSpec {
+fn host_claim_spec(text: &str) -> ClaimSpec {
     ClaimSpec {
         owner: Some(owner("rack-1")),
         labels: labels(&[("mac", "02:00:00:00:00:01")]),
         description: "the printer".into(),
-        ..claim(text, "old", "")
+        ..claim_request(text, "old", "")
     }
 }
 
 /// The claim that held a block after a revision, and its phase.
-fn holder_at(harness: &Harness, cidr: Prefix, revision: u64) -> Option<(Name, Phase)> {
+fn holder_at_revision(
+    harness: &StateHarness,
+    cidr: Prefix,
+    revision: u64,
+) -> Option<(Name, Phase)> {
     let (tenant, space) = (name(TENANT), name("default"));
     let past = (harness.state).lookup_at(&tenant, &space, cidr, Moment::Revision(revision));
     let allocation = past.unwrap().lookup.allocation?;
     Some((allocation.claim?.1, allocation.phase))
 }
 
-fn claim_events_after(harness: &Harness, revision: u64) -> Vec<String> {
+fn claim_events_after(harness: &StateHarness, revision: u64) -> Vec<String> {
     let events = harness.state.events(Some(EventId::end_of(revision)), 9);
     let events = events.unwrap().items.into_iter();
     let line = |event: EventView| {
@@ -68,14 +75,14 @@ fn claim_events_after(harness: &Harness, revision: u64) -> Vec<String> {
 
 #[test]
 fn a_renamed_claim_keeps_its_block_lease_phase_and_creation_time() {
-    let mut harness = two_subnets();
-    let mut spec = host("a");
+    let mut harness = two_pools_harness();
+    let mut spec = host_claim_spec("a");
     spec.lifecycle.ttl_seconds = Some(600);
     harness.claim(spec);
-    harness.ok(confirm("a", Some("rack-1"), None));
+    harness.ok(confirm_command("a", Some("rack-1"), None));
     let (before, revision) = (harness.claim_view("a"), harness.state.revision());
     harness.advance_time(300_000);
-    harness.ok(rename_claim("a", before.generation, "b"));
+    harness.ok(claim_rename_command("a", before.generation, "b"));
     let after = harness.claim_view("b");
     let kept = |it: &ClaimView| {
         let times = (it.first_allocated_at_ms, it.in_use_at_ms);
@@ -97,9 +104,9 @@ fn a_renamed_claim_keeps_its_block_lease_phase_and_creation_time() {
     );
     for (at, holder) in [(revision, "a"), (revision + 1, "b")] {
         let expected = Some((name(holder), Phase::InUse));
-        assert_eq!(holder_at(&harness, before.block, at), expected);
+        assert_eq!(holder_at_revision(&harness, before.block, at), expected);
     }
-    let end = history(&harness, "a").remove(0).end.unwrap();
+    let end = claim_history(&harness, "a").remove(0).end.unwrap();
     assert_eq!(end.freed, Some(FreedBy::Rename));
     harness.advance_time(300_000);
     assert_eq!(harness.expire().expired, 1, "the lease goes on");
@@ -107,37 +114,43 @@ fn a_renamed_claim_keeps_its_block_lease_phase_and_creation_time() {
 
 #[test]
 fn a_repeated_rename_and_a_late_release_change_nothing() {
-    let mut harness = two_subnets();
-    let generation = harness.claim(host("a")).generation;
-    harness.ok(rename_claim("a", generation, "b"));
-    let successor = harness.claim(host("a"));
+    let mut harness = two_pools_harness();
+    let generation = harness.claim(host_claim_spec("a")).generation;
+    harness.ok(claim_rename_command("a", generation, "b"));
+    let successor = harness.claim(host_claim_spec("a"));
     let revision = harness.state.revision();
-    harness.ok(rename_claim("a", generation, "b"));
-    harness.ok(release("a", Some(generation)));
-    harness.assert_rejected(release("b", Some(generation)), "generation_stale");
-    harness.assert_rejected(rename_claim("a", generation, "c"), "generation_stale");
-    harness.assert_rejected(rename_claim("a", successor.generation, "b"), "plan_blocked");
-    harness.ok(rename_claim("a", successor.generation, "a"));
+    harness.ok(claim_rename_command("a", generation, "b"));
+    harness.ok(release_request("a", Some(generation)));
+    harness.assert_rejected(release_request("b", Some(generation)), "generation_stale");
+    harness.assert_rejected(
+        claim_rename_command("a", generation, "c"),
+        "generation_stale",
+    );
+    harness.assert_rejected(
+        claim_rename_command("a", successor.generation, "b"),
+        "plan_blocked",
+    );
+    harness.ok(claim_rename_command("a", successor.generation, "a"));
     assert_eq!(harness.state.revision(), revision);
 }
 
 #[test]
 fn a_moved_claim_keeps_its_metadata_and_the_history_has_both_blocks() {
-    let mut harness = two_subnets();
-    let before = harness.claim(within_ranges(host("a"), "10.0.0.0/25"));
+    let mut harness = two_pools_harness();
+    let before = harness.claim(within_ranges(host_claim_spec("a"), "10.0.0.0/25"));
     let revision = harness.state.revision();
     for _attempt in 0..2 {
-        harness.ok(move_claim("a", before.generation, "new", ""));
+        harness.ok(claim_move_command("a", before.generation, "new", ""));
     }
-    harness.ok(release("a", Some(before.generation)));
+    harness.ok(release_request("a", Some(before.generation)));
     harness.assert_rejected(
-        move_claim("a", before.generation, "old", ""),
+        claim_move_command("a", before.generation, "old", ""),
         "generation_stale",
     );
     let after = harness.claim_view("a");
     let moved = ClaimSpec {
         from: from_pool("new"),
-        ..host("a")
+        ..host_claim_spec("a")
     };
     assert_eq!(after.spec, moved);
     assert_eq!(
@@ -151,25 +164,33 @@ fn a_moved_claim_keeps_its_metadata_and_the_history_has_both_blocks() {
         (after.block, revision + 1, Some(Phase::Allocated)),
     ] {
         let expected = phase.map(|phase| (name("a"), phase));
-        assert_eq!(holder_at(&harness, cidr, at), expected);
+        assert_eq!(holder_at_revision(&harness, cidr, at), expected);
     }
-    assert_eq!(history(&harness, "a").len(), 2);
+    assert_eq!(claim_history(&harness, "a").len(), 2);
 }
 
 #[test]
 fn old_block_of_moved_claim_is_not_reused_during_its_grace_period() {
-    let mut harness = two_subnets();
-    let before = harness.claim(host("a"));
-    harness.ok(move_claim("a", before.generation, "", "10.0.1.9/32"));
-    harness.assert_rejected(host("a"), "claim_mismatch");
-    assert_ne!(harness.claim(host("same-owner")).block, before.block);
+    let mut harness = two_pools_harness();
+    let before = harness.claim(host_claim_spec("a"));
+    harness.ok(claim_move_command(
+        "a",
+        before.generation,
+        "",
+        "10.0.1.9/32",
+    ));
+    harness.assert_rejected(host_claim_spec("a"), "claim_mismatch");
+    assert_ne!(
+        harness.claim(host_claim_spec("same-owner")).block,
+        before.block
+    );
     harness.release("a");
     let exact = |text| ClaimSpec {
         cidr: Some(before.block),
-        ..host(text)
+        ..host_claim_spec(text)
     };
     harness.assert_rejected(exact("a"), "address_taken");
-    assert_ne!(harness.claim(host("a")).block, before.block);
+    assert_ne!(harness.claim(host_claim_spec("a")).block, before.block);
     harness.advance_time(3_601_000);
     harness.expire();
     harness.claim(exact("next"));
@@ -177,43 +198,48 @@ fn old_block_of_moved_claim_is_not_reused_during_its_grace_period() {
 
 #[test]
 fn without_a_grace_period_the_old_block_is_retained_until_it_is_reclaimed() {
-    let mut harness = two_subnets();
-    let before = harness.claim(claim("a", "new", "10.0.1.7/32"));
-    harness.ok(move_claim("a", before.generation, "", "10.0.1.8/32"));
+    let mut harness = two_pools_harness();
+    let before = harness.claim(claim_request("a", "new", "10.0.1.7/32"));
+    harness.ok(claim_move_command(
+        "a",
+        before.generation,
+        "",
+        "10.0.1.8/32",
+    ));
     harness.advance_time(1_000_000_000);
     harness.expire();
-    harness.assert_rejected(claim("b", "new", "10.0.1.7/32"), "address_taken");
-    harness.ok(reclaim("10.0.1.7/32", before.generation));
-    harness.claim(claim("b", "new", "10.0.1.7/32"));
+    harness.assert_rejected(claim_request("b", "new", "10.0.1.7/32"), "address_taken");
+    harness.ok(reclaim_command("10.0.1.7/32", before.generation));
+    harness.claim(claim_request("b", "new", "10.0.1.7/32"));
 }
 
 #[test]
 fn moved_claim_keeps_its_age_and_reused_name_cannot_move_to_old_block() {
-    let mut harness = two_subnets();
-    let before = harness.claim(host("a"));
+    let mut harness = two_pools_harness();
+    let before = harness.claim(host_claim_spec("a"));
     harness.advance_time(5_000);
-    harness.ok(move_claim("a", before.generation, "new", ""));
+    harness.ok(claim_move_command("a", before.generation, "new", ""));
     let moved = harness.claim_view("a");
     assert_eq!(moved.first_allocated_at_ms, before.first_allocated_at_ms);
-    harness.ok(rename_claim("a", moved.generation, "b"));
-    let namesake = harness.claim(host("a"));
-    let back = |text, generation| move_claim(text, generation, "", "10.0.0.2/32");
+    harness.ok(claim_rename_command("a", moved.generation, "b"));
+    let namesake = harness.claim(host_claim_spec("a"));
+    let back = |text, generation| claim_move_command(text, generation, "", "10.0.0.2/32");
     harness.assert_rejected(back("a", namesake.generation), "address_taken");
-    harness.ok(reclaim("10.0.0.2/32", before.generation));
+    harness.ok(reclaim_command("10.0.0.2/32", before.generation));
     harness.ok(back("b", harness.claim_view("b").generation));
 }
 
 #[test]
-fn a_move_keeps_the_size_and_obeys_the_new_pool() {
-    let mut harness = two_subnets();
-    harness.pool(root("six", "2001:db8::/32"));
-    harness.pool(with_prefix_lengths(
-        root("wide", "10.1.0.0/16"),
+fn claim_move_keeps_prefix_length_and_is_validated_against_target_pool() {
+    let mut harness = two_pools_harness();
+    harness.create_pool(root_pool_spec("six", "2001:db8::/32"));
+    harness.create_pool(with_prefix_lengths(
+        root_pool_spec("wide", "10.1.0.0/16"),
         None,
         None,
         Some(24),
     ));
-    let generation = harness.claim(host("a")).generation;
+    let generation = harness.claim(host_claim_spec("a")).generation;
     for (pool, cidr, expected) in [
         ("none", "", "pool_not_found"),
         ("six", "", "family_mismatch"),
@@ -221,35 +247,40 @@ fn a_move_keeps_the_size_and_obeys_the_new_pool() {
         ("", "192.0.2.1/32", "invalid_field cidr"),
         ("", "10.0.1.1/32", "address_taken"),
     ] {
-        harness.assert_rejected(move_claim("a", generation, pool, cidr), expected);
+        harness.assert_rejected(claim_move_command("a", generation, pool, cidr), expected);
     }
-    harness.ok(move_claim("a", generation, "wide", ""));
+    harness.ok(claim_move_command("a", generation, "wide", ""));
     let after = harness.claim_view("a");
-    assert_eq!(after.block, block("10.1.0.0/32"));
-    harness.ok(tenant_edit(vec![TenantChange::QuotaClaims(Some(2))]));
-    harness.assert_rejected(move_claim("a", after.generation, "new", ""), "quota");
-    harness.ok(tenant_edit(vec![TenantChange::QuotaClaims(None)]));
+    assert_eq!(after.block, parse_cidr("10.1.0.0/32"));
+    harness.ok(tenant_edit_command(vec![TenantChange::QuotaClaims(Some(
+        2,
+    ))]));
+    harness.assert_rejected(
+        claim_move_command("a", after.generation, "new", ""),
+        "quota",
+    );
+    harness.ok(tenant_edit_command(vec![TenantChange::QuotaClaims(None)]));
     let reservation = harness.claim(ClaimSpec {
         reservation: true,
-        ..host("r")
+        ..host_claim_spec("r")
     });
-    let refused = move_claim("r", reservation.generation, "new", "");
+    let refused = claim_move_command("r", reservation.generation, "new", "");
     harness.assert_rejected(refused, "plan_blocked");
 }
 
 #[test]
 fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
-    let mut harness = two_subnets();
+    let mut harness = two_pools_harness();
     let annotated = |text, key, value| ClaimSpec {
         annotations: labels(&[(key, value)]),
-        ..host(text)
+        ..host_claim_spec(text)
     };
     let pod = ClaimSpec {
         labels: labels(&[("from-pod-ip", "true")]),
-        ..host("pod.1.4")
+        ..host_claim_spec("pod.1.4")
     };
     for (spec, manager) in [
-        (host("cni.0123"), "CNI plugin"),
+        (host_claim_spec("cni.0123"), "CNI plugin"),
         (pod, "Kubernetes"),
         (annotated("k", "ipamd/namespace", "default"), "Kubernetes"),
         (
@@ -259,10 +290,10 @@ fn claims_managed_by_integrations_cannot_be_renamed_or_moved() {
     ] {
         let (text, generation) = (spec.name.to_string(), harness.claim(spec).generation);
         for change in [
-            rename_claim(&text, generation, "x"),
-            move_claim(&text, generation, "new", ""),
+            claim_rename_command(&text, generation, "x"),
+            claim_move_command(&text, generation, "new", ""),
         ] {
-            let refused = format!("{:?}", harness.refused(change));
+            let refused = format!("{:?}", harness.expect_rejection(change));
             assert!(refused.contains(manager), "{refused}");
         }
     }

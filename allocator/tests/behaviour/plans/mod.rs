@@ -21,15 +21,15 @@ pub(crate) fn plan_change(pool: &str, action: PlanAction) -> PlanChange {
     }
 }
 
-fn blocks(cidrs: &str) -> Vec<Prefix> {
-    cidrs.split_whitespace().map(block).collect()
+fn parse_cidrs(cidrs: &str) -> Vec<Prefix> {
+    cidrs.split_whitespace().map(parse_cidr).collect()
 }
 
-fn resize(pool: &str, cidrs: &str) -> PlanChange {
-    plan_change(pool, PlanAction::Resize(blocks(cidrs)))
+fn resize_change(pool: &str, cidrs: &str) -> PlanChange {
+    plan_change(pool, PlanAction::Resize(parse_cidrs(cidrs)))
 }
 
-fn split(pool: &str, length: u8, routed: bool) -> PlanChange {
+fn split_change(pool: &str, length: u8, routed: bool) -> PlanChange {
     let names = Vec::new();
     plan_change(
         pool,
@@ -41,29 +41,29 @@ fn split(pool: &str, length: u8, routed: bool) -> PlanChange {
     )
 }
 
-fn merge(kept: &str, others: &str) -> PlanChange {
+fn merge_change(kept: &str, others: &str) -> PlanChange {
     let others = others.split_whitespace().map(name).collect();
     plan_change(kept, PlanAction::Merge(others))
 }
 
-fn move_pool(pool: &str, to: PoolPlace, resize_parents: bool) -> PlanChange {
+fn move_change(pool: &str, to: PoolPlace, resize_parents: bool) -> PlanChange {
     plan_change(pool, PlanAction::Move { to, resize_parents })
 }
 
-fn insert(pool: &str, at: PoolPlace, cidrs: &str) -> PlanChange {
-    let cidrs = blocks(cidrs);
+fn insert_change(pool: &str, at: PoolPlace, cidrs: &str) -> PlanChange {
+    let cidrs = parse_cidrs(cidrs);
     plan_change(pool, PlanAction::Insert { at, cidrs })
 }
 
-fn rename(pool: &str, to: &str) -> PlanChange {
+fn rename_change(pool: &str, to: &str) -> PlanChange {
     plan_change(pool, PlanAction::Rename(name(to)))
 }
 
-fn below_parent(parent: &str) -> PoolPlace {
+fn place_under_parent(parent: &str) -> PoolPlace {
     PoolPlace::Below(name(parent))
 }
 
-fn top_of_space(space: &str) -> PoolPlace {
+fn place_at_space_root(space: &str) -> PoolPlace {
     PoolPlace::Top(Some(name(space)))
 }
 
@@ -71,7 +71,7 @@ fn top_of_space(space: &str) -> PoolPlace {
 fn with_gateway_and_grace(spec: PoolSpec) -> PoolSpec {
     PoolSpec {
         usable_only: true,
-        ..with_lifecycle(gateway(spec, Gateway::First), grace_lifecycle(3_600))
+        ..with_lifecycle(with_gateway(spec, Gateway::First), grace_lifecycle(3_600))
     }
 }
 
@@ -86,7 +86,7 @@ impl From<PlanChange> for TestCommand {
 struct LeasedHosts(Vec<(ClaimSpec, ClaimView)>);
 
 impl LeasedHosts {
-    fn add(&mut self, harness: &mut Harness, mut spec: ClaimSpec) {
+    fn add(&mut self, harness: &mut StateHarness, mut spec: ClaimSpec) {
         spec.lifecycle.ttl_seconds = Some(600);
         spec.owner = Some(owner(spec.name.as_str()));
         self.0.push((spec.clone(), harness.claim(spec)));
@@ -94,7 +94,11 @@ impl LeasedHosts {
 
     /// Makes a change while the first host is in its grace period. Afterwards that one returns, and all repeat their
     /// claims and renew their leases.
-    fn apply_change_and_renew(&mut self, harness: &mut Harness, change: PlanChange) -> PlanChanged {
+    fn apply_change_and_renew(
+        &mut self,
+        harness: &mut StateHarness,
+        change: PlanChange,
+    ) -> PlanChanged {
         harness.release(self.0[0].0.name.as_str());
         let revision = harness.state.revision();
         let changed = harness.apply_plan_change(change);
@@ -108,14 +112,14 @@ impl LeasedHosts {
         for (spec, had) in &self.0 {
             harness.assert_treated_as_retry(spec.clone());
             let text = spec.name.as_str();
-            harness.ok(renew(text, Some(text), Some(had.generation), None));
+            harness.ok(renew_command(text, Some(text), Some(had.generation), None));
             assert_eq!(harness.claim_view(text).block, had.block);
         }
         changed
     }
 }
 
-impl Harness {
+impl StateHarness {
     /// Previews a change, and makes it at the revision of the preview.
     fn apply_plan_change(&mut self, change: PlanChange) -> PlanChanged {
         let mut run = |change: PlanChange| match self.ok(change) {
@@ -136,14 +140,14 @@ impl Harness {
     }
 
     fn expect_plan_obstacle(&mut self, change: PlanChange) -> Obstacle {
-        match self.refused(change) {
+        match self.expect_rejection(change) {
             Rejection::PlanBlocked(obstacle) => *obstacle,
             other => panic!("{other:?}"),
         }
     }
 
     /// A claim's pool, subnet and gateway.
-    fn network_of(&self, claim: &str) -> String {
+    fn format_claim_network(&self, claim: &str) -> String {
         let view = self.claim_view(claim);
         let gateway = view.gateway.map(|gateway| gateway.to_string());
         format!(

@@ -6,58 +6,61 @@ use super::*;
 
 #[test]
 fn invalid_claims_are_rejected() {
-    let setup = |harness: &mut Harness| {
-        harness.pool(with_prefix_lengths(
-            root("p", "10.0.0.0/24"),
+    let setup = |harness: &mut StateHarness| {
+        harness.create_pool(with_prefix_lengths(
+            root_pool_spec("p", "10.0.0.0/24"),
             Some(25),
             Some(28),
             None,
         ));
         harness.claim_block("there", "p", "25");
     };
-    let mut length_and_cidr = claim("c", "p", "10.0.0.128/26");
+    let mut length_and_cidr = claim_request("c", "p", "10.0.0.128/26");
     length_and_cidr.prefix_length = Some(27);
-    let mut family = claim("c", "p", "26");
+    let mut family = claim_request("c", "p", "26");
     family.family = Some(Family::IPv6);
-    let mut foreign = claim("c", "p", "26");
+    let mut foreign = claim_request("c", "p", "26");
     foreign.from = from_pool("other/p");
-    let mut nobody = claim("c", "p", "26");
+    let mut nobody = claim_request("c", "p", "26");
     nobody.tenant = name("nobody");
     assert_rejection_table(
         setup,
-        claim("c", "p", "10.0.0.128/25"),
+        claim_request("c", "p", "10.0.0.128/25"),
         refusals![
             length_and_cidr => "invalid_field prefixLength",
             nobody => "tenant_not_found nobody",
-            claim("c", "nothing", "26") => "pool_not_found acme nothing",
+            claim_request("c", "nothing", "26") => "pool_not_found acme nothing",
             foreign => "pool_not_found other p",
-            claim("there", "p", "26") => "claim_mismatch there prefixLength",
+            claim_request("there", "p", "26") => "claim_mismatch there prefixLength",
             family => "family_mismatch family IPv6 IPv4",
-            claim("c", "p", "2001:db8::/64") => "family_mismatch cidr IPv6 IPv4",
-            claim("c", "p", "") => "length prefixLength None 25 28",
-            claim("c", "p", "0") => "length prefixLength Some(0) 25 28",
-            claim("c", "p", "24") => "length prefixLength Some(24) 25 28",
-            claim("c", "p", "29") => "length prefixLength Some(29) 25 28",
-            claim("c", "p", "255") => "length prefixLength Some(255) 25 28",
-            claim("c", "p", "10.0.0.128/29") => "length cidr Some(29) 25 28",
-            claim("c", "p", "10.0.1.0/26") => "invalid_field cidr",
-            claim("c", "p", "10.0.0.64/26") => "address_taken 10.0.0.64/26 10.0.0.0/25",
+            claim_request("c", "p", "2001:db8::/64") => "family_mismatch cidr IPv6 IPv4",
+            claim_request("c", "p", "") => "length prefixLength None 25 28",
+            claim_request("c", "p", "0") => "length prefixLength Some(0) 25 28",
+            claim_request("c", "p", "24") => "length prefixLength Some(24) 25 28",
+            claim_request("c", "p", "29") => "length prefixLength Some(29) 25 28",
+            claim_request("c", "p", "255") => "length prefixLength Some(255) 25 28",
+            claim_request("c", "p", "10.0.0.128/29") => "length cidr Some(29) 25 28",
+            claim_request("c", "p", "10.0.1.0/26") => "invalid_field cidr",
+            claim_request("c", "p", "10.0.0.64/26") => "address_taken 10.0.0.64/26 10.0.0.0/25",
         ],
     );
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     setup(&mut harness);
     harness.claim_block("c", "p", "26");
-    harness.assert_rejected(claim("d", "p", "25"), "pool_exhausted 25 64 Some(26)");
+    harness.assert_rejected(
+        claim_request("d", "p", "25"),
+        "pool_exhausted 25 64 Some(26)",
+    );
     assert_eq!(harness.claim_block("d", "p", "26"), "10.0.0.192/26");
 }
 
 #[test]
 fn claim_mismatch_names_first_differing_field() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.pool(root("q", "10.1.0.0/24"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
     let spec = || {
-        let mut spec = claim("c", "p", "28");
+        let mut spec = claim_request("c", "p", "28");
         spec.owner = Some(owner("node-1"));
         spec.family = Some(Family::IPv4);
         spec
@@ -69,7 +72,7 @@ fn claim_mismatch_names_first_differing_field() {
         (|spec| spec.from = from_pool("other/p"), "pool"),
         (|spec| spec.prefix_length = Some(27), "prefixLength"),
         (|spec| spec.prefix_length = None, "prefixLength"),
-        (|spec| spec.cidr = Some(block("10.0.0.0/28")), "cidr"),
+        (|spec| spec.cidr = Some(parse_cidr("10.0.0.0/28")), "cidr"),
         (|spec| spec.family = None, "family"),
         (|spec| spec.owner = None, "owner"),
         (
@@ -89,22 +92,25 @@ fn claim_mismatch_names_first_differing_field() {
 
 #[test]
 fn invalid_releases_are_rejected() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.assert_rejected(release("c", None), "claim_not_found c 0");
-    harness.assert_rejected(release("c", Some(1)), "claim_not_found c 0");
-    let first = harness.claim(claim("c", "p", "")).generation;
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.assert_rejected(release_request("c", None), "claim_not_found c 0");
+    harness.assert_rejected(release_request("c", Some(1)), "claim_not_found c 0");
+    let first = harness.claim(claim_request("c", "p", "")).generation;
     harness.assert_rejected(
-        release("c", Some(first + 1)),
+        release_request("c", Some(first + 1)),
         &format!("generation_stale {} Some({first})", first + 1),
     );
-    harness.ok(release("c", Some(first)));
-    harness.assert_rejected(release("c", None), &format!("claim_not_found c {first}"));
+    harness.ok(release_request("c", Some(first)));
     harness.assert_rejected(
-        release("c", Some(first + 1)),
+        release_request("c", None),
         &format!("claim_not_found c {first}"),
     );
-    let mut nobody = release("c", None);
+    harness.assert_rejected(
+        release_request("c", Some(first + 1)),
+        &format!("claim_not_found c {first}"),
+    );
+    let mut nobody = release_request("c", None);
     nobody.tenant = name("nobody");
     harness.assert_rejected(nobody, "tenant_not_found nobody");
 }
@@ -120,15 +126,15 @@ fn exceeded_quotas_are_rejected() {
         "ipv6", 3, "2001:db8::/64", "2001:db8:2::/62" => "quota ipv6Prefixes64 3 1 4",
     ];
     for (quota, limit, credential, refused, expected) in table {
-        let mut harness = Harness::default();
-        let mut spec = tenant(TENANT);
+        let mut harness = StateHarness::default();
+        let mut spec = tenant_spec(TENANT);
         match quota {
             "claims" => spec.quota.claims = Some(limit),
             "ipv4" => spec.quota.ipv4_addresses = Some(limit),
             _ => spec.quota.ipv6_prefixes_64 = Some(u128::from(limit)),
         }
         harness.ok(spec);
-        harness.pool(root(
+        harness.create_pool(root_pool_spec(
             "p",
             if quota == "ipv6" {
                 "2001:db8::/32"
@@ -145,41 +151,48 @@ fn exceeded_quotas_are_rejected() {
             harness.claim_block(text, "p", wanted);
         }
         assert_eq!(
-            format_rejection(&harness.refused(claim("more", "p", refused))),
+            format_rejection(&harness.expect_rejection(claim_request("more", "p", refused))),
             expected
         );
         for (text, _) in &asked {
             harness.release(text);
         }
-        harness.claim(claim("more", "p", refused.replace("/62", "/63").as_str()));
+        harness.claim(claim_request(
+            "more",
+            "p",
+            refused.replace("/62", "/63").as_str(),
+        ));
     }
-    let mut harness = Harness::default();
-    let mut spec = tenant(TENANT);
+    let mut harness = StateHarness::default();
+    let mut spec = tenant_spec(TENANT);
     spec.quota.pools = Some(2);
     harness.ok(spec);
-    harness.pool(root("p", "10.0.0.0/16"));
-    harness.pool(child("kid", "p", "24"));
-    harness.assert_rejected(root("q", "10.1.0.0/16"), "quota pools 2 2 1");
-    harness.assert_rejected(child("kid2", "p", "24"), "quota pools 2 2 1");
-    harness.ok(pool_delete("kid"));
-    harness.pool(root("q", "10.1.0.0/16"));
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
+    harness.create_pool(child_pool_spec("kid", "p", "24"));
+    harness.assert_rejected(root_pool_spec("q", "10.1.0.0/16"), "quota pools 2 2 1");
+    harness.assert_rejected(child_pool_spec("kid2", "p", "24"), "quota pools 2 2 1");
+    harness.ok(pool_delete_command("kid"));
+    harness.create_pool(root_pool_spec("q", "10.1.0.0/16"));
 }
 
 #[test]
 fn invalid_batches_are_rejected() {
-    let mut harness = Harness::new();
-    harness.pool(root("p", "10.0.0.0/31"));
+    let mut harness = StateHarness::new();
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/31"));
     let too_many = (0..1_001)
-        .map(|number| create_claim(&format!("c{number}"), "p", ""))
+        .map(|number| claim_operation(&format!("c{number}"), "p", ""))
         .collect();
-    harness.assert_rejected(batch(true, too_many), "too_many operations 1001 1000");
+    harness.assert_rejected(
+        batch_command(true, too_many),
+        "too_many operations 1001 1000",
+    );
     let three = || {
         (0..3)
-            .map(|number| create_claim(&format!("c{number}"), "p", ""))
+            .map(|number| claim_operation(&format!("c{number}"), "p", ""))
             .collect()
     };
     harness.assert_rejected(
-        batch(true, three()),
+        batch_command(true, three()),
         "batch 2 [not_applied; not_applied; pool_exhausted 32 0 None]",
     );
     let foreign = Command::Batch {
@@ -188,34 +201,37 @@ fn invalid_batches_are_rejected() {
         operations: three(),
     };
     harness.assert_rejected(foreign, "tenant_not_found nobody");
-    let mut other = claim("c", "p", "");
+    let mut other = claim_request("c", "p", "");
     other.tenant = name("other");
     let operations = vec![
-        create_claim("c0", "p", ""),
+        claim_operation("c0", "p", ""),
         Operation::CreateClaim(Box::new(other)),
     ];
     harness.assert_rejected(
-        batch(false, operations),
+        batch_command(false, operations),
         "invalid_field operations[1].tenant",
     );
     let absent = vec![
-        create_claim("c0", "p", ""),
-        release_claim("absent", None),
-        create_claim("c1", "p", ""),
+        claim_operation("c0", "p", ""),
+        release_operation("absent", None),
+        claim_operation("c1", "p", ""),
     ];
     harness.assert_rejected(
-        batch(true, absent),
+        batch_command(true, absent),
         "batch 1 [not_applied; claim_not_found absent 0; not_applied]",
     );
-    harness.ok(batch(
+    harness.ok(batch_command(
         true,
-        vec![create_claim("c0", "p", ""), create_claim("c1", "p", "")],
+        vec![
+            claim_operation("c0", "p", ""),
+            claim_operation("c1", "p", ""),
+        ],
     ));
 }
 
 #[test]
 fn cluster_forms_once_and_versions_activate_in_order() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     assert_eq!(harness.state.cluster_id(), None);
     harness.ok(Command::Form { cluster_id: 7 });
     let revision = harness.state.revision();
@@ -225,7 +241,7 @@ fn cluster_forms_once_and_versions_activate_in_order() {
     harness.assert_rejected(Command::Form { cluster_id: 8 }, "already_formed 7");
     assert_eq!(harness.state.cluster_id(), Some(7));
     for version in [0, 1, 3, u32::MAX] {
-        let refused = harness.refused(Command::ActivateVersion { version });
+        let refused = harness.expect_rejection(Command::ActivateVersion { version });
         assert_eq!(
             format_rejection(&refused),
             format!("version_refused 1 {version}")

@@ -15,18 +15,18 @@ fn many_labels() -> LabelsChange {
 
 #[test]
 fn invalid_pool_edits_are_rejected() {
-    let setup = |harness: &mut Harness| {
-        harness.pool(with_prefix_lengths(
-            root("p", "10.0.0.0/24 10.0.1.0/24"),
+    let setup = |harness: &mut StateHarness| {
+        harness.create_pool(with_prefix_lengths(
+            root_pool_spec("p", "10.0.0.0/24 10.0.1.0/24"),
             None,
             None,
             Some(28),
         ));
-        harness.pool(root("other", "10.9.0.0/16"));
+        harness.create_pool(root_pool_spec("other", "10.9.0.0/16"));
         harness.claim_block("c", "p", "10.0.1.16/28");
-        harness.pool(child("kid", "p", "10.0.1.32/28"));
+        harness.create_pool(child_pool_spec("kid", "p", "10.0.1.32/28"));
     };
-    let edit = |change: PoolChange| into_test_command(pool_edit("p", vec![change]));
+    let edit = |change: PoolChange| into_test_command(pool_edit_command("p", vec![change]));
     let mut stale = PoolEdit {
         tenant: name(TENANT),
         pool: name("p"),
@@ -40,7 +40,7 @@ fn invalid_pool_edits_are_rejected() {
         .collect();
     assert_rejection_table(
         setup,
-        pool_edit(
+        pool_edit_command(
             "p",
             vec![
                 cidrs_change("10.0.1.0/24 10.2.0.0/20"),
@@ -54,13 +54,13 @@ fn invalid_pool_edits_are_rejected() {
                 "tenant_not_found nobody",
             ),
             (
-                into_test_command(pool_edit("nothing", vec![])),
+                into_test_command(pool_edit_command("nothing", vec![])),
                 "pool_not_found acme nothing",
             ),
             (stale_one, "revision_mismatch 1 2"),
             // All immutable fields are reported at once.
             (
-                into_test_command(pool_edit(
+                into_test_command(pool_edit_command(
                     "p",
                     vec![
                         PoolChange::Name(Some(name("q"))),
@@ -71,7 +71,7 @@ fn invalid_pool_edits_are_rejected() {
                             name: name("other"),
                         })),
                         PoolChange::PrefixLength(Some(24)),
-                        PoolChange::Cidr(Some(block("10.0.0.0/24"))),
+                        PoolChange::Cidr(Some(parse_cidr("10.0.0.0/24"))),
                         PoolChange::Owner(Some(owner("node-1"))),
                     ],
                 )),
@@ -109,7 +109,7 @@ fn invalid_pool_edits_are_rejected() {
                 "invalid_field usableOnly",
             ),
             (
-                into_test_command(pool_edit(
+                into_test_command(pool_edit_command(
                     "p",
                     vec![
                         PoolChange::PrivateOnly(true),
@@ -119,7 +119,7 @@ fn invalid_pool_edits_are_rejected() {
                 "not_private cidrs[2] 8.0.0.0/24",
             ),
             (
-                edit(PoolChange::Subnet(Some(block("10.0.0.0/25")))),
+                edit(PoolChange::Subnet(Some(parse_cidr("10.0.0.0/25")))),
                 "invalid_field subnet",
             ),
             (
@@ -166,17 +166,17 @@ fn invalid_pool_edits_are_rejected() {
 
 #[test]
 fn invalid_child_pool_edits_are_rejected() {
-    let setup = |harness: &mut Harness| {
-        harness.pool(root("p", "10.0.0.0/16"));
-        let mut spec = child("kid", "p", "24");
+    let setup = |harness: &mut StateHarness| {
+        harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
+        let mut spec = child_pool_spec("kid", "p", "24");
         spec.owner = Some(owner("node-1"));
-        harness.pool(spec);
+        harness.create_pool(spec);
     };
-    let edit = |change: PoolChange| into_test_command(pool_edit("kid", vec![change]));
+    let edit = |change: PoolChange| into_test_command(pool_edit_command("kid", vec![change]));
     assert_rejection_table(
         setup,
         // The values that were read can be sent back.
-        pool_edit(
+        pool_edit_command(
             "kid",
             vec![
                 PoolChange::Name(Some(name("kid"))),
@@ -204,21 +204,21 @@ fn invalid_child_pool_edits_are_rejected() {
 
 #[test]
 fn invalid_tenant_and_claim_edits_are_rejected() {
-    let setup = |harness: &mut Harness| {
-        harness.ok(tenant("other"));
-        harness.pool(root("p", "10.0.0.0/24"));
+    let setup = |harness: &mut StateHarness| {
+        harness.ok(tenant_spec("other"));
+        harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
         harness.claim_block("c", "p", "28");
     };
     assert_rejection_table(
         setup,
-        tenant_edit(vec![
+        tenant_edit_command(vec![
             TenantChange::Name(Some(name(TENANT))),
             TenantChange::QuotaClaims(Some(0)),
         ]),
         refusals![
             Command::TenantEdit(Box::new(TenantEdit { tenant: name("nobody"), changes: vec![] })) => "tenant_not_found nobody",
-            tenant_edit(vec![TenantChange::Name(Some(name("other")))]) => "invalid_field name",
-            tenant_edit(vec![TenantChange::Labels(many_labels())]) => "invalid_field labels",
+            tenant_edit_command(vec![TenantChange::Name(Some(name("other")))]) => "invalid_field name",
+            tenant_edit_command(vec![TenantChange::Labels(many_labels())]) => "invalid_field labels",
         ],
     );
     let pool = |text: &str| PoolRef {
@@ -227,13 +227,13 @@ fn invalid_tenant_and_claim_edits_are_rejected() {
     };
     assert_rejection_table(
         setup,
-        claim_edit(
+        claim_edit_command(
             "c",
             vec![
                 ClaimChange::Name(Some(name("c"))),
                 ClaimChange::Pool(Some(pool("p"))),
                 ClaimChange::PrefixLength(Some(28)),
-                ClaimChange::Cidr(Some(block("10.0.0.0/28"))),
+                ClaimChange::Cidr(Some(parse_cidr("10.0.0.0/28"))),
                 ClaimChange::Within(vec![]),
                 ClaimChange::Family(Some(Family::IPv4)),
                 ClaimChange::Owner(None),
@@ -241,15 +241,15 @@ fn invalid_tenant_and_claim_edits_are_rejected() {
             ],
         ),
         refusals![
-            claim_edit("nothing", vec![]) => "claim_not_found nothing 0",
-            claim_edit("c", vec![
+            claim_edit_command("nothing", vec![]) => "claim_not_found nothing 0",
+            claim_edit_command("c", vec![
                 ClaimChange::Name(Some(name("d"))), ClaimChange::Pool(Some(pool("q"))), ClaimChange::PrefixLength(Some(29)),
-                ClaimChange::Cidr(Some(block("10.0.0.16/28"))), ClaimChange::Within(vec![block("10.0.0.0/28").into()]),
+                ClaimChange::Cidr(Some(parse_cidr("10.0.0.16/28"))), ClaimChange::Within(vec![parse_cidr("10.0.0.0/28").into()]),
                 ClaimChange::Family(Some(Family::IPv6)), ClaimChange::Owner(Some(owner("n"))),
             ])
                 => "invalid_field name pool prefixLength cidr within family owner",
-            claim_edit("c", vec![ClaimChange::Pool(None)]) => "invalid_field pool",
-            claim_edit("c", vec![ClaimChange::Annotations(many_labels())]) => "invalid_field annotations",
+            claim_edit_command("c", vec![ClaimChange::Pool(None)]) => "invalid_field pool",
+            claim_edit_command("c", vec![ClaimChange::Annotations(many_labels())]) => "invalid_field annotations",
         ],
     );
 }

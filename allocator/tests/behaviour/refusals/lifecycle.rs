@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn invalid_pool_lifecycle_is_rejected() {
     let spec = with_lifecycle(
-        root("p", "10.0.0.0/24"),
+        root_pool_spec("p", "10.0.0.0/24"),
         PoolLifecycle {
             grace_seconds: Some(10),
             reclaim_policy: Some(ReclaimPolicy::Retain),
@@ -20,26 +20,29 @@ fn invalid_pool_lifecycle_is_rejected() {
         |_| {},
         spec.clone(),
         refusals![
-            modified_pool_create(spec.clone(), |spec| spec.lifecycle.max_grace_seconds = Some(9)) => "invalid_field graceSeconds",
-            modified_pool_create(spec.clone(), |spec| spec.lifecycle.allow_retain = Some(false)) => "invalid_field reclaimPolicy",
-            modified_pool_create(spec, |spec| spec.lifecycle.max_ttl_seconds = Some(0)) => "invalid_field maxTtlSeconds",
+            pool_create_command_with(spec.clone(), |spec| spec.lifecycle.max_grace_seconds = Some(9)) => "invalid_field graceSeconds",
+            pool_create_command_with(spec.clone(), |spec| spec.lifecycle.allow_retain = Some(false)) => "invalid_field reclaimPolicy",
+            pool_create_command_with(spec, |spec| spec.lifecycle.max_ttl_seconds = Some(0)) => "invalid_field maxTtlSeconds",
         ],
     );
 }
 
 #[test]
 fn invalid_claim_lifecycle_is_rejected() {
-    let setup = |harness: &mut Harness| {
+    let setup = |harness: &mut StateHarness| {
         let lifecycle = PoolLifecycle {
             grace_seconds: Some(10),
             max_ttl_seconds: Some(60),
             ..PoolLifecycle::default()
         };
-        harness.pool(with_lifecycle(root("p", "10.0.0.0/24"), lifecycle));
+        harness.create_pool(with_lifecycle(
+            root_pool_spec("p", "10.0.0.0/24"),
+            lifecycle,
+        ));
         harness.claim_block("there", "p", "");
     };
     let with = |change: fn(&mut ClaimSpec)| {
-        let mut spec = claim("c", "p", "");
+        let mut spec = claim_request("c", "p", "");
         (spec.lifecycle.ttl_seconds, spec.lifecycle.grace_seconds) = (Some(60), Some(10));
         spec.lifecycle.reclaim_policy = Some(ReclaimPolicy::Delete);
         change(&mut spec);
@@ -62,13 +65,16 @@ fn invalid_claim_lifecycle_is_rejected() {
 
 #[test]
 fn invalid_confirmations_and_renewals_are_rejected() {
-    let setup = |harness: &mut Harness| {
+    let setup = |harness: &mut StateHarness| {
         let lifecycle = PoolLifecycle {
             max_ttl_seconds: Some(60),
             ..PoolLifecycle::default()
         };
-        harness.pool(with_lifecycle(root("p", "10.0.0.0/24"), lifecycle));
-        let mut spec = claim("c", "p", "");
+        harness.create_pool(with_lifecycle(
+            root_pool_spec("p", "10.0.0.0/24"),
+            lifecycle,
+        ));
+        let mut spec = claim_request("c", "p", "");
         spec.owner = Some(owner("node-1"));
         harness.claim(spec);
         harness.claim_block("unowned", "p", "");
@@ -119,9 +125,9 @@ fn invalid_confirmations_and_renewals_are_rejected() {
 
 #[test]
 fn invalid_reclaims_are_rejected() {
-    let setup = |harness: &mut Harness| {
-        harness.pool(with_lifecycle(
-            root("p", "10.0.0.0/24"),
+    let setup = |harness: &mut StateHarness| {
+        harness.create_pool(with_lifecycle(
+            root_pool_spec("p", "10.0.0.0/24"),
             grace_lifecycle(10),
         ));
         harness.claim_block("a", "p", "");
@@ -132,7 +138,7 @@ fn invalid_reclaims_are_rejected() {
         Command::AllocationReclaim(AllocationReclaim {
             tenant: name(tenant),
             space: name(space),
-            cidr: block(cidr),
+            cidr: parse_cidr(cidr),
             generation,
         })
     };

@@ -154,14 +154,14 @@ fn format_batch_conflict(clash: &Clash) -> String {
 
 /// Each row on a fresh state: the accepted command (as a dry run), then the refused ones.
 pub(super) fn assert_rejection_table(
-    setup: impl Fn(&mut Harness),
+    setup: impl Fn(&mut StateHarness),
     accepted: impl Into<TestCommand>,
     refused: Vec<(TestCommand, &str)>,
 ) {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     setup(&mut harness);
     for (given, expected) in refused {
-        assert_eq!(format_rejection(&harness.refused(given)), expected);
+        assert_eq!(format_rejection(&harness.expect_rejection(given)), expected);
     }
     harness.ok(accepted);
 }
@@ -170,7 +170,7 @@ pub(super) fn into_test_command(command: impl Into<TestCommand>) -> TestCommand 
     command.into()
 }
 
-pub(super) fn modified_pool_create(
+pub(super) fn pool_create_command_with(
     mut spec: PoolSpec,
     change: impl FnOnce(&mut PoolSpec),
 ) -> TestCommand {

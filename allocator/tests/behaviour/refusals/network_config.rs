@@ -5,8 +5,8 @@ use crate::prelude::*;
 
 use super::format_rejection;
 
-const V4: &str = "10.0.0.0/16";
-const V6: &str = "2001:db8::/64";
+const IPV4_POOL_CIDR: &str = "10.0.0.0/16";
+const IPV6_POOL_CIDR: &str = "2001:db8::/64";
 
 fn with_mtu(mtu: u32) -> NetworkConfig {
     NetworkConfig {
@@ -63,7 +63,7 @@ fn numbered_labels(number: usize) -> Labels {
 }
 
 /// Each row has a CIDR, the last accepted value, the first rejected value, and the field in the error.
-fn boundary_cases() -> Vec<(&'static str, NetworkConfig, NetworkConfig, &'static str)> {
+fn network_config_limit_cases() -> Vec<(&'static str, NetworkConfig, NetworkConfig, &'static str)> {
     let twice = |change: fn(&mut Route)| {
         let mut second = route("10.9.0.0/16", "10.0.0.2");
         change(&mut second);
@@ -71,128 +71,133 @@ fn boundary_cases() -> Vec<(&'static str, NetworkConfig, NetworkConfig, &'static
     };
     let nameservers = |number| with_dns(|dns| dns.nameservers = vec![address("10.0.0.53"); number]);
     vec![
-        (V4, with_mtu(68), with_mtu(67), "mtu"),
-        (V4, with_mtu(65_535), with_mtu(65_536), "mtu"),
-        (V6, with_mtu(1_280), with_mtu(1_279), "mtu"),
-        (V4, many_routes(64), many_routes(65), "routes"),
+        (IPV4_POOL_CIDR, with_mtu(68), with_mtu(67), "mtu"),
+        (IPV4_POOL_CIDR, with_mtu(65_535), with_mtu(65_536), "mtu"),
+        (IPV6_POOL_CIDR, with_mtu(1_280), with_mtu(1_279), "mtu"),
+        (IPV4_POOL_CIDR, many_routes(64), many_routes(65), "routes"),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("10.9.0.0/16", |one| one.gw = Some(address("10.0.0.1"))),
             with_route("10.9.0.0/16", |one| one.gw = Some(address("fe80::1"))),
             "routes[0].gw",
         ),
         // A route leads into either family; its parts are of that family.
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("::/0", |one| one.gw = Some(address("fe80::1"))),
             with_route("::/0", |one| one.gw = Some(address("10.0.0.1"))),
             "routes[0].gw",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("::/0", |one| one.mtu = Some(1_280)),
             with_route("::/0", |one| one.mtu = Some(1_279)),
             "routes[0].mtu",
         ),
         (
-            V6,
+            IPV6_POOL_CIDR,
             with_route("0.0.0.0/0", |one| one.mtu = Some(68)),
             with_route("0.0.0.0/0", |one| one.mtu = Some(67)),
             "routes[0].mtu",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("0.0.0.0/0", |one| one.advmss = Some(1)),
             with_route("0.0.0.0/0", |one| one.advmss = Some(0)),
             "routes[0].advmss",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("0.0.0.0/0", |one| one.advmss = Some(65_535)),
             with_route("0.0.0.0/0", |one| one.advmss = Some(65_536)),
             "routes[0].advmss",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_route("0.0.0.0/0", |one| one.scope = Some(255)),
             with_route("0.0.0.0/0", |one| one.scope = Some(256)),
             "routes[0].scope",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             twice(|one| one.priority = Some(1)),
             twice(|_| {}),
             "routes[1]",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             twice(|one| one.table = Some(u32::MAX)),
             twice(|one| one.mtu = Some(1_400)),
             "routes[1]",
         ),
-        (V4, nameservers(16), nameservers(17), "dns.nameservers"),
         (
-            V4,
+            IPV4_POOL_CIDR,
+            nameservers(16),
+            nameservers(17),
+            "dns.nameservers",
+        ),
+        (
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.search = filler_strings(16, 253)),
             with_dns(|dns| dns.search = filler_strings(17, 253)),
             "dns.search",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.options = filler_strings(16, 255)),
             with_dns(|dns| dns.options = filler_strings(17, 255)),
             "dns.options",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.search = filler_strings(1, 253)),
             with_dns(|dns| dns.search = filler_strings(1, 254)),
             "dns.search[0]",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.options = filler_strings(1, 255)),
             with_dns(|dns| dns.options = filler_strings(1, 256)),
             "dns.options[0]",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.domain = Some("cluster.local".into())),
             with_dns(|dns| dns.domain = Some("cluster local".into())),
             "dns.domain",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.domain = Some(".".into())),
             with_dns(|dns| dns.domain = Some("".into())),
             "dns.domain",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_dns(|dns| dns.options = vec!["ndots:5".into()]),
             with_dns(|dns| dns.options = vec!["ndots:5\nnameserver 192.0.2.1".into()]),
             "dns.options[0]",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_parameters(numbered_labels(16)),
             with_parameters(numbered_labels(17)),
             "parameters",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_parameters(labels(&[(&"k".repeat(63), "")])),
             with_parameters(labels(&[(&"k".repeat(64), "")])),
             "parameters",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_parameters(labels(&[("k", "")])),
             with_parameters(labels(&[("", "")])),
             "parameters",
         ),
         (
-            V4,
+            IPV4_POOL_CIDR,
             with_parameters(labels(&[("k", &"v".repeat(255))])),
             with_parameters(labels(&[("k", &"v".repeat(256))])),
             "parameters.k",
@@ -233,7 +238,7 @@ fn network_config_changes(network_config: &NetworkConfig) -> Vec<PoolChange> {
         .collect()
 }
 
-fn assert_refused(rejection: &Rejection, field: &str) {
+fn assert_invalid_field(rejection: &Rejection, field: &str) {
     assert_eq!(
         format_rejection(rejection),
         format!("invalid_field {field}")
@@ -242,20 +247,23 @@ fn assert_refused(rejection: &Rejection, field: &str) {
 
 #[test]
 fn network_config_limits_apply_on_create_and_edit() {
-    for (cidr, allowed, beyond, field) in boundary_cases() {
-        let mut harness = Harness::new();
-        let length = if cidr == V4 { "24" } else { "80" };
-        harness.pool(with_network(root("p", cidr), allowed.clone()));
-        harness.pool(with_network(child("kid", "p", length), allowed.clone()));
-        let there = root(
+    for (cidr, allowed, beyond, field) in network_config_limit_cases() {
+        let mut harness = StateHarness::new();
+        let length = if cidr == IPV4_POOL_CIDR { "24" } else { "80" };
+        harness.create_pool(with_network(root_pool_spec("p", cidr), allowed.clone()));
+        harness.create_pool(with_network(
+            child_pool_spec("kid", "p", length),
+            allowed.clone(),
+        ));
+        let there = root_pool_spec(
             "plain",
-            if cidr == V4 {
+            if cidr == IPV4_POOL_CIDR {
                 "10.1.0.0/16"
             } else {
                 "2001:db8:1::/64"
             },
         );
-        harness.pool(there.clone());
+        harness.create_pool(there.clone());
         harness.edit_pool("plain", network_config_changes(&allowed));
         harness.edit_pool(
             "plain",
@@ -264,40 +272,43 @@ fn network_config_limits_apply_on_create_and_edit() {
 
         let mut other = with_network(there, beyond.clone());
         other.name = name("q");
-        other.source = root(
+        other.source = root_pool_spec(
             "q",
-            if cidr == V4 {
+            if cidr == IPV4_POOL_CIDR {
                 "10.2.0.0/16"
             } else {
                 "2001:db8:2::/64"
             },
         )
         .source;
-        assert_refused(&harness.refused(other), field);
-        let child_spec = with_network(child("other", "p", length), beyond.clone());
-        assert_refused(&harness.refused(child_spec), field);
-        let edit = pool_edit("plain", network_config_changes(&beyond));
-        assert_refused(&harness.refused(edit), field);
+        assert_invalid_field(&harness.expect_rejection(other), field);
+        let child_spec = with_network(child_pool_spec("other", "p", length), beyond.clone());
+        assert_invalid_field(&harness.expect_rejection(child_spec), field);
+        let edit = pool_edit_command("plain", network_config_changes(&beyond));
+        assert_invalid_field(&harness.expect_rejection(edit), field);
     }
 }
 
 #[test]
 fn all_invalid_fields_are_reported_at_once() {
-    let mut harness = Harness::new();
+    let mut harness = StateHarness::new();
     let wrong = NetworkConfig {
         mtu: Some(1),
         ..with_route("10.9.0.0/16", |one| {
             (one.gw, one.scope) = (Some(address("fe80::1")), Some(256));
         })
     };
-    let spec = with_network(root("p", V4), wrong);
-    assert_refused(&harness.refused(spec), "mtu routes[0].gw routes[0].scope");
+    let spec = with_network(root_pool_spec("p", IPV4_POOL_CIDR), wrong);
+    assert_invalid_field(
+        &harness.expect_rejection(spec),
+        "mtu routes[0].gw routes[0].scope",
+    );
     // Parameters that come to too many one by one are refused too.
-    harness.pool(with_network(
-        root("p", V4),
+    harness.create_pool(with_network(
+        root_pool_spec("p", IPV4_POOL_CIDR),
         with_parameters(numbered_labels(16)),
     ));
     let more = labels_change(&[("one-more", Some("v"))]);
-    let edit = pool_edit("p", vec![PoolChange::Parameters(Some(more))]);
-    assert_refused(&harness.refused(edit), "parameters");
+    let edit = pool_edit_command("p", vec![PoolChange::Parameters(Some(more))]);
+    assert_invalid_field(&harness.expect_rejection(edit), "parameters");
 }

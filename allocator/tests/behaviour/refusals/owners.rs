@@ -7,11 +7,11 @@ use crate::reconcile::reconcile_request;
 
 use super::*;
 
-fn setup(harness: &mut Harness) {
-    harness.pool(root("p", "10.0.0.0/24"));
-    harness.pool(root("q", "10.1.0.0/24"));
+fn create_pools_and_owned_claim(harness: &mut StateHarness) {
+    harness.create_pool(root_pool_spec("p", "10.0.0.0/24"));
+    harness.create_pool(root_pool_spec("q", "10.1.0.0/24"));
     create_owned_claim(harness, "a", "p", "node-1");
-    harness.pool(child("c", "q", "28"));
+    harness.create_pool(child_pool_spec("c", "q", "28"));
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn invalid_owner_releases_are_rejected() {
         command
     };
     assert_rejection_table(
-        setup,
+        create_pools_and_owned_claim,
         with(|_, _| {}),
         refusals![
             with(|release, _| release.tenant = name("nobody")) => "tenant_not_found nobody",
@@ -53,7 +53,7 @@ fn invalid_releases_by_list_are_rejected() {
         release.tenant = name("nobody");
     }
     assert_rejection_table(
-        setup,
+        create_pools_and_owned_claim,
         release_listed_command(&[("10.0.0.0/32", 1)]),
         refusals![
             nowhere => "tenant_not_found nobody",
@@ -77,7 +77,7 @@ fn invalid_cascades_are_rejected() {
         command
     };
     assert_rejection_table(
-        setup,
+        create_pools_and_owned_claim,
         with(|_| {}),
         refusals![
             with(|cascade| cascade.as_of_revision = 6) => "invalid_field asOfRevision",
@@ -96,10 +96,10 @@ fn invalid_reconcile_requests_are_rejected() {
         let mut asked = reconcile_request("", 1, 2, 0);
         (asked.as_of_revision, asked.release_at_most) = (Some(5), Some(1));
         change(&mut asked);
-        crate::reconcile::as_command(asked)
+        crate::reconcile::reconcile_command(asked)
     };
     assert_rejection_table(
-        setup,
+        create_pools_and_owned_claim,
         with(|_| {}),
         refusals![
             with(|asked| asked.as_of_revision = Some(6)) => "invalid_field asOfRevision",

@@ -5,7 +5,7 @@ use allocator::history::ChangeFilter;
 use allocator::name::Name;
 use allocator::view::EventId;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use super::{List, PageKey};
 use crate::parse;
 use crate::problem::Problem;
@@ -25,7 +25,7 @@ impl PassList {
         Self::new(
             operation,
             "",
-            &Parameters::for_operation(operation, query)?,
+            &QueryParameters::for_operation(operation, query)?,
             kind,
         )
     }
@@ -34,7 +34,7 @@ impl PassList {
 impl ChangeList {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("change_list", query)?;
+        let parameters = QueryParameters::for_operation("change_list", query)?;
         let filter = ChangeFilter {
             tenant: parameters.parse_value("tenant", parse::name)?,
             actor: parameters.text("who").map(Box::from),

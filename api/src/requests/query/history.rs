@@ -4,7 +4,7 @@ use allocator::history::{HistoryFilter, HistoryKey, Moment};
 use allocator::name::Name;
 use allocator::view::EventId;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use super::watch::parse_event_id;
 use super::{List, PageKey, Reading, parse_space_parameter};
 use crate::parse;
@@ -17,7 +17,7 @@ pub type HistoryList = List<HistoryFilter, HistoryKey>;
 impl HistoryList {
     /// Parses the query string for the history of one tenant, or of all.
     pub fn parse(query: Option<&str>, tenant: Option<&Name>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("history_list", query)?;
+        let parameters = QueryParameters::for_operation("history_list", query)?;
         let filter = HistoryFilter {
             tenant: tenant.cloned(),
             space: parameters.parse_value("space", parse::name)?,
@@ -68,7 +68,7 @@ pub struct EventList {
 impl EventList {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("event_list", query)?;
+        let parameters = QueryParameters::for_operation("event_list", query)?;
         let after = parameters
             .text("after")
             .map(|text| parse_event_id(text, "after"));
@@ -94,7 +94,7 @@ pub struct Lookup {
 impl Lookup {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("lookup_show", query)?;
+        let parameters = QueryParameters::for_operation("lookup_show", query)?;
         let moment = |text: &str| {
             if text.bytes().all(|byte| byte.is_ascii_digit()) {
                 parse::whole_number(text, 0, JSON_SAFE_INTEGER_MAX).map(Moment::Revision)

@@ -6,7 +6,7 @@ use allocator::filter::{
 };
 use allocator::name::Name;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use super::{List, PageKey};
 use crate::parse;
 use crate::problem::Problem;
@@ -31,7 +31,7 @@ pub type AllocationListAll = List<AllocationFilter, TenantKey<AllocationKey>>;
 impl TenantList {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("tenant_list", query)?;
+        let parameters = QueryParameters::for_operation("tenant_list", query)?;
         let labels = parameters.label_selector()?;
         Self::new("tenant_list", "", &parameters, TenantFilter { labels })
     }
@@ -40,7 +40,7 @@ impl TenantList {
 impl ClassList {
     /// Parses the query string.
     pub fn parse(query: Option<&str>, tenant: &Name) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("class_list", query)?;
+        let parameters = QueryParameters::for_operation("class_list", query)?;
         Self::new(
             "class_list",
             tenant.as_str(),
@@ -56,7 +56,7 @@ macro_rules! lists {
         impl $one {
             /// Parses the query string of a tenant's list.
             pub fn parse(query: Option<&str>, tenant: &Name) -> Result<Self, Problem> {
-                let parameters = Parameters::for_operation($one_id, query)?;
+                let parameters = QueryParameters::for_operation($one_id, query)?;
                 let filter = $filter(&parameters)?;
                 Self::new($one_id, tenant.as_str(), &parameters, filter)
             }
@@ -65,7 +65,7 @@ macro_rules! lists {
         impl $all {
             /// Parses the query string of the list over all tenants.
             pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-                let parameters = Parameters::for_operation($all_id, query)?;
+                let parameters = QueryParameters::for_operation($all_id, query)?;
                 let filter = $filter(&parameters)?;
                 Self::new($all_id, "", &parameters, filter)
             }
@@ -79,7 +79,7 @@ lists! {
     AllocationList "allocation_list", AllocationListAll "allocation_list_all": parse_allocation_filter;
 }
 
-fn parse_pool_filter(parameters: &Parameters) -> Result<PoolFilter, Problem> {
+fn parse_pool_filter(parameters: &QueryParameters) -> Result<PoolFilter, Problem> {
     Ok(PoolFilter {
         parent: parameters.parse_value("parent", parse::name)?,
         class: parameters.parse_value("class", parse::name)?,
@@ -94,7 +94,7 @@ fn parse_pool_filter(parameters: &Parameters) -> Result<PoolFilter, Problem> {
     })
 }
 
-fn parse_claim_filter(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
+fn parse_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
         class: parameters.parse_value("class", parse::name)?,
         ..parse_holder_filter(parameters)?
@@ -102,7 +102,7 @@ fn parse_claim_filter(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
 }
 
 /// The filters that claims and allocations have in common.
-fn parse_holder_filter(parameters: &Parameters) -> Result<ClaimFilter, Problem> {
+fn parse_holder_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
         pool: parameters.parse_value("pool", parse::name)?,
         class: None,
@@ -120,7 +120,7 @@ fn parse_holder_filter(parameters: &Parameters) -> Result<ClaimFilter, Problem> 
 }
 
 /// An allocation is filtered by its holder's fields.
-fn parse_allocation_filter(parameters: &Parameters) -> Result<AllocationFilter, Problem> {
+fn parse_allocation_filter(parameters: &QueryParameters) -> Result<AllocationFilter, Problem> {
     let holder = parse_holder_filter(parameters)?;
     Ok(AllocationFilter {
         pool: holder.pool,

@@ -2,7 +2,7 @@
 
 use allocator::prefix::{Address, Family, Prefix};
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use super::{LIMIT_MAX, Reading, check_prefix_length_for_family};
 use crate::parse;
 use crate::problem::Problem;
@@ -23,7 +23,7 @@ pub struct Map {
 impl Map {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("pool_map", query)?;
+        let parameters = QueryParameters::for_operation("pool_map", query)?;
         Ok(Self {
             reading: parameters.read_consistency(),
             prefix_length: parameters.number("prefixLength"),
@@ -60,7 +60,7 @@ pub struct Cells {
 impl Cells {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("pool_cells", query)?;
+        let parameters = QueryParameters::for_operation("pool_cells", query)?;
         Ok(Self {
             reading: parameters.read_consistency(),
             within: parameters.parse_value("within", parse::cidr)?,

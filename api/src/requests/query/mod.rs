@@ -30,7 +30,7 @@ pub use lists::{
     TenantList,
 };
 pub use map::{Cells, Map};
-use parameters::Parameters;
+use parameters::QueryParameters;
 pub use removal::{Cascade, PoolDelete};
 pub use search::{Search, SearchKey};
 pub use watch::Watch;
@@ -63,7 +63,7 @@ pub struct Reading {
 impl Reading {
     /// A read without other parameters.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        Ok(Parameters::parse(query, &[READING])?.read_consistency())
+        Ok(QueryParameters::parse(query, &[READING])?.read_consistency())
     }
 }
 
@@ -78,7 +78,7 @@ impl Mutation {
     /// A mutation without other parameters.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         Ok(Self {
-            dry_run: Parameters::parse(query, &[DRY_RUN])?.flag("dryRun"),
+            dry_run: QueryParameters::parse(query, &[DRY_RUN])?.flag("dryRun"),
         })
     }
 }
@@ -95,7 +95,7 @@ pub struct PoolCreation {
 impl PoolCreation {
     /// The parameters of a query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::parse(query, &[RECOVERY, DRY_RUN])?;
+        let parameters = QueryParameters::parse(query, &[RECOVERY, DRY_RUN])?;
         Ok(Self {
             dry_run: parameters.flag("dryRun"),
             recovery: parameters.flag("recovery"),
@@ -115,7 +115,7 @@ pub struct Release {
 impl Release {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("claim_release", query)?;
+        let parameters = QueryParameters::for_operation("claim_release", query)?;
         Ok(Self {
             dry_run: parameters.flag("dryRun"),
             generation: parameters.number("generation"),
@@ -139,7 +139,7 @@ pub struct Free {
 impl Free {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("pool_free", query)?;
+        let parameters = QueryParameters::for_operation("pool_free", query)?;
         Ok(Self {
             reading: parameters.read_consistency(),
             prefix_length: parameters.number("prefixLength"),
@@ -178,15 +178,15 @@ pub struct InSpace {
 impl InSpace {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        Self::from_parameters(&Parameters::for_operation("allocation_show", query)?)
+        Self::from_parameters(&QueryParameters::for_operation("allocation_show", query)?)
     }
 
     /// Parses the query string of the `DELETE`, which is always rejected, even as a dry run.
     pub fn parse_mutation(query: Option<&str>) -> Result<Self, Problem> {
-        Self::from_parameters(&Parameters::for_operation("allocation_delete", query)?)
+        Self::from_parameters(&QueryParameters::for_operation("allocation_delete", query)?)
     }
 
-    fn from_parameters(parameters: &Parameters) -> Result<Self, Problem> {
+    fn from_parameters(parameters: &QueryParameters) -> Result<Self, Problem> {
         Ok(Self {
             reading: parameters.read_consistency(),
             space: parse_space_parameter(parameters)?,
@@ -194,7 +194,7 @@ impl InSpace {
     }
 }
 
-fn parse_space_parameter(parameters: &Parameters) -> Result<Name, Problem> {
+fn parse_space_parameter(parameters: &QueryParameters) -> Result<Name, Problem> {
     let default = || Name::new(SPACE_DEFAULT).expect("the default space is a name");
     let stated = parameters.parse_value("space", parse::name)?;
     Ok(stated.unwrap_or_else(default))
@@ -212,7 +212,7 @@ pub struct Digest {
 impl Digest {
     /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("digest_show", query)?;
+        let parameters = QueryParameters::for_operation("digest_show", query)?;
         Ok(Self {
             reading: parameters.read_consistency(),
             revision: parameters.number("revision"),
@@ -251,7 +251,7 @@ impl<F, K: PageKey> List<F, K> {
     fn new(
         operation: &str,
         scope: &str,
-        parameters: &Parameters,
+        parameters: &QueryParameters,
         filter: F,
     ) -> Result<Self, Problem> {
         let filters = parameters.canonical_filters();
@@ -278,10 +278,10 @@ impl<F, K: PageKey> List<F, K> {
 
 /// Refuses every parameter, for operations that have none.
 pub fn none(query: Option<&str>) -> Result<(), Problem> {
-    Parameters::parse(query, &[]).map(|_| ())
+    QueryParameters::parse(query, &[]).map(|_| ())
 }
 
-impl Parameters {
+impl QueryParameters {
     fn limit(&self) -> u64 {
         self.number("limit").unwrap_or(LIMIT_DEFAULT)
     }

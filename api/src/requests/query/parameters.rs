@@ -13,9 +13,9 @@ use crate::routes::{self, Parameter, ParameterLocation, Values};
 use crate::selector;
 
 /// The pairs of a query string: each known, stated once and in its bounds.
-pub(super) struct Parameters(Vec<(&'static str, String)>);
+pub(super) struct QueryParameters(Vec<(&'static str, String)>);
 
-impl Parameters {
+impl QueryParameters {
     /// Reads the query string of an operation.
     pub(super) fn for_operation(operation: &str, query: Option<&str>) -> Result<Self, Problem> {
         let operation = routes::operation(operation).expect("the operation is in the table");

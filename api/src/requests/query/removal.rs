@@ -4,7 +4,7 @@ use allocator::cascade::PoolCascade;
 use allocator::command::Command;
 use allocator::name::Name;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use crate::problem::Problem;
 
 /// Parameters of `pool_delete`.
@@ -31,7 +31,7 @@ impl PoolDelete {
     /// # Errors
     /// `invalid_parameter`, also for `cascade` without `asOfRevision`, and for `asOfRevision` or `limit` without `cascade`.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("pool_delete", query)?;
+        let parameters = QueryParameters::for_operation("pool_delete", query)?;
         let as_of_revision = parameters.number("asOfRevision");
         let limit: Option<u32> = parameters.number("limit");
         let cascade = match (parameters.flag("cascade"), as_of_revision) {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cascade_requires_a_revision_and_its_limits_require_cascade() {
+    fn cascade_delete_needs_as_of_revision_and_limit_needs_cascade() {
         let parsed = |query: &str| PoolDelete::parse(Some(query));
         let cascade = parsed("cascade=true&asOfRevision=7&limit=10000&dryRun=true").unwrap();
         let bounds = Cascade {

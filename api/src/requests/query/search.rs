@@ -2,7 +2,7 @@
 
 use allocator::search::SearchCursor;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use super::{List, PageKey};
 use crate::problem::Problem;
 
@@ -24,21 +24,21 @@ impl SearchKey {
 }
 
 /// Maximum bytes of the search text.
-const QUERY_BYTES_MAX: usize = 256;
+const SEARCH_TEXT_BYTES_MAX: usize = 256;
 
 impl Search {
     /// Parses the query string for the objects of `tenant`, or of all where it is empty.
     pub fn parse(query: Option<&str>, tenant: &str) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("object_search", query)?;
+        let parameters = QueryParameters::for_operation("object_search", query)?;
         let text = parameters.text("q").unwrap_or_default();
         let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
-        if words.is_empty() || text.len() > QUERY_BYTES_MAX {
+        if words.is_empty() || text.len() > SEARCH_TEXT_BYTES_MAX {
             let problem = if words.is_empty() {
                 "is missing"
             } else {
                 "is too long"
             };
-            let allowed = format!("words, in at most {QUERY_BYTES_MAX} bytes");
+            let allowed = format!("words, in at most {SEARCH_TEXT_BYTES_MAX} bytes");
             return Err(Problem::invalid_parameter("q", problem, allowed));
         }
         Self::new("object_search", tenant, &parameters, words)

@@ -7,7 +7,7 @@ use expect_test::expect;
 
 use super::*;
 
-fn acme() -> Name {
+fn acme_tenant() -> Name {
     Name::new("acme").unwrap()
 }
 
@@ -16,7 +16,7 @@ fn list_parses_all_its_parameters() {
     let query = "limit=7&pool=p&space=blue&family=IPv6&purpose=Claim&phase=InUse&owner=node-7/a&ownerPrefix=node-7\
                  &within=10.0.0.0%2F8&contains=10.1.2.3&allocatedBefore=2026-03-01T12:00:00Z\
                  &labelSelector=app%3Dweb,!old&consistency=linearizable&maxStalenessMs=250";
-    let list = AllocationList::parse(Some(query), &acme()).unwrap();
+    let list = AllocationList::parse(Some(query), &acme_tenant()).unwrap();
     expect![[r#"
         Reading {
             consistency: Linearizable,
@@ -76,19 +76,20 @@ fn list_parses_all_its_parameters() {
 
 #[test]
 fn list_resumes_after_the_key_in_its_page_token() {
-    let first = ClaimList::parse(Some("pool=p&owner=o"), &acme()).unwrap();
+    let first = ClaimList::parse(Some("pool=p&owner=o"), &acme_tenant()).unwrap();
     assert_eq!((first.limit, &first.after), (100, &None));
     let token = first.next_page_token(&Name::new("c-9").unwrap());
     let query = format!("owner=o&limit=5&pool=p&pageToken={token}");
-    let second = ClaimList::parse(Some(&query), &acme()).unwrap();
+    let second = ClaimList::parse(Some(&query), &acme_tenant()).unwrap();
     assert_eq!(second.after, Some(Name::new("c-9").unwrap()));
-    let other = ClaimList::parse(Some(&format!("owner=o&pageToken={token}")), &acme()).unwrap_err();
+    let other =
+        ClaimList::parse(Some(&format!("owner=o&pageToken={token}")), &acme_tenant()).unwrap_err();
     assert_eq!(other.facts["parameter"], "pageToken");
 }
 
 #[test]
 fn allocation_key_round_trips_through_its_page_token() {
-    let list = AllocationList::parse(None, &acme()).unwrap();
+    let list = AllocationList::parse(None, &acme_tenant()).unwrap();
     let own = AllocationKey::Own {
         pool: Name::new("p").unwrap(),
         cidr: "2001:db8::/64".parse().unwrap(),
@@ -99,7 +100,7 @@ fn allocation_key_round_trips_through_its_page_token() {
     };
     for key in [own, foreign] {
         let query = format!("pageToken={}", list.next_page_token(&key));
-        let parsed = AllocationList::parse(Some(&query), &acme()).unwrap();
+        let parsed = AllocationList::parse(Some(&query), &acme_tenant()).unwrap();
         assert_eq!(parsed.after, Some(key));
     }
 }
@@ -151,7 +152,7 @@ fn invalid_parameter_error_names_it_and_the_allowed_values() {
     let mut table = String::new();
     let lines = expected.data().lines().map(str::trim);
     for query in lines.filter(|line| !line.is_empty() && !line.starts_with("invalid_parameter")) {
-        let problem = ClaimList::parse(Some(query), &acme()).unwrap_err();
+        let problem = ClaimList::parse(Some(query), &acme_tenant()).unwrap_err();
         writeln!(table, "{query}\n    {}: {}", problem.code, problem.detail).unwrap();
     }
     expected.assert_eq(&table);

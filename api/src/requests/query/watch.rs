@@ -4,7 +4,7 @@ use allocator::name::Name;
 use allocator::view::EventId;
 use allocator::watch::EventFilter;
 
-use super::parameters::Parameters;
+use super::parameters::QueryParameters;
 use crate::parse::{self, ParseError};
 use crate::problem::Problem;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;
@@ -23,7 +23,7 @@ pub struct Watch {
 impl Watch {
     /// Parses the query string for the events of one tenant, or of all.
     pub fn parse(query: Option<&str>, tenant: Option<&Name>) -> Result<Self, Problem> {
-        let parameters = Parameters::for_operation("event_watch", query)?;
+        let parameters = QueryParameters::for_operation("event_watch", query)?;
         let scope = tenant.map_or("", Name::as_str);
         Ok(Self {
             filter: EventFilter {
@@ -71,7 +71,7 @@ pub(super) fn parse_event_id(text: &str, parameter: &str) -> Result<EventId, Pro
 mod tests {
     use super::*;
 
-    fn id(revision: u64, ordinal: u32) -> EventId {
+    fn event_id(revision: u64, ordinal: u32) -> EventId {
         EventId { revision, ordinal }
     }
 
@@ -79,10 +79,10 @@ mod tests {
     fn watch_resumes_after_the_last_seen_event() {
         let watch = Watch::parse(Some("fromRevision=5&kind=Pool"), None).unwrap();
         let table = [
-            (None, id(5, u32::MAX)),
-            (Some("7.3"), id(7, 3)),
-            (Some("7"), id(7, u32::MAX)),
-            (Some("0.0"), id(0, 0)),
+            (None, event_id(5, u32::MAX)),
+            (Some("7.3"), event_id(7, 3)),
+            (Some("7"), event_id(7, u32::MAX)),
+            (Some("0.0"), event_id(0, 0)),
         ];
         for (last, expected) in table {
             assert_eq!(watch.after(last), Ok(Some(expected)), "{last:?}");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn only_equal_watches_have_equal_identities() {
+    fn watch_identity_depends_only_on_tenant_and_filters() {
         let tenant = Name::new("acme").unwrap();
         let identity = |query: &str, tenant| Watch::parse(Some(query), tenant).unwrap().identity;
         let first = identity("kind=Claim&pool=p", Some(&tenant));

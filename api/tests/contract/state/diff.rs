@@ -10,9 +10,9 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
-use super::{ApiHarness, acme};
+use super::{ApiHarness, acme_tenant};
 
-const CASES: u64 = 300;
+const RANDOM_CASE_COUNT: u64 = 300;
 
 struct ResourceFixture {
     fields: Fields,
@@ -26,7 +26,7 @@ struct ResourceFixture {
     edit: fn(&mut ApiHarness, &Value) -> (u16, Value),
 }
 
-fn with_metadata(mut samples: Value) -> Value {
+fn with_metadata_samples(mut samples: Value) -> Value {
     samples["labels"] = json!([{}, { "a": "1" }, { "a": "2", "b": "" }, { "c": "3" }]);
     samples["annotations"] = samples["labels"].clone();
     samples["description"] = json!(["", "one", "two"]);
@@ -55,9 +55,9 @@ fn pool_fixture() -> ResourceFixture {
     ResourceFixture {
         fields: PoolCreate::FIELDS,
         base: json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "defaultPrefixLength": 32, "classes": ["a"] }),
-        samples: with_metadata(samples),
+        samples: with_metadata_samples(samples),
         immutable: "space family parent prefixLength cidr owner keepEmptySeconds carvedFor",
-        create: ApiHarness::pool,
+        create: ApiHarness::pool_create,
         edit: ApiHarness::pool_edit,
     }
 }
@@ -66,13 +66,13 @@ fn claim_fixture() -> ResourceFixture {
     ResourceFixture {
         fields: ClaimCreate::FIELDS,
         base: json!({ "name": "c", "pool": "p" }),
-        samples: with_metadata(
+        samples: with_metadata_samples(
             json!({ "ttlSeconds": [60, 90], "graceSeconds": [0, 30], "reclaimPolicy": ["Delete", "Retain"] }),
         ),
         immutable: "pool poolSelector class scope target purpose prefixLength cidr within family owner",
         create: |api, claim| {
-            api.pool(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "maxGraceSeconds": 60, "allowRetain": true }));
-            api.claim(claim)
+            api.pool_create(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "maxGraceSeconds": 60, "allowRetain": true }));
+            api.claim_create(claim)
         },
         edit: ApiHarness::claim_edit,
     }
@@ -82,16 +82,26 @@ fn class_fixture() -> ResourceFixture {
     ResourceFixture {
         fields: ClassCreate::FIELDS,
         base: json!({ "name": "k", "family": "IPv4", "poolPer": ["site"], "defaultPrefixLength": 24 }),
-        samples: with_metadata(json!({
+        samples: with_metadata_samples(json!({
             "minPrefixLength": [20, 22], "maxPrefixLength": [26, 28], "defaultPrefixLength": [24, 25],
             "reservations": [{ "leading": 2 }, { "trailing": 1, "unitPrefixLength": 30 }],
             "reclaimPolicy": ["Delete", "Retain"], "retentionSeconds": [60], "default": [false, true],
         })),
         immutable: "parent poolPer uniqueWithin",
-        create: |api, class| api.apply(ClassCreate::parse(class.to_string().as_bytes(), &acme())),
+        create: |api, class| {
+            api.apply(ClassCreate::parse(
+                class.to_string().as_bytes(),
+                &acme_tenant(),
+            ))
+        },
         edit: |api, patch| {
             let (class, patch) = (Name::new("k").unwrap(), patch.to_string());
-            api.apply(ClassPatch::parse(patch.as_bytes(), &acme(), &class, None))
+            api.apply(ClassPatch::parse(
+                patch.as_bytes(),
+                &acme_tenant(),
+                &class,
+                None,
+            ))
         },
     }
 }
@@ -100,7 +110,7 @@ fn tenant_fixture() -> ResourceFixture {
     ResourceFixture {
         fields: TenantCreate::FIELDS,
         base: json!({ "name": "acme" }),
-        samples: with_metadata(
+        samples: with_metadata_samples(
             json!({ "quota": [{}, { "pools": 1 }, { "claims": 2, "ipv6Prefixes64": 3 }] }),
         ),
         immutable: "",
@@ -165,7 +175,7 @@ fn patch_turns_one_random_document_into_the_other() {
         let fields = resource.fields;
         let mut unpatched: Vec<String> = fields.names().collect();
         unpatched.retain(|field| !resource.immutable.split(' ').any(|name| name == field));
-        for seed in 0..CASES {
+        for seed in 0..RANDOM_CASE_COUNT {
             let random = &mut StdRng::seed_from_u64(seed);
             let (request, mut api, shown) = resource.create_random(random);
             let (wanted, _, expected) = resource.create_random(random);
@@ -240,9 +250,9 @@ fn patch_has_only_what_differs() {
 }
 
 #[test]
-fn automatic_exclusions_are_neither_a_difference_nor_freed() {
+fn pool_patch_keeps_exclusions_that_the_server_added() {
     let mut api = api_at_newest_version();
-    api.pool(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "gateway": "first" }));
+    api.pool_create(&json!({ "name": "p", "cidrs": ["10.0.0.0/24"], "gateway": "first" }));
     let (_, mut pool) = api.pool_edit(&json!({ "gateway": "last" }));
     let former = pool["exclude"].as_array().unwrap().clone();
     assert_eq!(former.len(), 1, "{pool}");

@@ -4,7 +4,7 @@ use allocator::name::Name;
 use api::requests::{PoolCreate, PoolPatch};
 use serde_json::{Value, json};
 
-use super::{ApiHarness, acme};
+use super::{ApiHarness, acme_tenant};
 
 /// A tenant with a pool and a claim.
 fn api_with_pool_and_claim() -> ApiHarness {
@@ -15,9 +15,9 @@ fn api_with_pool_and_claim() -> ApiHarness {
         "name": "p", "cidrs": ["10.0.0.0/24"], "defaultPrefixLength": 28, "gateway": "first",
         "labels": { "env": "prod", "zone": "a" }, "exclude": ["10.0.0.0/28"],
     });
-    assert_eq!(api.pool(&pool).0, 201);
+    assert_eq!(api.pool_create(&pool).0, 201);
     let claim = json!({ "name": "c", "pool": "p", "owner": "node-7", "labels": { "app": "web" } });
-    assert_eq!(api.claim(&claim).0, 201);
+    assert_eq!(api.claim_create(&claim).0, 201);
     api
 }
 
@@ -218,7 +218,10 @@ fn invalid_network_config_is_rejected_with_its_field() {
         pool.as_object_mut()
             .unwrap()
             .extend(patch.as_object().unwrap().clone());
-        let (status, problem) = api.apply(PoolCreate::parse(pool.to_string().as_bytes(), &acme()));
+        let (status, problem) = api.apply(PoolCreate::parse(
+            pool.to_string().as_bytes(),
+            &acme_tenant(),
+        ));
         assert_eq!(
             (status, &problem["fields"][0]["field"]),
             (422, &json!(field)),
@@ -280,7 +283,8 @@ fn invalid_edit_is_rejected_with_its_field() {
         );
     }
     let twice = br#"{"labels":{"a":null,"a":"b"}}"#;
-    let problem = PoolPatch::parse(twice, &acme(), &Name::new("p").unwrap(), None).unwrap_err();
+    let problem =
+        PoolPatch::parse(twice, &acme_tenant(), &Name::new("p").unwrap(), None).unwrap_err();
     assert_eq!(
         (problem.status, problem.code.as_str()),
         (422, "invalid_field")
@@ -290,7 +294,7 @@ fn invalid_edit_is_rejected_with_its_field() {
         (status, &problem["cidr"], &problem["holders"][0]["claim"]),
         (409, &json!("10.0.0.0/24"), &json!("c"))
     );
-    let stale = PoolPatch::parse(b"{}", &acme(), &Name::new("p").unwrap(), Some(1));
+    let stale = PoolPatch::parse(b"{}", &acme_tenant(), &Name::new("p").unwrap(), Some(1));
     assert_eq!(api.apply(stale).1["code"], "revision_mismatch");
 }
 

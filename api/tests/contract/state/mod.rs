@@ -26,7 +26,7 @@ impl ApiHarness {
             state: State::new(),
             index: 0,
         };
-        assert_eq!(api.tenant(&json!({ "name": "acme" })).0, 201);
+        assert_eq!(api.tenant_create(&json!({ "name": "acme" })).0, 201);
         api
     }
 
@@ -52,59 +52,70 @@ impl ApiHarness {
         };
         let answers = self.state.apply(at, &entry);
         self.state.verify().unwrap();
-        match Reply::of(&answers[0], Viewer::Tenant(&acme())) {
+        match Reply::of(&answers[0], Viewer::Tenant(&acme_tenant())) {
             Ok(reply) => (reply.status, serde_json::to_value(reply.body).unwrap()),
             Err(problem) => (problem.status, serde_json::to_value(problem).unwrap()),
         }
     }
 
-    fn tenant(&mut self, document: &Value) -> (u16, Value) {
+    fn tenant_create(&mut self, document: &Value) -> (u16, Value) {
         self.apply(TenantCreate::parse(document.to_string().as_bytes()))
     }
 
-    fn pool(&mut self, document: &Value) -> (u16, Value) {
-        self.apply(PoolCreate::parse(document.to_string().as_bytes(), &acme()))
+    fn pool_create(&mut self, document: &Value) -> (u16, Value) {
+        self.apply(PoolCreate::parse(
+            document.to_string().as_bytes(),
+            &acme_tenant(),
+        ))
     }
 
-    fn claim(&mut self, document: &Value) -> (u16, Value) {
+    fn claim_create(&mut self, document: &Value) -> (u16, Value) {
         let naming = Naming {
             idempotency_key: None,
             random: &|| 7,
         };
         self.apply(ClaimCreate::parse(
             document.to_string().as_bytes(),
-            &acme(),
+            &acme_tenant(),
             naming,
         ))
     }
 
     fn tenant_edit(&mut self, patch: &Value) -> (u16, Value) {
-        self.apply(TenantPatch::parse(patch.to_string().as_bytes(), &acme()))
+        self.apply(TenantPatch::parse(
+            patch.to_string().as_bytes(),
+            &acme_tenant(),
+        ))
     }
 
     /// Edits the pool `p`.
     fn pool_edit(&mut self, patch: &Value) -> (u16, Value) {
         let (pool, patch) = (Name::new("p").unwrap(), patch.to_string());
-        self.apply(PoolPatch::parse(patch.as_bytes(), &acme(), &pool, None))
+        self.apply(PoolPatch::parse(
+            patch.as_bytes(),
+            &acme_tenant(),
+            &pool,
+            None,
+        ))
     }
 
     /// Edits the claim `c`.
     fn claim_edit(&mut self, patch: &Value) -> (u16, Value) {
         let (claim, patch) = (Name::new("c").unwrap(), patch.to_string());
-        self.apply(ClaimPatch::parse(patch.as_bytes(), &acme(), &claim))
+        self.apply(ClaimPatch::parse(patch.as_bytes(), &acme_tenant(), &claim))
     }
 
-    fn release(&mut self, claim: &str, generation: Option<u64>) -> (u16, Value) {
+    fn claim_release(&mut self, claim: &str, generation: Option<u64>) -> (u16, Value) {
         let release = ClaimRelease {
-            tenant: acme(),
+            tenant: acme_tenant(),
             name: Name::new(claim).unwrap(),
             generation,
         };
         self.apply(Ok(Command::ClaimRelease(release)))
     }
 
-    fn batch(&mut self, document: &Value) -> (u16, Value) {
-        let read = Batch::parse(document.to_string().as_bytes(), &acme(), 7);
+    fn apply_batch(&mut self, document: &Value) -> (u16, Value) {
+        let read = Batch::parse(document.to_string().as_bytes(), &acme_tenant(), 7);
         match read.and_then(|read| read.split(self.state.revision())) {
             Err(problem) => self.apply(Err(problem)),
             Ok((command, refused)) => {
@@ -120,6 +131,6 @@ impl ApiHarness {
     }
 }
 
-fn acme() -> Name {
+fn acme_tenant() -> Name {
     Name::new("acme").unwrap()
 }

@@ -7,7 +7,7 @@ use api::requests::{ClaimCreate, Naming, PoolCreate};
 use api::views;
 use serde_json::{Value, json};
 
-use super::{ApiHarness, acme};
+use super::{ApiHarness, acme_tenant};
 
 fn root_pool_request() -> Value {
     json!({
@@ -28,10 +28,10 @@ fn reapplying_a_response_changes_nothing() {
         json!({ "name": "d", "parent": { "name": "p" }, "cidr": "10.0.200.0/24" }),
     ];
     for document in documents {
-        let (status, shown) = api.pool(&document);
+        let (status, shown) = api.pool_create(&document);
         assert_eq!(status, 201, "{shown}");
         let before = (api.state.revision(), api.state.generation());
-        let (status, again) = api.pool(&shown);
+        let (status, again) = api.pool_create(&shown);
         assert_eq!(
             (status, &again["name"]),
             (200, &document["name"]),
@@ -39,40 +39,45 @@ fn reapplying_a_response_changes_nothing() {
         );
         assert_eq!((api.state.revision(), api.state.generation()), before);
     }
-    let shown = api.claim(&json!({ "name": "web-1", "pool": "p", "owner": "node-7/eth0", "labels": { "a": "b" } })).1;
-    let (status, again) = api.claim(&shown);
+    let shown = api.claim_create(&json!({ "name": "web-1", "pool": "p", "owner": "node-7/eth0", "labels": { "a": "b" } })).1;
+    let (status, again) = api.claim_create(&shown);
     assert_eq!(
         (status, &again["status"]["generation"]),
         (200, &shown["status"]["generation"])
     );
-    let tenant =
-        serde_json::to_value(views::Tenant::from(&api.state.tenant(&acme()).unwrap())).unwrap();
-    assert_eq!(api.tenant(&tenant).0, 200);
+    let tenant = serde_json::to_value(views::Tenant::from(
+        &api.state.tenant(&acme_tenant()).unwrap(),
+    ))
+    .unwrap();
+    assert_eq!(api.tenant_create(&tenant).0, 200);
 }
 
 #[test]
 fn claim_returns_201_then_200_and_404_after_release() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
-    let (status, claim) = api.claim(&json!({ "name": "web-1", "pool": "p" }));
+    api.pool_create(&root_pool_request());
+    let (status, claim) = api.claim_create(&json!({ "name": "web-1", "pool": "p" }));
     assert_eq!(
         (status, &claim["status"]["phase"]),
         (201, &"Allocated".into())
     );
     let generation = claim["status"]["generation"].as_u64().unwrap();
-    assert_eq!(api.claim(&json!({ "name": "web-1", "pool": "p" })).0, 200);
+    assert_eq!(
+        api.claim_create(&json!({ "name": "web-1", "pool": "p" })).0,
+        200
+    );
     let (status, mismatch) =
-        api.claim(&json!({ "name": "web-1", "pool": "p", "prefixLength": 30 }));
+        api.claim_create(&json!({ "name": "web-1", "pool": "p", "prefixLength": 30 }));
     assert_eq!(
         (status, &mismatch["code"], &mismatch["field"]),
         (409, &"claim_mismatch".into(), &"prefixLength".into())
     );
-    let (status, stale) = api.release("web-1", Some(generation + 1_000));
+    let (status, stale) = api.claim_release("web-1", Some(generation + 1_000));
     assert_eq!(
         (status, &stale["code"], &stale["current"]),
         (412, &"generation_stale".into(), &generation.into())
     );
-    let (status, released) = api.release("web-1", Some(generation));
+    let (status, released) = api.claim_release("web-1", Some(generation));
     assert_eq!(
         (status, &released["status"]["phase"]),
         (200, &"Released".into())
@@ -81,16 +86,17 @@ fn claim_returns_201_then_200_and_404_after_release() {
         released["status"]["reclaimAt"],
         released["status"]["releasedAt"]
     );
-    let (status, again) = api.release("web-1", Some(generation));
+    let (status, again) = api.claim_release("web-1", Some(generation));
     assert_eq!(
         (status, &again["status"]["allocatedCIDR"]),
         (200, &released["status"]["allocatedCIDR"])
     );
     let gone = api
         .state
-        .claim(&acme(), &Name::new("web-1").unwrap())
+        .claim(&acme_tenant(), &Name::new("web-1").unwrap())
         .unwrap_err();
-    let problem = Problem::from_rejection(&gone, api.state.revision(), Viewer::Tenant(&acme()));
+    let problem =
+        Problem::from_rejection(&gone, api.state.revision(), Viewer::Tenant(&acme_tenant()));
     assert_eq!(problem.status, 404);
     assert_eq!(problem.facts["ended"]["status"]["generation"], generation);
 }
@@ -98,15 +104,15 @@ fn claim_returns_201_then_200_and_404_after_release() {
 #[test]
 fn claim_can_restrict_where_its_block_is_placed() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
+    api.pool_create(&root_pool_request());
     let asked = json!({ "name": "c", "pool": "p", "within": ["10.0.9.4/30", "10.0.9.1-10.0.9.2", "10.0.9.9"] });
-    let (status, claim) = api.claim(&asked);
+    let (status, claim) = api.claim_create(&asked);
     assert_eq!(
         (status, &claim["status"]["allocatedCIDR"]),
         (201, &"10.0.9.1/32".into())
     );
     assert_eq!(claim["within"], asked["within"]);
-    assert_eq!(api.claim(&claim).0, 200);
+    assert_eq!(api.claim_create(&claim).0, 200);
     for (within, code, fact) in [
         (
             json!(["10.0.9.4/29"]),
@@ -120,7 +126,8 @@ fn claim_can_restrict_where_its_block_is_placed() {
             json!([{ "field": "within", "problem": "none of it lies in the pool", "allowed": "addresses of 10.0.0.0/16, 10.2.0.0/16" }]),
         ),
     ] {
-        let (status, refused) = api.claim(&json!({ "name": "d", "pool": "p", "within": within }));
+        let (status, refused) =
+            api.claim_create(&json!({ "name": "d", "pool": "p", "within": within }));
         assert_eq!(
             (status, &refused["code"], &refused["fields"]),
             (422, &code.into(), &fact),
@@ -130,16 +137,18 @@ fn claim_can_restrict_where_its_block_is_placed() {
 }
 
 #[test]
-fn pool_can_be_private_only_or_draining() {
+fn private_only_rejects_public_cidrs_and_draining_rejects_claims() {
     let mut api = ApiHarness::new();
-    let (status, refused) = api
-        .pool(&json!({ "name": "x", "cidrs": ["10.0.0.0/8", "8.8.8.0/24"], "privateOnly": true }));
+    let (status, refused) = api.pool_create(
+        &json!({ "name": "x", "cidrs": ["10.0.0.0/8", "8.8.8.0/24"], "privateOnly": true }),
+    );
     assert_eq!(
         (status, &refused["code"], &refused["cidr"]),
         (422, &"not_private".into(), &"8.8.8.0/24".into())
     );
-    let (status, pool) = api
-        .pool(&json!({ "name": "d", "cidrs": ["10.0.0.0/8"], "privateOnly": true, "drain": true }));
+    let (status, pool) = api.pool_create(
+        &json!({ "name": "d", "cidrs": ["10.0.0.0/8"], "privateOnly": true, "drain": true }),
+    );
     assert_eq!(
         (
             status,
@@ -148,7 +157,7 @@ fn pool_can_be_private_only_or_draining() {
         ),
         (201, &"Draining".into(), &"Draining".into())
     );
-    let (status, refused) = api.claim(&json!({ "name": "c", "pool": "d" }));
+    let (status, refused) = api.claim_create(&json!({ "name": "c", "pool": "d" }));
     assert_eq!(
         (
             status,
@@ -163,15 +172,16 @@ fn pool_can_be_private_only_or_draining() {
 #[test]
 fn full_pool_returns_507_with_its_remaining_space() {
     let mut api = ApiHarness::new();
-    api.pool(&json!({ "name": "small", "cidrs": ["10.9.0.0/30"] }));
+    api.pool_create(&json!({ "name": "small", "cidrs": ["10.9.0.0/30"] }));
     for (name, length) in [("a", 31), ("b", 32)] {
         assert_eq!(
-            api.claim(&json!({ "name": name, "pool": "small", "prefixLength": length }))
+            api.claim_create(&json!({ "name": name, "pool": "small", "prefixLength": length }))
                 .0,
             201
         );
     }
-    let (status, full) = api.claim(&json!({ "name": "c", "pool": "small", "prefixLength": 31 }));
+    let (status, full) =
+        api.claim_create(&json!({ "name": "c", "pool": "small", "prefixLength": 31 }));
     assert_eq!(
         (status, &full["code"], &full["retryable"]),
         (507, &"pool_exhausted".into(), &false.into())
@@ -181,7 +191,7 @@ fn full_pool_returns_507_with_its_remaining_space() {
         (&"1".into(), &32.into())
     );
     let (status, taken) =
-        api.claim(&json!({ "name": "c", "pool": "small", "cidr": "10.9.0.0/31" }));
+        api.claim_create(&json!({ "name": "c", "pool": "small", "cidr": "10.9.0.0/31" }));
     assert_eq!(
         (status, &taken["code"], &taken["held"]["claim"]),
         (409, &"address_taken".into(), &"a".into())
@@ -191,7 +201,7 @@ fn full_pool_returns_507_with_its_remaining_space() {
 #[test]
 fn pool_rejections_name_the_field_or_the_conflicting_pool() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
+    api.pool_create(&root_pool_request());
     let pool = |rest: Value| {
         let mut pool = json!({ "name": "n" });
         pool.as_object_mut()
@@ -238,14 +248,14 @@ fn pool_rejections_name_the_field_or_the_conflicting_pool() {
         ),
     ];
     for (rest, status, code) in table {
-        let (got, problem) = api.pool(&pool(rest.clone()));
+        let (got, problem) = api.pool_create(&pool(rest.clone()));
         assert_eq!(
             (got, &problem["code"]),
             (status, &code.into()),
             "{rest}: {problem}"
         );
     }
-    let (status, other) = api.pool(&json!({ "name": "p", "cidrs": ["10.9.0.0/16"] }));
+    let (status, other) = api.pool_create(&json!({ "name": "p", "cidrs": ["10.9.0.0/16"] }));
     assert_eq!(
         (status, &other["code"], &other["field"]),
         (409, &"already_exists".into(), &"cidrs".into())
@@ -255,12 +265,12 @@ fn pool_rejections_name_the_field_or_the_conflicting_pool() {
 #[test]
 fn only_an_atomic_batch_is_all_or_nothing() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
+    api.pool_create(&root_pool_request());
     let operations = json!([
         { "createClaim": { "name": "a", "pool": "p" } },
         { "createClaim": { "name": "b", "pool": "nobody" } },
     ]);
-    let (status, refused) = api.batch(&json!({ "atomic": true, "operations": operations }));
+    let (status, refused) = api.apply_batch(&json!({ "atomic": true, "operations": operations }));
     assert_eq!(
         (status, &refused["code"], &refused["failedIndex"]),
         (404, &"pool_not_found".into(), &1.into())
@@ -272,7 +282,7 @@ fn only_an_atomic_batch_is_all_or_nothing() {
         ),
         (&424.into(), &404.into())
     );
-    let (status, loose) = api.batch(&json!({ "atomic": false, "operations": operations }));
+    let (status, loose) = api.apply_batch(&json!({ "atomic": false, "operations": operations }));
     assert_eq!(status, 200);
     assert_eq!(
         (
@@ -283,7 +293,7 @@ fn only_an_atomic_batch_is_all_or_nothing() {
     );
     let generation = &loose["results"][0]["body"]["status"]["generation"];
     let release = json!([{ "releaseClaim": { "name": "a", "generation": generation } }]);
-    let (_, released) = api.batch(&json!({ "atomic": true, "operations": release }));
+    let (_, released) = api.apply_batch(&json!({ "atomic": true, "operations": release }));
     assert_eq!(
         (
             &released["results"][0]["status"],
@@ -295,9 +305,9 @@ fn only_an_atomic_batch_is_all_or_nothing() {
 
 /// A validation error has the same shape as a rejection by the state machine.
 #[test]
-fn invalid_operation_fails_an_atomic_batch_but_only_itself_otherwise() {
+fn invalid_operation_fails_the_whole_batch_only_if_it_is_atomic() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
+    api.pool_create(&root_pool_request());
     let operations = json!([
         { "createClaim": { "name": "a", "pool": "p" } },
         { "createClaim": { "name": "b", "pool": "p", "cidr": "10.0.0.1/24" } },
@@ -305,7 +315,7 @@ fn invalid_operation_fails_an_atomic_batch_but_only_itself_otherwise() {
         { "releaseClaim": { "name": "a", "generation": "x" } },
         { "createClaim": { "name": "a", "pool": "p", "prefixLength": 30 } },
     ]);
-    let (status, refused) = api.batch(&json!({ "atomic": true, "operations": operations }));
+    let (status, refused) = api.apply_batch(&json!({ "atomic": true, "operations": operations }));
     let outcome = (status, &refused["code"], &refused["failedIndex"]);
     assert_eq!(outcome, (422, &"invalid_field".into(), &1.into()));
     let field = "operations[1].createClaim.cidr";
@@ -333,7 +343,7 @@ fn invalid_operation_fails_an_atomic_batch_but_only_itself_otherwise() {
             (424, spared)
         ]
     );
-    let (status, loose) = api.batch(&json!({ "atomic": false, "operations": operations }));
+    let (status, loose) = api.apply_batch(&json!({ "atomic": false, "operations": operations }));
     assert_eq!(status, 200, "{loose}");
     assert_eq!(
         results(&loose),
@@ -346,14 +356,14 @@ fn invalid_operation_fails_an_atomic_batch_but_only_itself_otherwise() {
         ]
     );
     let nothing_left = json!([{ "releaseClaim": { "name": "-" } }]);
-    let (status, loose) = api.batch(&json!({ "atomic": false, "operations": nothing_left }));
+    let (status, loose) = api.apply_batch(&json!({ "atomic": false, "operations": nothing_left }));
     assert_eq!((status, results(&loose)[0].0), (200, 422));
 }
 
 #[test]
 fn numbers_above_53_bits_are_saturated() {
     let mut api = ApiHarness::new();
-    api.tenant(&json!({ "name": "small", "quota": { "ipv6Prefixes64": 5 } }));
+    api.tenant_create(&json!({ "name": "small", "quota": { "ipv6Prefixes64": 5 } }));
     let small = Name::new("small").unwrap();
     let all = br#"{"name":"all","cidrs":["::/0"]}"#;
     let claim = br#"{"name":"c","pool":"all","cidr":"::/0"}"#;
@@ -370,9 +380,13 @@ fn numbers_above_53_bits_are_saturated() {
     );
     assert_eq!(refused["asked"], u64::MAX >> 11);
     assert_eq!(refused["limit"], 5);
-    assert_eq!(api.apply(PoolCreate::parse(all, &acme())).0, 201);
-    assert_eq!(api.apply(ClaimCreate::parse(claim, &acme(), naming)).0, 201);
-    let tenant = views::Tenant::from(&api.state.tenant(&acme()).unwrap());
+    assert_eq!(api.apply(PoolCreate::parse(all, &acme_tenant())).0, 201);
+    assert_eq!(
+        api.apply(ClaimCreate::parse(claim, &acme_tenant(), naming))
+            .0,
+        201
+    );
+    let tenant = views::Tenant::from(&api.state.tenant(&acme_tenant()).unwrap());
     let shown = serde_json::to_value(tenant).unwrap();
     assert_eq!(shown["status"]["usage"]["ipv6Prefixes64"], u64::MAX >> 11);
 }
@@ -380,11 +394,11 @@ fn numbers_above_53_bits_are_saturated() {
 #[test]
 fn pool_in_use_error_names_its_holders() {
     let mut api = ApiHarness::new();
-    api.pool(&root_pool_request());
-    api.claim(&json!({ "name": "web-1", "pool": "p" }));
-    api.pool(&json!({ "name": "c", "parent": "p", "prefixLength": 24 }));
+    api.pool_create(&root_pool_request());
+    api.claim_create(&json!({ "name": "web-1", "pool": "p" }));
+    api.pool_create(&json!({ "name": "c", "parent": "p", "prefixLength": 24 }));
     let delete = Command::PoolDelete {
-        tenant: acme(),
+        tenant: acme_tenant(),
         pool: Name::new("p").unwrap(),
         if_revision: None,
     };

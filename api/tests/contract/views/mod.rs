@@ -15,7 +15,10 @@ use expect_test::{Expect, expect};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use samples::{allocation, block, child, claim, name, root, tenant};
+use samples::{
+    parse_name, parse_prefix, sample_allocation, sample_child_pool, sample_claim, sample_root_pool,
+    sample_tenant,
+};
 
 /// Each member on a line, and each of `status`.
 fn format_json_members(pretty: &str) -> String {
@@ -57,7 +60,7 @@ pub(crate) fn assert_json_round_trip<
 #[test]
 fn tenant_is_rendered_as_json() {
     assert_json_round_trip(
-        &views::Tenant::from(&tenant()),
+        &views::Tenant::from(&sample_tenant()),
         &expect![[r#"
             {
               "name": "acme",
@@ -76,7 +79,7 @@ fn tenant_is_rendered_as_json() {
 #[test]
 fn claim_is_rendered_as_json() {
     assert_json_round_trip(
-        &views::Claim::from(&claim()),
+        &views::Claim::from(&sample_claim()),
         &expect![[r#"
             {
               "name": "web-1",
@@ -109,13 +112,13 @@ fn claim_is_rendered_as_json() {
 fn items_listed_across_tenants_name_their_tenant() {
     let whose = |document: serde_json::Value| document["tenant"].clone();
     let shown = |view: &_| serde_json::to_value(views::Claim::with_tenant(view)).unwrap();
-    assert_eq!(whose(shown(&claim())), "acme");
-    let pool = serde_json::to_value(views::Pool::with_tenant(&root())).unwrap();
+    assert_eq!(whose(shown(&sample_claim())), "acme");
+    let pool = serde_json::to_value(views::Pool::with_tenant(&sample_root_pool())).unwrap();
     assert_eq!(whose(pool), "acme");
     let held = |view: &_| serde_json::to_value(views::Allocation::of(view, Viewer::Admin)).unwrap();
-    assert_eq!(whose(held(&allocation())), "acme");
-    let mut guest = allocation();
-    guest.claim = Some((name("umbrella"), name("open")));
+    assert_eq!(whose(held(&sample_allocation())), "acme");
+    let mut guest = sample_allocation();
+    guest.claim = Some((parse_name("umbrella"), parse_name("open")));
     let guest = held(&guest);
     assert_eq!(guest["claim"], "open");
     assert_eq!(guest["owner"], "node-7/eth0");
@@ -124,10 +127,10 @@ fn items_listed_across_tenants_name_their_tenant() {
         serde_json::json!({"tenant": "acme", "name": "p"})
     );
     assert_eq!(whose(guest), "umbrella");
-    let mut reserved = allocation();
+    let mut reserved = sample_allocation();
     (reserved.claim, reserved.purpose) = (None, Purpose::Reservation);
     assert_eq!(whose(held(&reserved)), "acme");
-    let other = name("umbrella");
+    let other = parse_name("umbrella");
     let seen = views::Allocation::of(&reserved, Viewer::Tenant(&other));
     assert_eq!(
         seen.tenant, None,
@@ -137,7 +140,7 @@ fn items_listed_across_tenants_name_their_tenant() {
 
 #[test]
 fn released_claim_is_rendered_as_json() {
-    let mut view = claim();
+    let mut view = sample_claim();
     view.phase = Phase::Released;
     view.released_at_ms = Some(1_772_366_500_000);
     view.reclaim_at_ms = Some(1_772_366_500_000);
@@ -155,7 +158,7 @@ fn released_claim_is_rendered_as_json() {
 #[test]
 fn allocation_of_another_tenant_hides_its_holder() {
     assert_json_round_trip(
-        &views::Allocation::of(&allocation(), Viewer::Tenant(&name("acme"))),
+        &views::Allocation::of(&sample_allocation(), Viewer::Tenant(&parse_name("acme"))),
         &expect![[r#"
         {
           "cidr": "10.0.1.5/32",
@@ -171,10 +174,10 @@ fn allocation_of_another_tenant_hides_its_holder() {
           "revision": 9
         }"#]],
     );
-    let mut foreign = allocation();
-    foreign.claim = Some((name("umbrella"), name("secret")));
+    let mut foreign = sample_allocation();
+    foreign.claim = Some((parse_name("umbrella"), parse_name("secret")));
     assert_json_round_trip(
-        &views::Allocation::of(&foreign, Viewer::Tenant(&name("acme"))),
+        &views::Allocation::of(&foreign, Viewer::Tenant(&parse_name("acme"))),
         &expect![[r#"
         {
           "cidr": "10.0.1.5/32",
@@ -195,13 +198,21 @@ fn allocation_of_another_tenant_hides_its_holder() {
 fn lookup_names_the_chain_of_pools_and_the_claim() {
     let view = LookupView {
         by: None,
-        query: block("10.0.1.5/32"),
-        pools: vec![(name("shared"), name("root")), (name("acme"), name("p"))],
-        allocation: Some(allocation()),
+        query: parse_prefix("10.0.1.5/32"),
+        pools: vec![
+            (parse_name("shared"), parse_name("root")),
+            (parse_name("acme"), parse_name("p")),
+        ],
+        allocation: Some(sample_allocation()),
         held_in_part: false,
-        claim: Some(Box::new(claim())),
+        claim: Some(Box::new(sample_claim())),
     };
-    let lookup = views::Lookup::of(&view, &name("default"), Viewer::Tenant(&name("acme")), 9);
+    let lookup = views::Lookup::of(
+        &view,
+        &parse_name("default"),
+        Viewer::Tenant(&parse_name("acme")),
+        9,
+    );
     let shown = serde_json::to_value(&lookup).unwrap();
     assert_eq!(
         shown["pools"],
@@ -215,19 +226,19 @@ fn lookup_names_the_chain_of_pools_and_the_claim() {
         held_in_part: true,
         ..view.clone()
     };
-    let in_part = views::Lookup::of(&in_part, &name("default"), Viewer::Admin, 9);
+    let in_part = views::Lookup::of(&in_part, &parse_name("default"), Viewer::Admin, 9);
     assert_eq!(serde_json::to_value(&in_part).unwrap()["heldInPart"], true);
     let other = views::Lookup::of(
         &view,
-        &name("default"),
-        Viewer::Tenant(&name("umbrella")),
+        &parse_name("default"),
+        Viewer::Tenant(&parse_name("umbrella")),
         9,
     );
     assert_eq!((other.claim, other.allocation.unwrap().claim), (None, None));
 }
 
 #[test]
-fn small_views_are_rendered_as_json() {
+fn list_free_digest_and_health_views_are_rendered_as_json() {
     let list = views::List {
         items: vec![1, 2],
         next_page_token: Some("1.ab.cd".to_owned()),
@@ -238,7 +249,7 @@ fn small_views_are_rendered_as_json() {
         r#"{"items":[1,2],"nextPageToken":"1.ab.cd","revision":9}"#
     );
     let free = views::Free {
-        items: vec![api::scalar::Cidr(block("192.168.12.0/22"))],
+        items: vec![api::scalar::Cidr(parse_prefix("192.168.12.0/22"))],
         count: Some(Decimal(Count::MAX)),
         revision: 9,
     };
@@ -307,16 +318,16 @@ fn cluster_is_rendered_as_json() {
 
 #[test]
 fn response_is_accepted_as_a_request() {
-    let text = serde_json::to_vec(&views::Tenant::from(&tenant())).unwrap();
+    let text = serde_json::to_vec(&views::Tenant::from(&sample_tenant())).unwrap();
     let allocator::command::Command::TenantCreate(spec) = TenantCreate::parse(&text).unwrap()
     else {
         panic!()
     };
-    assert_eq!(*spec, tenant().spec);
-    for view in [root(), child()] {
+    assert_eq!(*spec, sample_tenant().spec);
+    for view in [sample_root_pool(), sample_child_pool()] {
         let text = serde_json::to_vec(&views::Pool::from(&view)).unwrap();
         let allocator::command::Command::PoolCreate(spec) =
-            PoolCreate::parse(&text, &name("acme")).unwrap()
+            PoolCreate::parse(&text, &parse_name("acme")).unwrap()
         else {
             panic!("not a pool")
         };

@@ -6,14 +6,16 @@ use api::problem::Viewer;
 use api::views;
 use expect_test::expect;
 
-use super::samples::{block, capacity, child, labels, name, root};
+use super::samples::{
+    parse_name, parse_prefix, sample_capacity, sample_child_pool, sample_labels, sample_root_pool,
+};
 
 use super::assert_json_round_trip;
 
 #[test]
 fn root_pool_is_rendered_as_json() {
     assert_json_round_trip(
-        &views::Pool::from(&root()),
+        &views::Pool::from(&sample_root_pool()),
         &expect![[r#"
             {
               "name": "p",
@@ -63,7 +65,7 @@ fn root_pool_is_rendered_as_json() {
 #[test]
 fn full_child_pool_is_rendered_as_json() {
     assert_json_round_trip(
-        &views::Pool::from(&child()),
+        &views::Pool::from(&sample_child_pool()),
         &expect![[r#"
             {
               "name": "c",
@@ -109,25 +111,25 @@ fn full_child_pool_is_rendered_as_json() {
 #[test]
 fn pool_tree_is_rendered_as_json() {
     let leaf = TreeNode {
-        tenant: name("umbrella"),
-        name: name("secret"),
-        cidrs: vec![block("10.0.1.0/24")],
-        capacity: capacity(),
+        tenant: parse_name("umbrella"),
+        name: parse_name("secret"),
+        cidrs: vec![parse_prefix("10.0.1.0/24")],
+        capacity: sample_capacity(),
         utilization_e4: 10_000,
         held_below: Count::new(1),
-        labels: labels(),
+        labels: sample_labels(),
         children_total: 0,
         children: Vec::new(),
     };
     let tree = TreeNode {
-        tenant: name("acme"),
-        name: name("p"),
+        tenant: parse_name("acme"),
+        name: parse_name("p"),
         children_total: 1,
         children: vec![leaf.clone()],
         ..leaf
     };
     assert_json_round_trip(
-        &views::PoolTree::of(&tree, Viewer::Tenant(&name("acme")), 9),
+        &views::PoolTree::of(&tree, Viewer::Tenant(&parse_name("acme")), 9),
         &expect![[r#"
             {
               "name": "p",

@@ -4,11 +4,13 @@ use allocator::answer::{Answer, Outcome, Rejection};
 use api::problem::Viewer;
 use api::reply::Reply;
 
-use super::samples::{allocation, claim, name, root, tenant};
+use super::samples::{
+    parse_name, sample_allocation, sample_claim, sample_root_pool, sample_tenant,
+};
 
 #[test]
 fn outcome_has_its_http_status_and_rejection_is_a_problem() {
-    let acme = name("acme");
+    let acme = parse_name("acme");
     let viewer = Viewer::Tenant(&acme);
     let answer = |result| Answer {
         revision: 9,
@@ -16,22 +18,51 @@ fn outcome_has_its_http_status_and_rejection_is_a_problem() {
         result,
     };
     let status = |outcome| Reply::of(&answer(Ok(outcome)), viewer).unwrap().status;
-    assert_eq!(status(Outcome::TenantCreated(Box::new(tenant()))), 201);
-    assert_eq!(status(Outcome::TenantRepeated(Box::new(tenant()))), 200);
-    assert_eq!(status(Outcome::TenantDeleted(Box::new(tenant()))), 200);
-    assert_eq!(status(Outcome::PoolCreated(Box::new(root()))), 201);
-    assert_eq!(status(Outcome::PoolRepeated(Box::new(root()))), 200);
-    assert_eq!(status(Outcome::PoolDeleted(Box::new(root()))), 200);
-    assert_eq!(status(Outcome::ClaimCreated(Box::new(claim()))), 201);
-    assert_eq!(status(Outcome::ClaimRepeated(Box::new(claim()))), 200);
-    assert_eq!(status(Outcome::ClaimReleased(Box::new(claim()))), 200);
     assert_eq!(
-        status(Outcome::ClaimAlreadyReleased(Box::new(claim()))),
+        status(Outcome::TenantCreated(Box::new(sample_tenant()))),
+        201
+    );
+    assert_eq!(
+        status(Outcome::TenantRepeated(Box::new(sample_tenant()))),
         200
     );
-    assert_eq!(status(Outcome::ClaimConfirmed(Box::new(claim()))), 200);
-    assert_eq!(status(Outcome::ClaimRenewed(Box::new(claim()))), 200);
-    let reclaimed = answer(Ok(Outcome::AllocationReclaimed(Box::new(allocation()))));
+    assert_eq!(
+        status(Outcome::TenantDeleted(Box::new(sample_tenant()))),
+        200
+    );
+    assert_eq!(
+        status(Outcome::PoolCreated(Box::new(sample_root_pool()))),
+        201
+    );
+    assert_eq!(
+        status(Outcome::PoolRepeated(Box::new(sample_root_pool()))),
+        200
+    );
+    assert_eq!(
+        status(Outcome::PoolDeleted(Box::new(sample_root_pool()))),
+        200
+    );
+    assert_eq!(status(Outcome::ClaimCreated(Box::new(sample_claim()))), 201);
+    assert_eq!(
+        status(Outcome::ClaimRepeated(Box::new(sample_claim()))),
+        200
+    );
+    assert_eq!(
+        status(Outcome::ClaimReleased(Box::new(sample_claim()))),
+        200
+    );
+    assert_eq!(
+        status(Outcome::ClaimAlreadyReleased(Box::new(sample_claim()))),
+        200
+    );
+    assert_eq!(
+        status(Outcome::ClaimConfirmed(Box::new(sample_claim()))),
+        200
+    );
+    assert_eq!(status(Outcome::ClaimRenewed(Box::new(sample_claim()))), 200);
+    let reclaimed = answer(Ok(Outcome::AllocationReclaimed(Box::new(
+        sample_allocation(),
+    ))));
     let reclaimed = Reply::of(&reclaimed, viewer).unwrap();
     let shown = serde_json::to_value(&reclaimed.body).unwrap();
     assert_eq!((reclaimed.status, &shown["claim"]), (200, &"web-1".into()));
@@ -40,7 +71,7 @@ fn outcome_has_its_http_status_and_rejection_is_a_problem() {
     let shown = serde_json::to_value(&advanced.body).unwrap();
     assert_eq!(shown["clockAdvancedMs"], 7);
     let refused = answer(Err(Rejection::TenantNotFound {
-        tenant: name("acme"),
+        tenant: parse_name("acme"),
     }));
     let problem = Reply::of(&refused, viewer).unwrap_err();
     assert_eq!((problem.status, problem.revision), (404, Some(9)));
@@ -48,11 +79,11 @@ fn outcome_has_its_http_status_and_rejection_is_a_problem() {
 
 #[test]
 fn batch_reply_has_a_result_for_each_operation() {
-    let acme = name("acme");
+    let acme = parse_name("acme");
     let results = vec![
-        Ok(Outcome::ClaimCreated(Box::new(claim()))),
+        Ok(Outcome::ClaimCreated(Box::new(sample_claim()))),
         Err(Rejection::TenantNotFound {
-            tenant: name("acme"),
+            tenant: parse_name("acme"),
         }),
     ];
     let answer = Answer {

@@ -13,23 +13,23 @@ use allocator::view::{
     Purpose, TenantView, Usage,
 };
 
-pub(crate) fn name(text: &str) -> Name {
+pub(crate) fn parse_name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-pub(crate) fn block(text: &str) -> Prefix {
+pub(crate) fn parse_prefix(text: &str) -> Prefix {
     text.parse().unwrap()
 }
 
-pub(crate) fn labels() -> Labels {
+pub(crate) fn sample_labels() -> Labels {
     [("env".into(), "prod".into())].into_iter().collect()
 }
 
-pub(crate) fn tenant() -> TenantView {
+pub(crate) fn sample_tenant() -> TenantView {
     TenantView {
         spec: TenantSpec {
-            name: name("acme"),
-            labels: labels(),
+            name: parse_name("acme"),
+            labels: sample_labels(),
             annotations: Labels::new(),
             description: "".into(),
             quota: Quota {
@@ -49,7 +49,7 @@ pub(crate) fn tenant() -> TenantView {
     }
 }
 
-pub(crate) fn capacity() -> Capacity {
+pub(crate) fn sample_capacity() -> Capacity {
     Capacity {
         total: Count::new(65_536),
         allocated: Count::new(257),
@@ -60,9 +60,9 @@ pub(crate) fn capacity() -> Capacity {
     }
 }
 
-fn network_config() -> NetworkConfig {
+fn sample_network_config() -> NetworkConfig {
     let route = Route {
-        dst: block("0.0.0.0/0"),
+        dst: parse_prefix("0.0.0.0/0"),
         gw: Some("10.0.0.1".parse().unwrap()),
         mtu: None,
         advmss: None,
@@ -85,7 +85,7 @@ fn network_config() -> NetworkConfig {
     }
 }
 
-pub(crate) fn root() -> PoolView {
+pub(crate) fn sample_root_pool() -> PoolView {
     PoolView {
         alias_of: Vec::new(),
         origin: None,
@@ -98,36 +98,36 @@ pub(crate) fn root() -> PoolView {
                 text: "10.0.0.0/24".into(),
             }],
             gateway: Some(Gateway::First),
-            network_config: network_config(),
+            network_config: sample_network_config(),
             lifecycle: allocator::lifecycle::PoolLifecycle::default(),
-            labels: labels(),
+            labels: sample_labels(),
             ..PoolSpec::new(
-                name("acme"),
-                name("p"),
+                parse_name("acme"),
+                parse_name("p"),
                 PoolSource::Root {
-                    space: Some(name("default")),
+                    space: Some(parse_name("default")),
                     cidrs: vec![PoolCidr {
-                        cidr: block("10.0.0.0/16"),
+                        cidr: parse_prefix("10.0.0.0/16"),
                         subnet: None,
                         gateway: Some(Gateway::Last),
                     }],
                 },
             )
         },
-        space: name("default"),
+        space: parse_name("default"),
         cidrs: vec![PoolCidrView {
             inherited: allocator::command::Inherited::default(),
             gateway_stays: false,
-            cidr: block("10.0.0.0/16"),
-            subnet: block("10.0.0.0/16"),
+            cidr: parse_prefix("10.0.0.0/16"),
+            subnet: parse_prefix("10.0.0.0/16"),
             gateway: Some("10.0.255.254".parse().unwrap()),
         }],
         family: Family::IPv4,
         min_prefix_length: 24,
         max_prefix_length: 32,
         default_prefix_length: Some(32),
-        network_config: network_config(),
-        capacity: capacity(),
+        network_config: sample_network_config(),
+        capacity: sample_capacity(),
         blocks: Some(Blocks {
             prefix_length: 32,
             total: Count::new(65_536),
@@ -154,46 +154,46 @@ pub(crate) fn root() -> PoolView {
     }
 }
 
-pub(crate) fn child() -> PoolView {
-    let mut view = root();
-    view.spec.name = name("c");
+pub(crate) fn sample_child_pool() -> PoolView {
+    let mut view = sample_root_pool();
+    view.spec.name = parse_name("c");
     view.spec.source = PoolSource::Child {
         parent: PoolRef {
             tenant: None,
-            name: name("p"),
+            name: parse_name("p"),
         },
         block: ChildBlock::Length(24),
     };
     view.spec.owner = Some(Owner::new("node-7").unwrap());
     view.spec.exclude.clear();
     view.spec.network_config = NetworkConfig::default();
-    view.cidrs[0].cidr = block("10.0.1.0/24");
+    view.cidrs[0].cidr = parse_prefix("10.0.1.0/24");
     view.exhausted_since_ms = Some(1_772_366_460_000);
     view
 }
 
-pub(crate) fn claim() -> ClaimView {
+pub(crate) fn sample_claim() -> ClaimView {
     ClaimView {
         spec: ClaimSpec {
             owner: Some(Owner::new("node-7/eth0").unwrap()),
             lifecycle: allocator::lifecycle::ClaimLifecycle::default(),
-            labels: labels(),
+            labels: sample_labels(),
             ..ClaimSpec::new(
-                name("acme"),
-                name("web-1"),
+                parse_name("acme"),
+                parse_name("web-1"),
                 PoolRef {
                     tenant: None,
-                    name: name("p"),
+                    name: parse_name("p"),
                 },
             )
         },
-        pool_tenant: name("acme"),
-        pool: name("p"),
+        pool_tenant: parse_name("acme"),
+        pool: parse_name("p"),
         phase: Phase::Allocated,
-        block: block("10.0.1.5/32"),
-        subnet: block("10.0.0.0/16"),
+        block: parse_prefix("10.0.1.5/32"),
+        subnet: parse_prefix("10.0.0.0/16"),
         gateway: Some("10.0.0.1".parse().unwrap()),
-        network_config: network_config(),
+        network_config: sample_network_config(),
         generation: 7,
         returned: false,
         allocated_at_ms: 1_772_366_400_123,
@@ -211,15 +211,15 @@ pub(crate) fn claim() -> ClaimView {
     }
 }
 
-pub(crate) fn allocation() -> AllocationView {
+pub(crate) fn sample_allocation() -> AllocationView {
     AllocationView {
         reserved_as: None,
-        cidr: block("10.0.1.5/32"),
-        space: name("default"),
-        tenant: name("acme"),
-        pool: name("p"),
+        cidr: parse_prefix("10.0.1.5/32"),
+        space: parse_name("default"),
+        tenant: parse_name("acme"),
+        pool: parse_name("p"),
         purpose: Purpose::Claim,
-        claim: Some((name("acme"), name("web-1"))),
+        claim: Some((parse_name("acme"), parse_name("web-1"))),
         child: None,
         reason: None,
         owner: Some(Owner::new("node-7/eth0").unwrap()),

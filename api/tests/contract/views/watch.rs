@@ -7,9 +7,9 @@ use api::views::{WatchEvent, WatchObject, WatchType};
 use expect_test::expect;
 
 use super::assert_json_round_trip;
-use super::samples::{claim, name, root, tenant};
+use super::samples::{parse_name, sample_claim, sample_root_pool, sample_tenant};
 
-fn event(kind: EventKind, object: WatchedObject) -> WatchedEvent {
+fn sample_watch_event(kind: EventKind, object: WatchedObject) -> WatchedEvent {
     WatchedEvent {
         aliases: Vec::new(),
         id: EventId {
@@ -18,16 +18,16 @@ fn event(kind: EventKind, object: WatchedObject) -> WatchedEvent {
         },
         kind,
         at_ms: 1_772_366_400_000,
-        tenant: name("acme"),
-        pool: (kind != EventKind::TenantDeleted).then(|| name("p")),
+        tenant: parse_name("acme"),
+        pool: (kind != EventKind::TenantDeleted).then(|| parse_name("p")),
         object,
     }
 }
 
 #[test]
 fn event_has_revision_time_type_and_object() {
-    let deleted = event(EventKind::PoolDeleted, WatchedObject::Gone);
-    let acme = name("acme");
+    let deleted = sample_watch_event(EventKind::PoolDeleted, WatchedObject::Gone);
+    let acme = parse_name("acme");
     assert_json_round_trip(
         &WatchEvent::of(&deleted, Viewer::Tenant(&acme)),
         &expect![[r#"
@@ -56,24 +56,29 @@ fn watch_objects_deserialize_to_the_right_kind() {
     let objects = [
         (
             EventKind::Allocated,
-            WatchedObject::Claim(Box::new(claim())),
+            WatchedObject::Claim(Box::new(sample_claim())),
             "claim",
         ),
         (
             EventKind::PoolCreated,
-            WatchedObject::Pool(Box::new(root())),
+            WatchedObject::Pool(Box::new(sample_root_pool())),
             "pool",
         ),
         (
             EventKind::TenantChanged,
-            WatchedObject::Tenant(Box::new(tenant())),
+            WatchedObject::Tenant(Box::new(sample_tenant())),
             "tenant",
         ),
         (EventKind::TenantDeleted, WatchedObject::Gone, "gone"),
     ];
     let mut cases: Vec<(WatchEvent, &str)> = objects
         .into_iter()
-        .map(|(kind, object, word)| (WatchEvent::of(&event(kind, object), Viewer::Admin), word))
+        .map(|(kind, object, word)| {
+            (
+                WatchEvent::of(&sample_watch_event(kind, object), Viewer::Admin),
+                word,
+            )
+        })
         .collect();
     let end = WatchEvent::compacted(9, 0, Problem::compacted(4, 7));
     cases.push((end, "problem"));
@@ -100,7 +105,7 @@ fn watch_objects_deserialize_to_the_right_kind() {
 #[test]
 fn streamed_event_has_the_id_to_resume_from() {
     let mut stream = Vec::new();
-    let deleted = event(EventKind::TenantDeleted, WatchedObject::Gone);
+    let deleted = sample_watch_event(EventKind::TenantDeleted, WatchedObject::Gone);
     WatchEvent::of(&deleted, Viewer::Admin).write(Some(deleted.id), &mut stream);
     WatchEvent::bookmark(12, 0).write(Some(EventId::end_of(12)), &mut stream);
     WatchEvent::bookmark(13, 0).write(None, &mut stream);

@@ -48,7 +48,7 @@ impl<'a> FuzzChoices<'a> {
         self.one_of(words).copied().unwrap_or_default()
     }
 
-    pub(super) fn name(&mut self, prefix: &str, names: u8) -> String {
+    pub(super) fn random_name(&mut self, prefix: &str, names: u8) -> String {
         format!("{prefix}{}", self.below(names))
     }
 

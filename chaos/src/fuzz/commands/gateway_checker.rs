@@ -10,7 +10,7 @@ use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::{ClaimView, Phase, PoolView};
 
-use super::requests::{GUEST, OWNER, pools_of};
+use super::requests::{GUEST_TENANT, OWNER_TENANT, list_tenant_pools};
 
 /// A gateway in a space of a tenant.
 type GatewayKey = (Name, Name, Address);
@@ -29,8 +29,8 @@ impl GatewayChecker {
         command: &Command,
         answer: &Answer,
     ) -> Result<(), String> {
-        let pools = [OWNER, GUEST]
-            .map(|tenant| pools_of(state, tenant))
+        let pools = [OWNER_TENANT, GUEST_TENANT]
+            .map(|tenant| list_tenant_pools(state, tenant))
             .concat();
         let pool_of = |claim: &ClaimView| {
             pools

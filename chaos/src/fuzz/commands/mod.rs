@@ -23,26 +23,26 @@ use rand::{RngCore, SeedableRng};
 use choices::FuzzChoices;
 use gateway_checker::GatewayChecker;
 use node_commands::{ADMIN_TOKEN, random_node_or_admin_command};
-pub use request::Request;
-pub use requests::{GUEST, OWNER};
+pub use request::TenantRequest;
+pub use requests::{GUEST_TENANT, OWNER_TENANT};
 
 /// The number of commands in a history.
 const COMMANDS_PER_HISTORY: usize = 200;
 
 /// What a history may contain.
 #[derive(Debug, Clone, Copy)]
-pub struct Options {
+pub struct CommandHistoryOptions {
     /// The highest state version to activate.
     pub version: u32,
-    /// Sends only what can be repeated through HTTP, and lets only [`GUEST`] use pools of the other tenant.
+    /// Sends only what can be repeated through HTTP, and lets only [`GUEST_TENANT`] use pools of the other tenant.
     pub is_for_export: bool,
 }
 
 /// A history that was applied.
 #[derive(Debug, Default)]
-pub struct History {
+pub struct CommandHistory {
     /// The accepted requests, in order.
-    pub requests: Vec<Request>,
+    pub requests: Vec<TenantRequest>,
     /// The names of the variants of the accepted commands.
     pub commands: BTreeSet<String>,
     /// The first violation of the promise about gateways.
@@ -50,7 +50,7 @@ pub struct History {
 }
 
 pub(super) fn fuzz_commands(input: &[u8]) -> bool {
-    let options = Options {
+    let options = CommandHistoryOptions {
         version: rules::NEWEST,
         is_for_export: false,
     };
@@ -60,7 +60,7 @@ pub(super) fn fuzz_commands(input: &[u8]) -> bool {
 }
 
 /// Applies the history of a seed.
-pub fn history_from_seed(seed: u64, options: Options) -> History {
+pub fn history_from_seed(seed: u64, options: CommandHistoryOptions) -> CommandHistory {
     let mut input = vec![0; COMMANDS_PER_HISTORY * 64];
     StdRng::seed_from_u64(seed).fill_bytes(&mut input);
     run_command_history(&input, options)
@@ -70,9 +70,9 @@ pub fn history_from_seed(seed: u64, options: Options) -> History {
 ///
 /// # Panics
 /// The replicas disagree, or a state is inconsistent.
-fn run_command_history(input: &[u8], options: Options) -> History {
+fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandHistory {
     let mut choices = FuzzChoices::new(input);
-    let (mut replicas, mut history) = (Replicas::default(), History::default());
+    let (mut replicas, mut history) = (Replicas::default(), CommandHistory::default());
     let mut checker = GatewayChecker::default();
     // Some histories begin in the previous version, so that the activation finds pools.
     let is_upgraded = !options.is_for_export && choices.one_in(4);
@@ -101,7 +101,7 @@ fn run_command_history(input: &[u8], options: Options) -> History {
             }
             None if options.version == rules::NEWEST && choices.one_in(20) => None,
             None => Some(random_node_or_admin_command(&mut choices, state)),
-            Some(request) => match request.command() {
+            Some(request) => match request.to_command() {
                 Some(command) => Some(command),
                 None => continue,
             },

@@ -14,7 +14,7 @@ use allocator::settings::{SettingChange, SettingsEdit};
 use allocator::view::Phase;
 
 use super::choices::FuzzChoices;
-use super::requests::{self, GUEST, OWNER, name, pools_of};
+use super::requests::{self, GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
 
 /// The token of all commands, once access control is on.
 pub(super) const ADMIN_TOKEN: TokenHash = TokenHash([1; 32]);
@@ -23,11 +23,11 @@ pub(super) fn random_node_or_admin_command(
     choices: &mut FuzzChoices<'_>,
     state: &State,
 ) -> Command {
-    let (tenant, revision) = (name(OWNER), state.revision());
-    let pools = pools_of(state, OWNER);
+    let (tenant, revision) = (parse_name(OWNER_TENANT), state.revision());
+    let pools = list_tenant_pools(state, OWNER_TENANT);
     let pool = choices
         .one_of(&pools)
-        .map_or_else(|| name("p0"), |it| it.spec.name.clone());
+        .map_or_else(|| parse_name("p0"), |it| it.spec.name.clone());
     let owner = Owner::new("r").expect("a valid owner");
     let kind = if state.is_recovering() && choices.one_in(2) {
         20 + choices.below(4)
@@ -38,7 +38,7 @@ pub(super) fn random_node_or_admin_command(
         0 => Command::Tick,
         1 => Command::Form { cluster_id: 1 },
         2 => Command::TenantDelete {
-            tenant: name(GUEST),
+            tenant: parse_name(GUEST_TENANT),
         },
         3 => {
             let changes = vec![TenantChange::QuotaClaims(choices.one_in(4).then_some(8))];
@@ -74,7 +74,7 @@ pub(super) fn random_node_or_admin_command(
         8 => Command::OwnersReconcile(Box::new(Reconcile {
             tenant,
             scope: Scope::OwnerPrefix(owner),
-            live: Live::Claims(vec![name(&choices.name("c", 40))]),
+            live: Live::Claims(vec![parse_name(&choices.random_name("c", 40))]),
             epoch: revision,
             grace_seconds: 1,
             sightings: 2,
@@ -95,7 +95,7 @@ pub(super) fn random_node_or_admin_command(
             operations: random_batch_operations(choices, state),
         },
         13 => Command::CredentialCreate(Box::new(CredentialSpec {
-            name: name("ci"),
+            name: parse_name("ci"),
             bearer: Bearer::Token(TokenHash([2; 32])),
             grants: vec![Grant::Role {
                 role: Role::Admin,
@@ -105,7 +105,7 @@ pub(super) fn random_node_or_admin_command(
         })),
         14 => Command::CredentialDelete {
             kind: CredentialKind::Token,
-            name: name("ci"),
+            name: parse_name("ci"),
         },
         15 => Command::AccessBegin { hash: ADMIN_TOKEN },
         16 => Command::AccessRecover { hash: ADMIN_TOKEN },
@@ -121,14 +121,14 @@ pub(super) fn random_node_or_admin_command(
         21 => Command::PoolOpen { tenant, pool },
         22 => Command::RecoveryReport(Box::new(RecoveryReport {
             tenant,
-            node: name("n0"),
+            node: parse_name("n0"),
             restore_revision: state.restores().last().map_or(0, |it| it.revision),
             recovered: 1,
             conflicts: Vec::new(),
         })),
         23 => {
             let mut commands = (0..8)
-                .filter_map(|_| requests::next_random_request(choices, state, false).command());
+                .filter_map(|_| requests::next_random_request(choices, state, false).to_command());
             let spec = commands.find_map(|it| {
                 if let Command::PoolCreate(spec) = it {
                     Some(spec)
@@ -149,11 +149,11 @@ fn random_reclaim_command(choices: &mut FuzzChoices<'_>, state: &State) -> Comma
         phase: Some(Phase::Released),
         ..AllocationFilter::default()
     };
-    let released = state.allocations(&name(OWNER), &filter, None, 100);
+    let released = state.allocations(&parse_name(OWNER_TENANT), &filter, None, 100);
     let released = released.map(|page| page.items).unwrap_or_default();
     choices.one_of(&released).map_or(Command::Tick, |it| {
         Command::AllocationReclaim(AllocationReclaim {
-            tenant: name(OWNER),
+            tenant: parse_name(OWNER_TENANT),
             space: it.space.clone(),
             cidr: it.cidr,
             generation: it.generation,
@@ -163,8 +163,12 @@ fn random_reclaim_command(choices: &mut FuzzChoices<'_>, state: &State) -> Comma
 
 fn random_batch_operations(choices: &mut FuzzChoices<'_>, state: &State) -> Vec<Operation> {
     let commands =
-        (0..8).filter_map(|_| requests::next_random_request(choices, state, false).command());
-    let is_own = |command: &Command| command.tenant().is_some_and(|it| it.as_str() == OWNER);
+        (0..8).filter_map(|_| requests::next_random_request(choices, state, false).to_command());
+    let is_own = |command: &Command| {
+        command
+            .tenant()
+            .is_some_and(|it| it.as_str() == OWNER_TENANT)
+    };
     let operations = commands.filter(is_own).filter_map(|command| match command {
         Command::ClaimCreate(spec) => Some(Operation::CreateClaim(spec)),
         Command::ClaimRelease(release) => Some(Operation::ReleaseClaim(release)),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// A request below `/v1/tenants/TENANT`.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub struct TenantRequest {
     /// The HTTP method.
     pub method: &'static str,
     /// The tenant.
@@ -18,9 +18,9 @@ pub struct Request {
     pub body: Value,
 }
 
-impl Request {
+impl TenantRequest {
     /// The command; `None` if a node would refuse the request without one.
-    pub(super) fn command(&self) -> Option<Command> {
+    pub(super) fn to_command(&self) -> Option<Command> {
         let tenant = Name::new(self.tenant).ok()?;
         let body = self.body.to_string().into_bytes();
         let mut segments = self.path.split('/');

@@ -9,16 +9,16 @@ use allocator::view::{ClaimView, PoolView};
 use serde_json::{Value, json};
 
 use super::choices::FuzzChoices;
-use super::request::Request;
+use super::request::TenantRequest;
 
 /// The tenant that has most of the pools.
-pub const OWNER: &str = "a";
+pub const OWNER_TENANT: &str = "a";
 /// The tenant that uses the shared ones.
-pub const GUEST: &str = "b";
+pub const GUEST_TENANT: &str = "b";
 
 /// Creates the tenants, a pool and the classes.
-pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<Request> {
-    let post = |tenant, path: &str, body| Request {
+pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<TenantRequest> {
+    let post = |tenant, path: &str, body| TenantRequest {
         method: "POST",
         tenant,
         path: path.to_owned(),
@@ -30,16 +30,16 @@ pub(super) fn setup_requests(choices: &mut FuzzChoices<'_>) -> Vec<Request> {
     );
     let subnets = json!({ "name": "k0", "family": family, "poolPer": ["site"], "defaultPrefixLength": choices.prefix_length_for_bits(3) });
     vec![
-        post(OWNER, "", json!({ "name": OWNER })),
-        post(GUEST, "", json!({ "name": GUEST })),
+        post(OWNER_TENANT, "", json!({ "name": OWNER_TENANT })),
+        post(GUEST_TENANT, "", json!({ "name": GUEST_TENANT })),
         post(
-            OWNER,
+            OWNER_TENANT,
             "pools",
             json!({ "name": "p0", "cidrs": [cidr.to_string()], "gateway": "first", "classes": ["k0", "k2"], "sharedWith": ["*"] }),
         ),
-        post(OWNER, "classes", subnets),
+        post(OWNER_TENANT, "classes", subnets),
         post(
-            OWNER,
+            OWNER_TENANT,
             "classes",
             json!({ "name": "k1", "family": family, "parent": "k0" }),
         ),
@@ -51,20 +51,31 @@ pub(super) fn next_random_request(
     choices: &mut FuzzChoices<'_>,
     state: &State,
     is_for_export: bool,
-) -> Request {
-    let tenant = if choices.one_in(6) { GUEST } else { OWNER };
-    let pools = pools_of(state, tenant);
-    let is_foreign = if tenant == GUEST {
+) -> TenantRequest {
+    let tenant = if choices.one_in(6) {
+        GUEST_TENANT
+    } else {
+        OWNER_TENANT
+    };
+    let pools = list_tenant_pools(state, tenant);
+    let is_foreign = if tenant == GUEST_TENANT {
         !choices.one_in(3)
     } else {
         !is_for_export && choices.one_in(12)
     };
-    let others = pools_of(state, if tenant == GUEST { OWNER } else { GUEST });
+    let others = list_tenant_pools(
+        state,
+        if tenant == GUEST_TENANT {
+            OWNER_TENANT
+        } else {
+            GUEST_TENANT
+        },
+    );
     let from = choices
         .one_of(if is_foreign { &others } else { &pools })
         .cloned();
     let pool = choices.one_of(&pools).cloned();
-    let claims = state.claims(&name(tenant), &ClaimFilter::default(), None, 100);
+    let claims = state.claims(&parse_name(tenant), &ClaimFilter::default(), None, 100);
     let claim = claims
         .ok()
         .and_then(|page| choices.one_of(&page.items).cloned());
@@ -85,7 +96,7 @@ pub(super) fn next_random_request(
         (10..15, Some(pool), ..) => draw.random_address_plan_request(&pool, &pools),
         (15, ..) => draw.random_class_request(),
         (16, _, Some(pool), Some(claim)) if draw.is_newest_version => {
-            draw.random_move(&claim, &pool)
+            draw.random_claim_move(&claim, &pool)
         }
         (16..23, .., Some(claim)) => draw.random_request_on_claim(&claim),
         (16.., _, Some(pool), _) => (
@@ -95,7 +106,7 @@ pub(super) fn next_random_request(
         ),
         _ => ("POST", "pools".to_owned(), draw.random_root_pool_body()),
     };
-    Request {
+    TenantRequest {
         method,
         tenant,
         path,
@@ -103,12 +114,12 @@ pub(super) fn next_random_request(
     }
 }
 
-pub(super) fn name(text: &str) -> Name {
+pub(super) fn parse_name(text: &str) -> Name {
     Name::new(text).expect("a valid name")
 }
 
-pub(super) fn pools_of(state: &State, tenant: &str) -> Vec<PoolView> {
-    let pools = state.pools(&name(tenant), &PoolFilter::default(), None, 100);
+pub(super) fn list_tenant_pools(state: &State, tenant: &str) -> Vec<PoolView> {
+    let pools = state.pools(&parse_name(tenant), &PoolFilter::default(), None, 100);
     pools.map(|page| page.items).unwrap_or_default()
 }
 
@@ -186,7 +197,7 @@ impl RequestGenerator<'_, '_> {
     }
 
     fn add_name_and_random_fields(&mut self, mut pool: Value, cidr: Prefix) -> Value {
-        pool["name"] = json!(self.choices.name("p", 24));
+        pool["name"] = json!(self.choices.random_name("p", 24));
         for _ in 0..self.choices.below(4) {
             self.set_random_pool_field(&mut pool, cidr);
         }
@@ -279,7 +290,10 @@ impl RequestGenerator<'_, '_> {
     }
 
     fn random_address_plan_request(&mut self, pool: &PoolView, pools: &[PoolView]) -> RequestParts {
-        let (cidr, new_name) = (self.random_pool_cidr(pool), self.choices.name("p", 24));
+        let (cidr, new_name) = (
+            self.random_pool_cidr(pool),
+            self.choices.random_name("p", 24),
+        );
         let choices = &mut *self.choices;
         let other = choices.one_of(pools).unwrap_or(pool);
         let parent = |pool: &PoolView| match &pool.spec.source {
@@ -358,7 +372,7 @@ impl RequestGenerator<'_, '_> {
 
     fn random_claim_body(&mut self, pool: &PoolView, is_recovering: bool) -> Value {
         let (cidr, reference) = (self.random_pool_cidr(pool), self.pool_name_or_alias(pool));
-        let mut claim = json!({ "name": self.choices.name("c", 40), "pool": reference });
+        let mut claim = json!({ "name": self.choices.random_name("c", 40), "pool": reference });
         let seconds = self.random_duration_seconds();
         let choices = &mut *self.choices;
         let single = json!(choices.random_address_in(cidr));
@@ -374,11 +388,11 @@ impl RequestGenerator<'_, '_> {
             7 => claim["within"] = json!([choices.random_block_near(cidr, 1, 3).to_string()]),
             8 => {
                 let (parent, length) = (claim["pool"].take(), choices.random_prefix_length(2, 3));
-                claim["nodeBlock"] = json!({ "parent": parent, "owner": choices.name("n", 2), "prefixLength": length, "keepEmptySeconds": seconds });
+                claim["nodeBlock"] = json!({ "parent": parent, "owner": choices.random_name("n", 2), "prefixLength": length, "keepEmptySeconds": seconds });
             }
             9 | 10 => {
-                (claim["pool"], claim["class"]) = (Value::Null, json!(choices.name("k", 3)));
-                claim["scope"] = json!({ "site": choices.name("s", 3) });
+                (claim["pool"], claim["class"]) = (Value::Null, json!(choices.random_name("k", 3)));
+                claim["scope"] = json!({ "site": choices.random_name("s", 3) });
                 claim["target"] =
                     json!((claim["class"] == "k0" && !choices.one_in(4)).then_some("ScopeRange"));
             }
@@ -404,7 +418,7 @@ impl RequestGenerator<'_, '_> {
         claim
     }
 
-    fn random_move(&mut self, claim: &ClaimView, pool: &PoolView) -> RequestParts {
+    fn random_claim_move(&mut self, claim: &ClaimView, pool: &PoolView) -> RequestParts {
         let (cidr, reference) = (self.random_pool_cidr(pool), self.pool_name_or_alias(pool));
         let mut body = json!({ "generation": claim.generation });
         let form = self.choices.below(3);
@@ -442,12 +456,12 @@ impl RequestGenerator<'_, '_> {
             }
             5 if self.is_newest_version => (
                 "rename",
-                json!({ "generation": generation, "name": self.choices.name("c", 40) }),
+                json!({ "generation": generation, "name": self.choices.random_name("c", 40) }),
             ),
             6 => {
                 let cidr = self.choices.random_block_near(claim.block, 1, 4);
                 let body = json!({ "cidrs": [cidr.to_string()], "parent": claim.pool });
-                let name = self.choices.name("p", 24);
+                let name = self.choices.random_name("p", 24);
                 return ("POST", format!("pools/{name}/insert"), body);
             }
             _ => return ("DELETE", path, Value::Null),

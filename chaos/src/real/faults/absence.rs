@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 use crate::real::world;
 
 /// The deadline for the other nodes to purge the entries that the absent node needs.
@@ -32,7 +32,7 @@ pub(super) async fn inject_long_node_outage(testbed: &mut Testbed) -> Result<()>
     let victim = testbed.random_node();
     let others = testbed.nodes_other_than(victim);
     testbed.cluster.kill(&[victim])?;
-    testbed.record_fault_start(Kind::LongAbsence, &[victim], "");
+    testbed.record_fault_start(FaultKind::LongAbsence, &[victim], "");
     let mut lacks = Vec::new();
     for id in &others {
         let segments = testbed.cluster.node(*id).log_segment_numbers()?;

@@ -6,7 +6,7 @@ use anyhow::Result;
 use rand::Rng;
 use tokio::time::sleep;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 
 const SECONDS_PER_YEAR: i64 = 365 * 86_400;
 /// The largest offset. Subtracted from today, it gives a date before 1970.
@@ -15,8 +15,8 @@ const CLOCK_OFFSET_YEARS_MAX: i64 = 70;
 const CLOCK_JUMP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shifts the wall clock of one node, or of all nodes by a new random offset every second. Then resets them.
-pub(super) async fn inject_clock_skew(testbed: &mut Testbed, kind: Kind) -> Result<()> {
-    let victims = if kind == Kind::ClockSteps && testbed.random.random_bool(0.5) {
+pub(super) async fn inject_clock_skew(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
+    let victims = if kind == FaultKind::ClockSteps && testbed.random.random_bool(0.5) {
         testbed.cluster.ids()
     } else {
         vec![testbed.random_node_leader_biased().await?]
@@ -26,12 +26,12 @@ pub(super) async fn inject_clock_skew(testbed: &mut Testbed, kind: Kind) -> Resu
     let mut offset = 0;
     for step in 0..steps {
         for victim in &victims {
-            if step == 0 || kind == Kind::ClockSteps {
+            if step == 0 || kind == FaultKind::ClockSteps {
                 offset = SECONDS_PER_YEAR * testbed.random.random_range(1..=CLOCK_OFFSET_YEARS_MAX);
             }
             let back = match kind {
-                Kind::ClockForward => false,
-                Kind::ClockBack => true,
+                FaultKind::ClockForward => false,
+                FaultKind::ClockBack => true,
                 _ => testbed.random.random_bool(0.5),
             };
             // It steps by a second each time, too, on top of the years.

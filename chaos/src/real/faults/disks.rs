@@ -7,7 +7,7 @@ use rand::Rng;
 use tokio_util::sync::CancellationToken;
 
 use super::absence::inflate_raft_log;
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 
 /// A checkpoint, which needs disk space, is written every 10 s.
 const DISK_FULL_EXIT_TIMEOUT: Duration = Duration::from_secs(12);
@@ -25,7 +25,7 @@ pub(super) async fn inject_full_disk(testbed: &mut Testbed) -> Result<()> {
         filled >> 20,
         if log { ", and the log grows" } else { "" }
     );
-    testbed.record_fault_start(Kind::FullDisk, &[victim], &how);
+    testbed.record_fault_start(FaultKind::FullDisk, &[victim], &how);
     let enough = CancellationToken::new();
     let flooding =
         log.then(|| tokio::spawn(inflate_raft_log(testbed.cluster.ids(), enough.clone())));
@@ -48,7 +48,7 @@ pub(super) async fn inject_full_disk(testbed: &mut Testbed) -> Result<()> {
 pub(super) async fn inject_failing_fsync(testbed: &mut Testbed) -> Result<()> {
     let victim = testbed.random_node_leader_biased().await?;
     testbed.cluster.node(victim).control.set_sync_fails()?;
-    testbed.record_fault_start(Kind::FailingFsync, &[victim], "");
+    testbed.record_fault_start(FaultKind::FailingFsync, &[victim], "");
     let ended = testbed
         .wait_for_exit(victim, FSYNC_FAILURE_EXIT_TIMEOUT)
         .await?;
@@ -69,7 +69,7 @@ pub(super) async fn inject_slow_fsync(testbed: &mut Testbed) -> Result<()> {
     let victim = testbed.random_node_leader_biased().await?;
     let delay = Duration::from_millis(testbed.random.random_range(50..=3_000));
     testbed.cluster.node(victim).control.set_sync_delay(delay)?;
-    testbed.record_fault_start(Kind::SlowFsync, &[victim], &format!("by {delay:?}"));
+    testbed.record_fault_start(FaultKind::SlowFsync, &[victim], &format!("by {delay:?}"));
     testbed.sleep_random_ms(2_500..5_000).await;
     testbed.cluster.node(victim).control.heal()?;
     testbed.record_fault_end();
@@ -77,8 +77,8 @@ pub(super) async fn inject_slow_fsync(testbed: &mut Testbed) -> Result<()> {
 }
 
 /// Cuts the power to one disk, or to all at once. In the latter case the node on tmpfs is killed too.
-pub(super) async fn inject_power_loss(testbed: &mut Testbed, kind: Kind) -> Result<()> {
-    let victims = if kind == Kind::PowerLossAll {
+pub(super) async fn inject_power_loss(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
+    let victims = if kind == FaultKind::PowerLossAll {
         testbed.cluster.ids()
     } else {
         let disks = testbed.cluster.nodes_supporting_power_loss();

@@ -2,20 +2,20 @@
 
 use anyhow::Result;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 
 /// Kills some nodes, none of which sees another die first, and starts them again.
-pub(super) async fn kill_and_restart_nodes(testbed: &mut Testbed, kind: Kind) -> Result<()> {
+pub(super) async fn kill_and_restart_nodes(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
     let all = testbed.cluster.ids().len();
     let victims = match kind {
-        Kind::KillLeader => vec![testbed.wait_for_leader().await?],
-        Kind::KillQuorum => testbed.random_nodes(all / 2 + 1),
-        Kind::KillAll => testbed.random_nodes(all),
+        FaultKind::KillLeader => vec![testbed.wait_for_leader().await?],
+        FaultKind::KillQuorum => testbed.random_nodes(all / 2 + 1),
+        FaultKind::KillAll => testbed.random_nodes(all),
         _ => testbed.random_nodes(1),
     };
     testbed.cluster.kill(&victims)?;
     testbed.record_fault_start(kind, &victims, "");
-    if kind == Kind::KillLeader {
+    if kind == FaultKind::KillLeader {
         testbed.wait_for_next_write().await;
     }
     testbed.sleep_random_ms(300..1_500).await;

@@ -24,14 +24,14 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::Cluster;
 use super::leaders::LeaderTracker;
-use super::proxy::Proxy;
+use super::proxy::FaultProxy;
 use super::recorder::{RunRecorder, format_seconds};
-use crate::history::{Event, Stage};
+use crate::history::{FaultStage, HistoryEvent};
 pub(super) use schedule::FaultSchedule;
 
 /// A kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Kind {
+pub enum FaultKind {
     /// Kill one node with SIGKILL
     KillOne,
     /// Kill the leader with SIGKILL
@@ -84,7 +84,7 @@ pub enum Kind {
     LongAbsence,
 }
 
-impl Kind {
+impl FaultKind {
     /// The fault's name on the command line and in the history.
     pub fn name(self) -> String {
         let value = self.to_possible_value();
@@ -101,7 +101,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Testbed {
     pub(super) cluster: Cluster,
     pub(super) leaders: LeaderTracker,
-    pub(super) proxy: Proxy,
+    pub(super) proxy: FaultProxy,
     pub(super) recorder: RunRecorder,
     pub(super) random: StdRng,
     /// The active fault.
@@ -109,7 +109,7 @@ pub(super) struct Testbed {
 }
 
 struct ActiveFault {
-    kind: Kind,
+    kind: FaultKind,
     nodes: Vec<u64>,
 }
 
@@ -117,7 +117,7 @@ impl Testbed {
     pub(super) fn new(
         cluster: Cluster,
         leaders: LeaderTracker,
-        proxy: Proxy,
+        proxy: FaultProxy,
         recorder: RunRecorder,
         random: StdRng,
     ) -> Self {
@@ -135,39 +135,46 @@ impl Testbed {
     ///
     /// # Errors
     /// The fault could not be injected, or a node did not recover.
-    pub(super) async fn inject(&mut self, kind: Kind) -> Result<()> {
+    pub(super) async fn inject(&mut self, kind: FaultKind) -> Result<()> {
         // The next fault's target must still be running.
         self.cluster
             .report_and_restart_exited("while nothing was broken")
             .await?;
         let begun = self.recorder.now_us();
         match kind {
-            Kind::KillOne | Kind::KillLeader | Kind::KillQuorum | Kind::KillAll => {
+            FaultKind::KillOne
+            | FaultKind::KillLeader
+            | FaultKind::KillQuorum
+            | FaultKind::KillAll => {
                 kills::kill_and_restart_nodes(self, kind).await?;
             }
-            Kind::PauseOne | Kind::PauseLeader => pauses::pause_and_resume_node(self, kind).await?,
-            Kind::IsolateOne
-            | Kind::IsolateLeader
-            | Kind::Split
-            | Kind::OneWayIn
-            | Kind::OneWayOut
-            | Kind::Bridge => partitions::inject_partition(self, kind).await?,
-            Kind::SlowNetwork | Kind::StalledNetwork | Kind::ClosedConnections => {
+            FaultKind::PauseOne | FaultKind::PauseLeader => {
+                pauses::pause_and_resume_node(self, kind).await?;
+            }
+            FaultKind::IsolateOne
+            | FaultKind::IsolateLeader
+            | FaultKind::Split
+            | FaultKind::OneWayIn
+            | FaultKind::OneWayOut
+            | FaultKind::Bridge => partitions::inject_partition(self, kind).await?,
+            FaultKind::SlowNetwork | FaultKind::StalledNetwork | FaultKind::ClosedConnections => {
                 network::inject_network_fault(self, kind).await?;
             }
-            Kind::FullDisk => disks::inject_full_disk(self).await?,
-            Kind::FailingFsync => disks::inject_failing_fsync(self).await?,
-            Kind::SlowFsync => disks::inject_slow_fsync(self).await?,
-            Kind::PowerLossOne | Kind::PowerLossAll => disks::inject_power_loss(self, kind).await?,
-            Kind::ClockForward | Kind::ClockBack | Kind::ClockSteps => {
+            FaultKind::FullDisk => disks::inject_full_disk(self).await?,
+            FaultKind::FailingFsync => disks::inject_failing_fsync(self).await?,
+            FaultKind::SlowFsync => disks::inject_slow_fsync(self).await?,
+            FaultKind::PowerLossOne | FaultKind::PowerLossAll => {
+                disks::inject_power_loss(self, kind).await?;
+            }
+            FaultKind::ClockForward | FaultKind::ClockBack | FaultKind::ClockSteps => {
                 clocks::inject_clock_skew(self, kind).await?;
             }
-            Kind::RollingRestart => restarts::inject_rolling_restart(self).await?,
-            Kind::LongAbsence => absence::inject_long_node_outage(self).await?,
+            FaultKind::RollingRestart => restarts::inject_rolling_restart(self).await?,
+            FaultKind::LongAbsence => absence::inject_long_node_outage(self).await?,
         }
         let whole = self.recorder.now_us();
         self.cluster.wait_until_all_ready(&kind.name()).await?;
-        self.report_unless_write_acknowledged(whole, kind).await;
+        self.check_writes_resume(whole, kind).await;
         let back = self.recorder.now_us();
         self.recorder.print_progress(&format!(
             "  {} ended after {} s, recovered after {} s",
@@ -182,18 +189,18 @@ impl Testbed {
 
     /// Removes all faults at the end of the run.
     pub(super) async fn heal(&mut self) -> Result<()> {
-        self.proxy.clear();
+        self.proxy.clear_faults();
         self.cluster.heal().await?;
         self.record_fault_end();
         Ok(())
     }
 
     /// Records the start of a fault. `how` adds detail for the log.
-    fn record_fault_start(&mut self, kind: Kind, nodes: &[u64], how: &str) {
-        self.recorder.record_event(Event::Fault {
+    fn record_fault_start(&mut self, kind: FaultKind, nodes: &[u64], how: &str) {
+        self.recorder.record_event(HistoryEvent::Fault {
             kind: kind.name(),
             nodes: nodes.to_vec(),
-            stage: Stage::Begins,
+            stage: FaultStage::Begins,
         });
         self.recorder
             .print_progress(&format!("{} of {nodes:?} {how}", kind.name()));
@@ -206,10 +213,10 @@ impl Testbed {
     /// Records the end of the active fault, if any.
     fn record_fault_end(&mut self) {
         if let Some(ActiveFault { kind, nodes }) = self.active_fault.take() {
-            self.recorder.record_event(Event::Fault {
+            self.recorder.record_event(HistoryEvent::Fault {
                 kind: kind.name(),
                 nodes,
-                stage: Stage::Ends,
+                stage: FaultStage::Ends,
             });
         }
     }
@@ -224,7 +231,7 @@ impl Testbed {
         }
     }
 
-    async fn report_unless_write_acknowledged(&self, since: u64, kind: Kind) {
+    async fn check_writes_resume(&self, since: u64, kind: FaultKind) {
         if self.wait_for_write_since(since).await.is_none() {
             let what = format!(
                 "no write was acknowledged for {SERVICE_RESUME_TIMEOUT:?} though {} was over and all nodes are ready",

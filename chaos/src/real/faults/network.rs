@@ -6,12 +6,12 @@ use std::time::Duration;
 use anyhow::Result;
 use rand::Rng;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 use crate::real::firewall;
 use crate::real::proxy::{self, LinkConditions};
 
 /// Routes all peer traffic through the proxy for a while.
-pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: Kind) -> Result<()> {
+pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
     let ids = testbed.cluster.ids();
     let (conditions, nodes, how) = random_link_fault(testbed, kind).await?;
     // Let connections open before stalling them.
@@ -19,7 +19,7 @@ pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: Kind) -> R
         stalled: BTreeSet::new(),
         ..conditions.clone()
     };
-    testbed.proxy.set(at_first);
+    testbed.proxy.set_link_conditions(at_first);
     for id in &ids {
         let ports: Vec<(u64, u16)> = testbed
             .nodes_other_than(*id)
@@ -29,11 +29,11 @@ pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: Kind) -> R
         firewall::redirect_peer_traffic(*id, &ports)?;
     }
     testbed.record_fault_start(kind, &nodes, &how);
-    if kind == Kind::StalledNetwork {
+    if kind == FaultKind::StalledNetwork {
         testbed.sleep_random_ms(1_000..1_500).await;
-        testbed.proxy.set(conditions);
+        testbed.proxy.set_link_conditions(conditions);
         testbed.sleep_random_ms(1_000..3_500).await;
-        testbed.proxy.set(LinkConditions::default());
+        testbed.proxy.set_link_conditions(LinkConditions::default());
         testbed.sleep_random_ms(300..500).await;
     } else {
         testbed.sleep_random_ms(3_000..6_000).await;
@@ -41,18 +41,18 @@ pub(super) async fn inject_network_fault(testbed: &mut Testbed, kind: Kind) -> R
     for id in &ids {
         firewall::clear_firewall_rules(*id)?;
     }
-    testbed.proxy.clear();
+    testbed.proxy.clear_faults();
     testbed.record_fault_end();
     Ok(())
 }
 
 async fn random_link_fault(
     testbed: &mut Testbed,
-    kind: Kind,
+    kind: FaultKind,
 ) -> Result<(LinkConditions, Vec<u64>, String)> {
     let all = testbed.cluster.ids();
     Ok(match kind {
-        Kind::SlowNetwork => {
+        FaultKind::SlowNetwork => {
             let least = testbed.random.random_range(1..20);
             let most = testbed.random.random_range(least..=50);
             let conditions = LinkConditions {
@@ -61,7 +61,7 @@ async fn random_link_fault(
             };
             (conditions, all, format!("by {least} to {most} ms"))
         }
-        Kind::StalledNetwork => {
+        FaultKind::StalledNetwork => {
             let node = testbed.random_node_leader_biased().await?;
             let others = testbed.nodes_other_than(node);
             let (stalled, how) = match testbed.random.random_range(0..3) {

@@ -6,18 +6,18 @@ use std::net::Ipv4Addr;
 use anyhow::Result;
 use rand::Rng;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 use crate::real::firewall::{self, FirewallRules};
 use crate::real::world;
 
 /// Partitions the nodes as the kind specifies, then heals the partition.
-pub(super) async fn inject_partition(testbed: &mut Testbed, kind: Kind) -> Result<()> {
+pub(super) async fn inject_partition(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
     let shape = random_partition(testbed, kind).await?;
     for (id, rules) in &shape.rules {
         firewall::apply_firewall_rules(*id, rules)?;
     }
     testbed.record_fault_start(kind, &shape.nodes, shape.description);
-    if kind == Kind::IsolateLeader {
+    if kind == FaultKind::IsolateLeader {
         testbed.wait_for_next_write().await;
     }
     testbed.sleep_random_ms(1_500..4_000).await;
@@ -36,21 +36,21 @@ struct PartitionLayout {
     description: &'static str,
 }
 
-async fn random_partition(testbed: &mut Testbed, kind: Kind) -> Result<PartitionLayout> {
+async fn random_partition(testbed: &mut Testbed, kind: FaultKind) -> Result<PartitionLayout> {
     let all = testbed.cluster.ids().len();
     Ok(match kind {
-        Kind::IsolateLeader => {
+        FaultKind::IsolateLeader => {
             let leader = testbed.wait_for_leader().await?;
             isolating_partition(testbed, vec![leader])
         }
-        Kind::Split => {
+        FaultKind::Split => {
             let minority = testbed.random_nodes(all / 2);
             isolating_partition(testbed, minority)
         }
-        Kind::OneWayIn | Kind::OneWayOut => {
+        FaultKind::OneWayIn | FaultKind::OneWayOut => {
             let node = testbed.random_node_leader_biased().await?;
             let others = node_addresses(&testbed.nodes_other_than(node));
-            let rules = if kind == Kind::OneWayIn {
+            let rules = if kind == FaultKind::OneWayIn {
                 FirewallRules {
                     drop_from: others,
                     ..FirewallRules::default()
@@ -67,7 +67,7 @@ async fn random_partition(testbed: &mut Testbed, kind: Kind) -> Result<Partition
                 description: "among its peers",
             }
         }
-        Kind::Bridge => {
+        FaultKind::Bridge => {
             let order = testbed.random_nodes(all);
             let is_ring = testbed.random.random_bool(0.5);
             overlapping_majorities(order, is_ring)

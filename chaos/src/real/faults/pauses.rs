@@ -3,17 +3,17 @@
 use anyhow::Result;
 use rustix::process::Signal;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 
 /// Suspends a node, and resumes it later.
-pub(super) async fn pause_and_resume_node(testbed: &mut Testbed, kind: Kind) -> Result<()> {
+pub(super) async fn pause_and_resume_node(testbed: &mut Testbed, kind: FaultKind) -> Result<()> {
     let victim = match kind {
-        Kind::PauseLeader => testbed.wait_for_leader().await?,
+        FaultKind::PauseLeader => testbed.wait_for_leader().await?,
         _ => testbed.random_node(),
     };
     testbed.cluster.signal(&[victim], Signal::STOP)?;
     testbed.record_fault_start(kind, &[victim], "");
-    if kind == Kind::PauseLeader {
+    if kind == FaultKind::PauseLeader {
         testbed.wait_for_next_write().await;
     }
     // Shorter than a sync may take: one that was under way when the node was stopped does not count as hanging.

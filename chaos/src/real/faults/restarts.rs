@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use rustix::process::Signal;
 
-use super::{Kind, Testbed};
+use super::{FaultKind, Testbed};
 use crate::real::cluster::wait_until_ready;
 
 /// The deadline for a graceful shutdown.
@@ -16,7 +16,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Restarts each node gracefully, waiting until it is ready before the next.
 pub(super) async fn inject_rolling_restart(testbed: &mut Testbed) -> Result<()> {
     let order = testbed.random_nodes(testbed.cluster.ids().len());
-    testbed.record_fault_start(Kind::RollingRestart, &order, "in this order");
+    testbed.record_fault_start(FaultKind::RollingRestart, &order, "in this order");
     for id in order {
         testbed.cluster.signal(&[id], Signal::TERM)?;
         let node = testbed.cluster.node_mut(id);

@@ -7,34 +7,35 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-use super::Kind;
+use super::FaultKind;
 
 /// These come before any other, so that a short run has most of them.
-const PRIORITY_KINDS: &[Kind] = &[
-    Kind::KillLeader,
-    Kind::KillAll,
-    Kind::IsolateLeader,
-    Kind::OneWayIn,
-    Kind::FullDisk,
-    Kind::FailingFsync,
-    Kind::PowerLossAll,
-    Kind::ClockSteps,
-    Kind::RollingRestart,
+const PRIORITY_FAULT_KINDS: &[FaultKind] = &[
+    FaultKind::KillLeader,
+    FaultKind::KillAll,
+    FaultKind::IsolateLeader,
+    FaultKind::OneWayIn,
+    FaultKind::FullDisk,
+    FaultKind::FailingFsync,
+    FaultKind::PowerLossAll,
+    FaultKind::ClockSteps,
+    FaultKind::RollingRestart,
 ];
 
 /// The faults of a run: all kinds in random order, repeated in a new order.
 #[derive(Debug)]
 pub(in crate::real) struct FaultSchedule {
-    kinds: Vec<Kind>,
-    queue: VecDeque<Kind>,
+    kinds: Vec<FaultKind>,
+    queue: VecDeque<FaultKind>,
     random: StdRng,
 }
 
 impl FaultSchedule {
-    pub(in crate::real) fn new(kinds: &[Kind], seed: u64) -> Self {
+    pub(in crate::real) fn new(kinds: &[FaultKind], seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
-        let (mut first, mut then): (Vec<Kind>, Vec<Kind>) =
-            kinds.iter().partition(|kind| PRIORITY_KINDS.contains(kind));
+        let (mut first, mut then): (Vec<FaultKind>, Vec<FaultKind>) = kinds
+            .iter()
+            .partition(|kind| PRIORITY_FAULT_KINDS.contains(kind));
         first.shuffle(&mut random);
         then.shuffle(&mut random);
         Self {
@@ -45,12 +46,12 @@ impl FaultSchedule {
     }
 
     /// The next kind, of those for which there is time.
-    pub(in crate::real) fn next(&mut self, left: Duration) -> Option<Kind> {
+    pub(in crate::real) fn next(&mut self, left: Duration) -> Option<FaultKind> {
         // Kinds that do not fit the remaining time stay in the queue.
         if !self
             .queue
             .iter()
-            .any(|kind| estimated_duration(*kind) <= left)
+            .any(|kind| estimated_fault_duration(*kind) <= left)
         {
             let mut again = self.kinds.clone();
             again.shuffle(&mut self.random);
@@ -59,16 +60,16 @@ impl FaultSchedule {
         let index = self
             .queue
             .iter()
-            .position(|kind| estimated_duration(*kind) <= left)?;
+            .position(|kind| estimated_fault_duration(*kind) <= left)?;
         self.queue.remove(index)
     }
 }
 
 /// The approximate duration of a fault, including the recovery.
-fn estimated_duration(kind: Kind) -> Duration {
+fn estimated_fault_duration(kind: FaultKind) -> Duration {
     Duration::from_secs(match kind {
-        Kind::FullDisk | Kind::RollingRestart => 12,
-        Kind::LongAbsence => 20,
+        FaultKind::FullDisk | FaultKind::RollingRestart => 12,
+        FaultKind::LongAbsence => 20,
         _ => 6,
     })
 }
@@ -82,13 +83,13 @@ mod tests {
     use super::*;
 
     /// The kinds of a run in which each fault takes 50 % longer than estimated.
-    fn scheduled_fault_kinds(seed: u64, seconds: u64) -> Vec<Kind> {
-        let mut schedule = FaultSchedule::new(Kind::value_variants(), seed);
+    fn scheduled_fault_kinds(seed: u64, seconds: u64) -> Vec<FaultKind> {
+        let mut schedule = FaultSchedule::new(FaultKind::value_variants(), seed);
         let mut left = Duration::from_secs(seconds);
         let mut drawn = Vec::new();
         while let Some(kind) = schedule.next(left) {
             drawn.push(kind);
-            left = left.saturating_sub(estimated_duration(kind) * 3 / 2);
+            left = left.saturating_sub(estimated_fault_duration(kind) * 3 / 2);
         }
         drawn
     }
@@ -96,15 +97,22 @@ mod tests {
     #[test]
     fn long_run_has_every_fault_and_short_run_half_of_priority_faults() {
         for seed in 0..100 {
-            let ten_minutes: BTreeSet<Kind> =
+            let ten_minutes: BTreeSet<FaultKind> =
                 scheduled_fault_kinds(seed, 600).into_iter().collect();
-            assert_eq!(ten_minutes.len(), Kind::value_variants().len(), "{seed}");
+            assert_eq!(
+                ten_minutes.len(),
+                FaultKind::value_variants().len(),
+                "{seed}"
+            );
             let minute = scheduled_fault_kinds(seed, 60);
             let first = minute
                 .iter()
-                .filter(|kind| PRIORITY_KINDS.contains(kind))
+                .filter(|kind| PRIORITY_FAULT_KINDS.contains(kind))
                 .count();
-            assert!(first * 2 >= PRIORITY_KINDS.len(), "{seed}: {minute:?}");
+            assert!(
+                first * 2 >= PRIORITY_FAULT_KINDS.len(),
+                "{seed}: {minute:?}"
+            );
         }
     }
 
@@ -116,11 +124,11 @@ mod tests {
 
     #[test]
     fn schedule_repeats_only_selected_faults() {
-        let mut schedule = FaultSchedule::new(&[Kind::KillLeader], 1);
+        let mut schedule = FaultSchedule::new(&[FaultKind::KillLeader], 1);
         for _ in 0..5 {
             assert_eq!(
                 schedule.next(Duration::from_secs(6)),
-                Some(Kind::KillLeader)
+                Some(FaultKind::KillLeader)
             );
         }
         assert_eq!(schedule.next(Duration::from_secs(5)), None);

@@ -3,7 +3,7 @@
 use cluster_tests::http::Reply as Answer;
 use serde_json::Value;
 
-use crate::history::{Op, Reply};
+use crate::history::{ClientOp, Reply};
 
 /// The header with the revision of the state that a response reflects.
 const REVISION_HEADER: &str = "ipam-revision";
@@ -22,12 +22,12 @@ pub(super) enum ResponseClass {
 }
 
 /// Classifies the response to `op` by its status and error code (see `docs/reference/errors.md`).
-pub(super) fn classify_response(op: &Op, answer: &Answer) -> ResponseClass {
+pub(super) fn classify_response(op: &ClientOp, answer: &Answer) -> ResponseClass {
     let code = || match answer.code() {
         code if code.is_empty() => answer.status.to_string(),
         code => code,
     };
-    let is_read = matches!(op, Op::Get { .. } | Op::Lookup { .. });
+    let is_read = matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. });
     match answer.status {
         200 | 201 => parse_revision_header(answer)
             .and_then(|revision| parse_success_reply(op, answer.status, &answer.json(), revision))
@@ -51,9 +51,9 @@ fn parse_revision_header(answer: &Answer) -> Option<u64> {
     answer.header_number(REVISION_HEADER)
 }
 
-fn parse_success_reply(op: &Op, status: u16, body: &Value, revision: u64) -> Option<Reply> {
+fn parse_success_reply(op: &ClientOp, status: u16, body: &Value, revision: u64) -> Option<Reply> {
     Some(match op {
-        Op::Claim { name, .. } => {
+        ClientOp::Claim { name, .. } => {
             let (block, generation) = parse_block_and_generation(name, body)?;
             Reply::Holds {
                 block,
@@ -63,14 +63,14 @@ fn parse_success_reply(op: &Op, status: u16, body: &Value, revision: u64) -> Opt
             }
         }
         // The response shows the released or renewed allocation, which must be the requested one.
-        Op::Release { name, generation } => {
+        ClientOp::Release { name, generation } => {
             let (_, shown) = parse_block_and_generation(name, body)?;
             (shown == *generation).then_some(Reply::Released {
                 generation: shown,
                 revision,
             })?
         }
-        Op::Renew {
+        ClientOp::Renew {
             name, generation, ..
         } => {
             let (_, shown) = parse_block_and_generation(name, body)?;
@@ -79,7 +79,7 @@ fn parse_success_reply(op: &Op, status: u16, body: &Value, revision: u64) -> Opt
                 revision,
             })?
         }
-        Op::Get { name, .. } => {
+        ClientOp::Get { name, .. } => {
             let (block, generation) = parse_block_and_generation(name, body)?;
             Reply::Found {
                 block,
@@ -87,8 +87,8 @@ fn parse_success_reply(op: &Op, status: u16, body: &Value, revision: u64) -> Opt
                 revision,
             }
         }
-        Op::Lookup { block, .. } => parse_lookup_reply(block, body, revision)?,
-        Op::Batch { operations } => {
+        ClientOp::Lookup { block, .. } => parse_lookup_reply(block, body, revision)?,
+        ClientOp::Batch { operations } => {
             let results = body["results"].as_array()?;
             let each = operations.iter().zip(results).map(|(op, result)| {
                 let status = u16::try_from(result["status"].as_u64()?).ok()?;
@@ -131,20 +131,22 @@ fn parse_lookup_reply(block: &str, body: &Value, revision: u64) -> Option<Reply>
 }
 
 /// A rejection that the state machine may return for `op`.
-fn expected_rejection_reply(op: &Op, code: &str, revision: u64) -> Option<Reply> {
+fn expected_rejection_reply(op: &ClientOp, code: &str, revision: u64) -> Option<Reply> {
     const ALLOCATION_ERROR_CODES: [&str; 2] = ["pool_exhausted", "address_taken"];
     const STALE_CLAIM_ERROR_CODES: [&str; 2] = ["claim_not_found", "generation_stale"];
     let may = match op {
-        Op::Claim { cidr: None, .. } => code == ALLOCATION_ERROR_CODES[0],
-        Op::Claim { cidr: Some(_), .. } => code == ALLOCATION_ERROR_CODES[1],
-        Op::Release { .. } | Op::Renew { .. } => STALE_CLAIM_ERROR_CODES.contains(&code),
-        Op::Batch { .. } => {
+        ClientOp::Claim { cidr: None, .. } => code == ALLOCATION_ERROR_CODES[0],
+        ClientOp::Claim { cidr: Some(_), .. } => code == ALLOCATION_ERROR_CODES[1],
+        ClientOp::Release { .. } | ClientOp::Renew { .. } => {
+            STALE_CLAIM_ERROR_CODES.contains(&code)
+        }
+        ClientOp::Batch { .. } => {
             ALLOCATION_ERROR_CODES.contains(&code) || STALE_CLAIM_ERROR_CODES.contains(&code)
         }
-        Op::Get { .. } if code == STALE_CLAIM_ERROR_CODES[0] => {
+        ClientOp::Get { .. } if code == STALE_CLAIM_ERROR_CODES[0] => {
             return Some(Reply::Nothing { revision });
         }
-        Op::Get { .. } | Op::Lookup { .. } => false,
+        ClientOp::Get { .. } | ClientOp::Lookup { .. } => false,
     };
     may.then(|| Reply::Refused {
         code: code.to_owned(),
@@ -174,8 +176,8 @@ mod tests {
         answer
     }
 
-    fn claim_op() -> Op {
-        Op::Claim {
+    fn claim_op() -> ClientOp {
+        ClientOp::Claim {
             name: "a".to_owned(),
             pool: "p".to_owned(),
             cidr: None,
@@ -183,22 +185,22 @@ mod tests {
         }
     }
 
-    fn release_op(generation: u64) -> Op {
-        Op::Release {
+    fn release_op(generation: u64) -> ClientOp {
+        ClientOp::Release {
             name: "a".to_owned(),
             generation,
         }
     }
 
-    fn get_op() -> Op {
-        Op::Get {
+    fn get_op() -> ClientOp {
+        ClientOp::Get {
             name: "a".to_owned(),
             consistency: Consistency::Linearizable,
         }
     }
 
-    fn lookup_op() -> Op {
-        Op::Lookup {
+    fn lookup_op() -> ClientOp {
+        ClientOp::Lookup {
             block: "10.0.0.0/32".to_owned(),
             consistency: Consistency::Linearizable,
         }
@@ -212,7 +214,7 @@ mod tests {
         json!({ "code": code })
     }
 
-    fn classified_not_found() -> ResponseClass {
+    fn not_found_response_class() -> ResponseClass {
         ResponseClass::Ok(Reply::Nothing { revision: 9 })
     }
 
@@ -237,7 +239,7 @@ mod tests {
             allocation[key] = value.into();
             json!({ "cidr": "10.0.0.0/32", "allocation": allocation })
         };
-        let batch = Op::Batch {
+        let batch = ClientOp::Batch {
             operations: vec![claim_op(), release_op(7)],
         };
         let results = |count: usize| {
@@ -332,7 +334,7 @@ mod tests {
                 "claim_not_found",
                 refused("claim_not_found"),
             ),
-            (get_op(), 404, "claim_not_found", classified_not_found()),
+            (get_op(), 404, "claim_not_found", not_found_response_class()),
             (claim_op(), 503, "no_leader", fail("no_leader")),
             (claim_op(), 429, "too_busy", fail("too_busy")),
             (

@@ -12,10 +12,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{ResponseClass, classify_response};
-use super::connection;
 use super::generator::OperationGenerator;
 use super::known::KnownGenerations;
-use crate::history::{Consistency, Op};
+use super::node_connection;
+use crate::history::{ClientOp, Consistency};
 use crate::real::recorder::{PendingRequest, RunRecorder};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -27,7 +27,7 @@ const MEAN_REQUEST_INTERVAL: Duration = Duration::from_millis(240);
 const NODE_SWITCH_ONE_IN: u64 = 40;
 
 #[derive(Debug)]
-pub(super) struct Client {
+pub(super) struct WorkloadClient {
     number: u64,
     nodes: Vec<u64>,
     node: u64,
@@ -40,7 +40,7 @@ pub(super) struct Client {
     seen_revision: u64,
 }
 
-impl Client {
+impl WorkloadClient {
     pub(super) fn new(
         number: u64,
         nodes: Vec<u64>,
@@ -54,7 +54,7 @@ impl Client {
         Self {
             number,
             node,
-            connection: connection(node).with_deadline(RESPONSE_TIMEOUT),
+            connection: node_connection(node).with_deadline(RESPONSE_TIMEOUT),
             nodes,
             tenant,
             generator: OperationGenerator::new(number, random),
@@ -88,8 +88,13 @@ impl Client {
     }
 
     /// Records a request's outcome, and returns whether to stay with this node.
-    fn record_outcome(&mut self, pending: PendingRequest, op: &Op, exchange: SendOutcome) -> bool {
-        let is_read = matches!(op, Op::Get { .. } | Op::Lookup { .. });
+    fn record_outcome(
+        &mut self,
+        pending: PendingRequest,
+        op: &ClientOp,
+        exchange: SendOutcome,
+    ) -> bool {
+        let is_read = matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. });
         let class = match exchange {
             SendOutcome::Answer(answer) => classify_response(op, &answer),
             SendOutcome::NotSent(reason) => ResponseClass::Fail(reason),
@@ -125,10 +130,10 @@ impl Client {
             .collect();
         let index = self.generator.random_below(others.len() as u64);
         self.node = others[usize::try_from(index).unwrap_or(0)];
-        self.connection = connection(self.node).with_deadline(RESPONSE_TIMEOUT);
+        self.connection = node_connection(self.node).with_deadline(RESPONSE_TIMEOUT);
     }
 
-    async fn connect_and_send(&mut self, op: &Op) -> SendOutcome {
+    async fn connect_and_send(&mut self, op: &ClientOp) -> SendOutcome {
         match timeout(CONNECT_TIMEOUT, self.connection.open()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return SendOutcome::NotSent(format!("{error:#}")),
@@ -140,14 +145,14 @@ impl Client {
         }
     }
 
-    async fn send(&mut self, op: &Op) -> Result<Answer> {
+    async fn send(&mut self, op: &ClientOp) -> Result<Answer> {
         let connection = &mut self.connection;
         match op {
-            Op::Claim { .. } => self.tenant.claim(connection, &claim_request_body(op)).await,
-            Op::Release { name, generation } => {
+            ClientOp::Claim { .. } => self.tenant.claim(connection, &claim_request_body(op)).await,
+            ClientOp::Release { name, generation } => {
                 self.tenant.release(connection, name, *generation).await
             }
-            Op::Renew {
+            ClientOp::Renew {
                 name,
                 generation,
                 ttl_ms,
@@ -156,16 +161,16 @@ impl Client {
                 let body = json!({ "generation": generation, "ttlSeconds": ttl_ms / 1_000 });
                 connection.post(&path, &body).await
             }
-            Op::Batch { operations } => {
+            ClientOp::Batch { operations } => {
                 let operations: Vec<Value> = operations.iter().map(batch_operation_json).collect();
                 let body = json!({ "atomic": true, "operations": operations });
                 connection.post(&self.tenant.path("batch"), &body).await
             }
-            Op::Get { name, consistency } => {
+            ClientOp::Get { name, consistency } => {
                 let path = self.tenant.path(&format!("claims/{name}"));
                 get_with_consistency(connection, path, *consistency).await
             }
-            Op::Lookup { block, consistency } => {
+            ClientOp::Lookup { block, consistency } => {
                 let path = self.tenant.path(&format!("lookup/{block}"));
                 get_with_consistency(connection, path, *consistency).await
             }
@@ -195,16 +200,16 @@ async fn get_with_consistency(
         Consistency::Local { min_revision } => {
             let revision = min_revision.to_string();
             connection
-                .get_with(&path, "if-min-revision", &revision)
+                .get_with_header(&path, "if-min-revision", &revision)
                 .await
         }
     }
 }
 
 /// One operation of a batch.
-fn batch_operation_json(op: &Op) -> Value {
+fn batch_operation_json(op: &ClientOp) -> Value {
     match op {
-        Op::Release { name, generation } => {
+        ClientOp::Release { name, generation } => {
             json!({ "releaseClaim": { "name": name, "generation": generation } })
         }
         claim => json!({ "createClaim": claim_request_body(claim) }),
@@ -212,8 +217,8 @@ fn batch_operation_json(op: &Op) -> Value {
 }
 
 /// The body of a claim request.
-fn claim_request_body(op: &Op) -> Value {
-    let Op::Claim {
+fn claim_request_body(op: &ClientOp) -> Value {
+    let ClientOp::Claim {
         name,
         pool,
         cidr,

@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 
 use super::known::KnownGenerations;
 use super::names::{self, ClaimNameGroup, ClaimTemplate};
-use crate::history::{Consistency, Op};
+use crate::history::{ClientOp, Consistency};
 
 /// Maximum number of private claims per client.
 const UNSHARED_CLAIMS_MAX: usize = 20;
@@ -31,7 +31,7 @@ impl OperationGenerator {
     }
 
     /// The next operation of a client that has seen a revision.
-    pub(super) fn next(&mut self, known: &KnownGenerations, seen: u64) -> Op {
+    pub(super) fn next(&mut self, known: &KnownGenerations, seen: u64) -> ClientOp {
         match self.random.random_range(0..100) {
             0..20 => self.random_op_in_group(ClaimNameGroup::Hot, [45, 20, 0, 25], known, seen),
             20..38 => self.random_op_in_group(ClaimNameGroup::Exact, [45, 25, 0, 15], known, seen),
@@ -42,7 +42,7 @@ impl OperationGenerator {
                 self.random_op_in_group(ClaimNameGroup::GracePeriod, [45, 25, 0, 15], known, seen)
             }
             62..76 => self.random_op_in_group(ClaimNameGroup::Lease, [35, 5, 40, 20], known, seen),
-            76..90 => self.random_private_claim_op(known, seen),
+            76..90 => self.random_unshared_claim_op(known, seen),
             _ => self.random_batch(known),
         }
     }
@@ -60,7 +60,7 @@ impl OperationGenerator {
         shares: [u64; 4],
         known: &KnownGenerations,
         seen: u64,
-    ) -> Op {
+    ) -> ClientOp {
         let number = self.random_below(group.len());
         let subject = group.nth_claim(number);
         let drawn = self.random_below(100);
@@ -77,7 +77,7 @@ impl OperationGenerator {
         }
         let block = self.random_below(u64::MAX);
         match subject.candidate_block(block) {
-            Some(block) if drawn >= to_renew + gets => Op::Lookup {
+            Some(block) if drawn >= to_renew + gets => ClientOp::Lookup {
                 block,
                 consistency: self.random_consistency(seen),
             },
@@ -85,12 +85,12 @@ impl OperationGenerator {
         }
     }
 
-    fn random_private_claim_op(&mut self, known: &KnownGenerations, seen: u64) -> Op {
+    fn random_unshared_claim_op(&mut self, known: &KnownGenerations, seen: u64) -> ClientOp {
         let drawn = self.random_below(100);
         if self.private_claims.is_empty()
             || (drawn < 50 && self.private_claims.len() < UNSHARED_CLAIMS_MAX)
         {
-            return self.new_private_claim().to_claim_op();
+            return self.new_unshared_claim().to_claim_op();
         }
         let number = self.random_below(self.private_claims.len() as u64);
         let index = usize::try_from(number).unwrap_or(0);
@@ -104,28 +104,28 @@ impl OperationGenerator {
         }
     }
 
-    fn new_private_claim(&mut self) -> ClaimTemplate {
-        let subject = names::private_claim(self.client, self.next_private_number);
+    fn new_unshared_claim(&mut self) -> ClaimTemplate {
+        let subject = names::unshared_claim_template(self.client, self.next_private_number);
         self.next_private_number += 1;
         self.private_claims.push(subject.clone());
         subject
     }
 
     /// Two operations or three; no name twice.
-    fn random_batch(&mut self, known: &KnownGenerations) -> Op {
+    fn random_batch(&mut self, known: &KnownGenerations) -> ClientOp {
         let (hot, exact) = (
             self.random_claim_in_group(ClaimNameGroup::Hot),
             self.random_claim_in_group(ClaimNameGroup::Exact),
         );
         let operations = match self.random_below(4) {
             0 => vec![
-                self.new_private_claim().to_claim_op(),
-                self.new_private_claim().to_claim_op(),
+                self.new_unshared_claim().to_claim_op(),
+                self.new_unshared_claim().to_claim_op(),
             ],
             1 if !self.private_claims.is_empty() => {
                 let left = self.private_claims.remove(0);
                 let release = self.release_or_claim_op(&left, known);
-                vec![release, self.new_private_claim().to_claim_op()]
+                vec![release, self.new_unshared_claim().to_claim_op()]
             }
             2 => vec![hot.to_claim_op(), exact.to_claim_op()],
             _ => {
@@ -134,11 +134,11 @@ impl OperationGenerator {
                 vec![
                     release,
                     contended.to_claim_op(),
-                    self.new_private_claim().to_claim_op(),
+                    self.new_unshared_claim().to_claim_op(),
                 ]
             }
         };
-        Op::Batch { operations }
+        ClientOp::Batch { operations }
     }
 
     fn random_claim_in_group(&mut self, group: ClaimNameGroup) -> ClaimTemplate {
@@ -147,14 +147,18 @@ impl OperationGenerator {
     }
 
     /// A release of the latest known allocation, or occasionally an older one. A claim if none is known.
-    fn release_or_claim_op(&mut self, subject: &ClaimTemplate, known: &KnownGenerations) -> Op {
+    fn release_or_claim_op(
+        &mut self,
+        subject: &ClaimTemplate,
+        known: &KnownGenerations,
+    ) -> ClientOp {
         let generation = if self.random_below(10) == 0 {
             known.oldest(&subject.name)
         } else {
             known.latest(&subject.name)
         };
         match generation {
-            Some(generation) => Op::Release {
+            Some(generation) => ClientOp::Release {
                 name: subject.name.clone(),
                 generation,
             },
@@ -162,8 +166,8 @@ impl OperationGenerator {
         }
     }
 
-    fn random_get_op(&mut self, name: String, seen: u64) -> Op {
-        Op::Get {
+    fn random_get_op(&mut self, name: String, seen: u64) -> ClientOp {
+        ClientOp::Get {
             name,
             consistency: self.random_consistency(seen),
         }
@@ -179,9 +183,9 @@ impl OperationGenerator {
 }
 
 /// A renewal, for a lease that gets renewed. A claim if no allocation is known.
-fn renew_or_claim_op(subject: &ClaimTemplate, number: u64, known: &KnownGenerations) -> Op {
+fn renew_or_claim_op(subject: &ClaimTemplate, number: u64, known: &KnownGenerations) -> ClientOp {
     match (known.latest(&subject.name), subject.ttl_ms) {
-        (Some(generation), Some(ttl_ms)) if names::should_renew_lease(number) => Op::Renew {
+        (Some(generation), Some(ttl_ms)) if names::should_renew_lease(number) => ClientOp::Renew {
             name: subject.name.clone(),
             generation,
             ttl_ms,
@@ -202,7 +206,7 @@ mod tests {
     const GENERATED_OP_COUNT: usize = 20_000;
 
     /// The operations that a client generates if all its claims succeed.
-    fn generate_ops() -> Vec<Op> {
+    fn generate_ops() -> Vec<ClientOp> {
         let known = KnownGenerations::default();
         let mut draw = OperationGenerator::new(1, StdRng::seed_from_u64(1));
         (0..GENERATED_OP_COUNT)
@@ -220,9 +224,9 @@ mod tests {
             .collect()
     }
 
-    fn flatten_batch(op: &Op) -> Vec<&Op> {
+    fn flatten_batch(op: &ClientOp) -> Vec<&ClientOp> {
         match op {
-            Op::Batch { operations } => operations.iter().collect(),
+            ClientOp::Batch { operations } => operations.iter().collect(),
             one => vec![one],
         }
     }
@@ -244,19 +248,21 @@ mod tests {
         let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
         for op in &generate_ops() {
             let word = match op {
-                Op::Claim { cidr: Some(_), .. } => "exact claim",
-                Op::Claim {
+                ClientOp::Claim { cidr: Some(_), .. } => "exact claim",
+                ClientOp::Claim {
                     ttl_ms: Some(_), ..
                 } => "leased claim",
-                Op::Claim { .. } => "claim",
-                Op::Release { .. } => "release",
-                Op::Renew { .. } => "renew",
-                Op::Batch { .. } => "batch",
-                Op::Get { consistency, .. } | Op::Lookup { consistency, .. } => match consistency {
-                    Consistency::Linearizable => "linearizable read",
-                    Consistency::Local { min_revision: 0 } => "local read",
-                    Consistency::Local { .. } => "local read of a revision",
-                },
+                ClientOp::Claim { .. } => "claim",
+                ClientOp::Release { .. } => "release",
+                ClientOp::Renew { .. } => "renew",
+                ClientOp::Batch { .. } => "batch",
+                ClientOp::Get { consistency, .. } | ClientOp::Lookup { consistency, .. } => {
+                    match consistency {
+                        Consistency::Linearizable => "linearizable read",
+                        Consistency::Local { min_revision: 0 } => "local read",
+                        Consistency::Local { .. } => "local read of a revision",
+                    }
+                }
             };
             *seen.entry(word).or_default() += 1;
         }
@@ -269,15 +275,15 @@ mod tests {
 
     #[test]
     fn claims_of_one_name_are_identical_and_batch_names_unique() {
-        let mut asked: BTreeMap<String, Op> = BTreeMap::new();
+        let mut asked: BTreeMap<String, ClientOp> = BTreeMap::new();
         for op in &generate_ops() {
             let mut names = BTreeSet::new();
             for one in flatten_batch(op) {
-                let (Op::Claim { name, .. } | Op::Release { name, .. }) = one else {
+                let (ClientOp::Claim { name, .. } | ClientOp::Release { name, .. }) = one else {
                     continue;
                 };
                 assert!(names.insert(name.clone()), "{op:?}");
-                if matches!(one, Op::Claim { .. }) {
+                if matches!(one, ClientOp::Claim { .. }) {
                     let before = asked.insert(name.clone(), one.clone());
                     assert!(before.is_none_or(|before| before == *one), "{one:?}");
                 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::history::{Op, Reply};
+use crate::history::{ClientOp, Reply};
 
 /// The number of generations remembered per name. Old ones are used for stale releases, which must free nothing.
 const GENERATIONS_PER_NAME_MAX: usize = 3;
@@ -15,19 +15,19 @@ pub(super) struct KnownGenerations(Mutex<BTreeMap<String, VecDeque<u64>>>);
 
 impl KnownGenerations {
     /// Remembers the generations in a response.
-    pub(super) fn record_reply(&self, op: &Op, reply: &Reply) {
+    pub(super) fn record_reply(&self, op: &ClientOp, reply: &Reply) {
         match (op, reply) {
-            (Op::Batch { operations }, Reply::Batch { replies, .. }) => {
+            (ClientOp::Batch { operations }, Reply::Batch { replies, .. }) => {
                 for (op, reply) in operations.iter().zip(replies) {
                     self.record_reply(op, reply);
                 }
             }
             (
-                Op::Claim { name, .. } | Op::Get { name, .. },
+                ClientOp::Claim { name, .. } | ClientOp::Get { name, .. },
                 Reply::Holds { generation, .. } | Reply::Found { generation, .. },
             )
             | (
-                Op::Lookup { .. },
+                ClientOp::Lookup { .. },
                 Reply::HeldBy {
                     name, generation, ..
                 },

@@ -19,13 +19,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::recorder::RunRecorder;
 use super::world;
-use client::Client;
+use client::WorkloadClient;
 use known::KnownGenerations;
 pub(super) use names::{LEASE_POOL, pool_configs, targets_contended_name_or_block};
 pub(super) use watcher::Watchers;
 
 /// The tenant of the workload.
-const TENANT: &str = "chaos";
+const WORKLOAD_TENANT: &str = "chaos";
 const CLIENT_COUNT: u64 = 24;
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(super) struct RunningWorkload {
 
 /// Creates the tenant and the pools, and returns the revision.
 pub(super) async fn create_tenant_and_pools(connection: &mut Connection) -> Result<(Tenant, u64)> {
-    let tenant = Tenant::create(connection, TENANT).await?;
+    let tenant = Tenant::create(connection, WORKLOAD_TENANT).await?;
     for pool in pool_configs() {
         let document = json!({
             "name": pool.name,
@@ -65,7 +65,7 @@ impl RunningWorkload {
         let known = Arc::new(KnownGenerations::default());
         let mut clients = JoinSet::new();
         for number in 0..CLIENT_COUNT {
-            let client = Client::new(
+            let client = WorkloadClient::new(
                 number,
                 nodes.to_vec(),
                 tenant.clone(),
@@ -89,6 +89,6 @@ impl RunningWorkload {
 }
 
 /// Opens an HTTP connection to a node.
-fn connection(node: u64) -> Connection {
+fn node_connection(node: u64) -> Connection {
     Connection::new(world::node_http_address(node))
 }

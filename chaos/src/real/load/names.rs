@@ -1,6 +1,6 @@
 //! The pools and claim names that a fault test's workload uses. All claims of one name are identical requests.
 
-use crate::history::{Op, PoolConfig};
+use crate::history::{ClientOp, PoolConfig};
 
 /// A pool that stays full, because more names claim from it than it has blocks.
 const SMALL_POOL: &str = "small";
@@ -76,7 +76,7 @@ fn nth_contended_block(number: u64) -> String {
 }
 
 /// A client's private name.
-pub(super) fn private_claim(client: u64, number: u64) -> ClaimTemplate {
+pub(super) fn unshared_claim_template(client: u64, number: u64) -> ClaimTemplate {
     ClaimTemplate {
         name: format!("own-{client}-{number}"),
         pool: LARGE_POOL,
@@ -91,8 +91,8 @@ pub(super) fn should_renew_lease(lease: u64) -> bool {
 }
 
 impl ClaimTemplate {
-    pub(super) fn to_claim_op(&self) -> Op {
-        Op::Claim {
+    pub(super) fn to_claim_op(&self) -> ClientOp {
+        ClientOp::Claim {
             name: self.name.clone(),
             pool: self.pool.to_owned(),
             cidr: self.cidr.clone(),
@@ -128,15 +128,15 @@ pub(in crate::real) fn pool_configs() -> Vec<PoolConfig> {
 }
 
 /// Whether it is about one of the contended names or blocks.
-pub(in crate::real) fn targets_contended_name_or_block(op: &Op) -> bool {
+pub(in crate::real) fn targets_contended_name_or_block(op: &ClientOp) -> bool {
     let name_is = |name: &str| name.starts_with("hot-") || name.starts_with("exact-");
     match op {
-        Op::Claim { name, .. }
-        | Op::Release { name, .. }
-        | Op::Renew { name, .. }
-        | Op::Get { name, .. } => name_is(name),
-        Op::Lookup { block, .. } => block.ends_with("/29"),
-        Op::Batch { operations } => operations.iter().any(targets_contended_name_or_block),
+        ClientOp::Claim { name, .. }
+        | ClientOp::Release { name, .. }
+        | ClientOp::Renew { name, .. }
+        | ClientOp::Get { name, .. } => name_is(name),
+        ClientOp::Lookup { block, .. } => block.ends_with("/29"),
+        ClientOp::Batch { operations } => operations.iter().any(targets_contended_name_or_block),
     }
 }
 

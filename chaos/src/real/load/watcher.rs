@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::events::Events;
+use cluster_tests::events::WatchEventStream;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
 use rand::Rng;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::history::{Change, Event};
+use crate::history::{AllocationChange, HistoryEvent};
 use crate::real::recorder::RunRecorder;
 use crate::real::world;
 
@@ -116,7 +116,7 @@ impl Watcher {
             others.retain(|node| *node != self.node);
             let node = others[self.random.random_range(0..others.len())];
             self.node = node;
-            let opening = Events::open(
+            let opening = WatchEventStream::open(
                 world::node_http_address(node),
                 &self.path,
                 self.last_event_id.as_deref(),
@@ -129,8 +129,8 @@ impl Watcher {
     }
 
     /// Follows one stream until it ends or falls silent.
-    async fn record_event_stream(&mut self, node: u64, mut events: Events) {
-        self.recorder.record_event(Event::Watching {
+    async fn record_event_stream(&mut self, node: u64, mut events: WatchEventStream) {
+        self.recorder.record_event(HistoryEvent::Watching {
             watch: self.watch,
             node,
             from_revision: self.reached_revision.load(Ordering::Relaxed),
@@ -138,7 +138,7 @@ impl Watcher {
         self.stream_count.fetch_add(1, Ordering::Relaxed);
         while let Ok(Ok((id, data))) = timeout(WATCH_IDLE_TIMEOUT, events.next_or_bookmark()).await
         {
-            match parse_event(self.watch, &id, &data) {
+            match parse_watch_event(self.watch, &id, &data) {
                 Ok((revision, line)) => {
                     self.recorder.record_event(line);
                     self.reached_revision.store(revision, Ordering::Relaxed);
@@ -155,7 +155,7 @@ impl Watcher {
 }
 
 /// The line for an event, and its revision.
-fn parse_event(watch: u64, id: &str, data: &Value) -> Result<(u64, Event)> {
+fn parse_watch_event(watch: u64, id: &str, data: &Value) -> Result<(u64, HistoryEvent)> {
     let (revision, ordinal) = match id.split_once('.') {
         Some((revision, ordinal)) => (revision.parse()?, ordinal.parse()?),
         None => (id.parse()?, 0),
@@ -167,14 +167,14 @@ fn parse_event(watch: u64, id: &str, data: &Value) -> Result<(u64, Event)> {
     } else {
         let claim = &data["object"];
         let block = claim["status"]["allocatedCIDR"].as_str();
-        Some(Change {
+        Some(AllocationChange {
             kind: kind.to_owned(),
             block: block.context("a block")?.to_owned(),
             name: claim["name"].as_str().map(str::to_owned),
             generation: claim["status"]["generation"].as_u64(),
         })
     };
-    let line = Event::Watched {
+    let line = HistoryEvent::Watched {
         watch,
         revision,
         ordinal,
@@ -190,19 +190,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn event_is_parsed_with_change_and_bookmark_without() -> Result<()> {
+    fn parsed_watch_event_has_a_change_unless_it_is_a_bookmark() -> Result<()> {
         let claim =
             json!({ "name": "a", "status": { "allocatedCIDR": "10.0.0.0/32", "generation": 7 } });
         let event = json!({ "revision": 5, "type": "released", "object": claim });
-        let (revision, line) = parse_event(1, "5.3", &event)?;
+        let (revision, line) = parse_watch_event(1, "5.3", &event)?;
         assert_eq!(revision, 5);
-        let change = Change {
+        let change = AllocationChange {
             kind: "released".to_owned(),
             block: "10.0.0.0/32".to_owned(),
             name: Some("a".to_owned()),
             generation: Some(7),
         };
-        let expected = Event::Watched {
+        let expected = HistoryEvent::Watched {
             watch: 1,
             revision: 5,
             ordinal: 3,
@@ -210,14 +210,16 @@ mod tests {
         };
         assert_eq!(line, expected);
         let bookmark = json!({ "revision": 6, "type": "bookmark" });
-        let (revision, line) = parse_event(1, "6", &bookmark)?;
+        let (revision, line) = parse_watch_event(1, "6", &bookmark)?;
         assert_eq!(revision, 6);
-        assert!(matches!(line, Event::Watched { change: None, .. }));
+        assert!(matches!(line, HistoryEvent::Watched { change: None, .. }));
         assert!(
-            parse_event(1, "6.0", &event).is_err(),
+            parse_watch_event(1, "6.0", &event).is_err(),
             "the id is another one"
         );
-        assert!(parse_event(1, "5.0", &json!({ "revision": 5, "type": "released" })).is_err());
+        assert!(
+            parse_watch_event(1, "5.0", &json!({ "revision": 5, "type": "released" })).is_err()
+        );
         Ok(())
     }
 }

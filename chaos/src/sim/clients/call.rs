@@ -12,8 +12,8 @@ use api::problem::{Problem, Viewer};
 use node::replica::{Consistency, ProposeError, ReadError};
 use rand::Rng;
 
-use super::{Client, RESPONSE_TIMEOUT, pools};
-use crate::history::{self, Event, Op, Reply};
+use super::{RESPONSE_TIMEOUT, SimClient, pools};
+use crate::history::{self, ClientOp, HistoryEvent, Reply};
 use crate::invariants::AcknowledgedWrite;
 use crate::sim::common::simulated_time;
 
@@ -24,7 +24,7 @@ enum CallResult {
     Unknown(String),
 }
 
-impl Client {
+impl SimClient {
     /// Sends the next operation.
     pub(super) async fn send_next_operation(&mut self) -> Result<()> {
         let Some(op) = self.random_op() else {
@@ -33,30 +33,32 @@ impl Client {
         let id = {
             let mut oracle = self.oracle.lock();
             for generation in generations_to_release(&op) {
-                oracle.invariants.release_requested(generation);
+                oracle.invariants.record_release_request(generation);
             }
-            let at = micros(simulated_time());
+            let at = duration_to_micros(simulated_time());
             oracle
                 .history
-                .invoke(at, self.config.number, self.config.node, op.clone())
+                .record_invocation(at, self.config.number, self.config.node, op.clone())
         };
         let ended = match &op {
-            Op::Get { name, consistency } => {
-                let name = pools::name(name)?;
-                let query = |state: &State| state.claim(&pools::tenant(), &name).ok();
-                let seen = self.read(*consistency, query).await?;
-                read_to_call_result(seen, |claim, revision| Reply::Found {
+            ClientOp::Get { name, consistency } => {
+                let name = pools::parse_name(name)?;
+                let query = |state: &State| state.claim(&pools::workload_tenant(), &name).ok();
+                let seen = self.read_and_check_freshness(*consistency, query).await?;
+                call_result_from_read(seen, |claim, revision| Reply::Found {
                     block: claim.block.to_string(),
                     generation: claim.generation,
                     revision,
                 })
             }
-            Op::Lookup { block, consistency } => {
-                let block = pools::prefix(block)?;
+            ClientOp::Lookup { block, consistency } => {
+                let block = pools::parse_prefix(block)?;
                 let seen = self
-                    .read(*consistency, |state| lookup_block_holder(state, block))
+                    .read_and_check_freshness(*consistency, |state| {
+                        lookup_block_holder(state, block)
+                    })
                     .await?;
-                read_to_call_result(seen, |claim, revision| Reply::HeldBy {
+                call_result_from_read(seen, |claim, revision| Reply::HeldBy {
                     name: claim.spec.name.to_string(),
                     generation: claim.generation,
                     revision,
@@ -84,24 +86,24 @@ impl Client {
         }
     }
 
-    async fn send_write_op(&mut self, op: &Op) -> Result<CallResult> {
+    async fn send_write_op(&mut self, op: &ClientOp) -> Result<CallResult> {
         let command = match op {
-            Op::Batch { operations } => Command::Batch {
-                tenant: pools::tenant(),
+            ClientOp::Batch { operations } => Command::Batch {
+                tenant: pools::workload_tenant(),
                 atomic: true,
                 operations: operations
                     .iter()
                     .map(to_batch_operation)
                     .collect::<Result<_>>()?,
             },
-            Op::Renew {
+            ClientOp::Renew {
                 name, generation, ..
             } => Command::ClaimRenew(ClaimRenew {
-                tenant: pools::tenant(),
-                name: pools::name(name)?,
+                tenant: pools::workload_tenant(),
+                name: pools::parse_name(name)?,
                 owner: None,
                 generation: Some(*generation),
-                ttl_seconds: pools::ttl_seconds(name),
+                ttl_seconds: pools::claim_ttl_seconds(name),
             }),
             single => match to_batch_operation(single)? {
                 Operation::CreateClaim(claim) => Command::ClaimCreate(claim),
@@ -125,14 +127,14 @@ impl Client {
         )
     }
 
-    async fn read(
+    async fn read_and_check_freshness(
         &mut self,
         consistency: history::Consistency,
         query: impl FnOnce(&State) -> Option<ClaimView>,
     ) -> Result<Result<(u64, Option<ClaimView>), ReadError>> {
         let (wanted, asked) = match consistency {
             history::Consistency::Linearizable => {
-                let newest = self.oracle.lock().invariants.newest_acknowledged();
+                let newest = self.oracle.lock().invariants.newest_acknowledged_revision();
                 (newest, Consistency::Linearizable)
             }
             history::Consistency::Local { min_revision } => (
@@ -150,11 +152,14 @@ impl Client {
             .replica
             .applied()
             .read(|state| (state.revision(), query(state)));
-        self.oracle.lock().invariants.read(wanted, revision)?;
+        self.oracle
+            .lock()
+            .invariants
+            .check_read_freshness(wanted, revision)?;
         Ok(Ok((revision, seen)))
     }
 
-    fn record_outcome(&mut self, id: u64, op: &Op, ended: CallResult) {
+    fn record_outcome(&mut self, id: u64, op: &ClientOp, ended: CallResult) {
         let mut oracle = self.oracle.lock();
         let at = simulated_time();
         let summary = match &ended {
@@ -173,7 +178,7 @@ impl Client {
                 oracle.acknowledged += 1;
                 self.seen_revision = self.seen_revision.max(reply.revision());
                 oracle.invariants.record_response(reply.revision());
-                let is_claim = matches!(op, Op::Claim { .. } | Op::Batch { .. });
+                let is_claim = matches!(op, ClientOp::Claim { .. } | ClientOp::Batch { .. });
                 for acknowledged in acknowledged_writes(op, &reply) {
                     let AcknowledgedWrite {
                         name,
@@ -188,25 +193,25 @@ impl Client {
                         }
                         None => drop(oracle.last_known.remove(&name)),
                     }
-                    oracle.invariants.acknowledged(acknowledged);
+                    oracle.invariants.record_acknowledged_write(acknowledged);
                 }
-                Event::Ok { id, reply }
+                HistoryEvent::Ok { id, reply }
             }
             CallResult::Fail(code) => {
                 oracle.not_proposed += 1;
-                Event::Fail { id, code }
+                HistoryEvent::Fail { id, code }
             }
             CallResult::Unknown(code) => {
                 oracle.unknown += 1;
-                Event::Unknown { id, code }
+                HistoryEvent::Unknown { id, code }
             }
         };
-        oracle.history.record(micros(at), what);
+        oracle.history.record(duration_to_micros(at), what);
     }
 }
 
 /// Converts a read's result for the history.
-fn read_to_call_result(
+fn call_result_from_read(
     seen: Result<(u64, Option<ClaimView>), ReadError>,
     found: impl FnOnce(&ClaimView, u64) -> Reply,
 ) -> CallResult {
@@ -218,7 +223,7 @@ fn read_to_call_result(
 }
 
 /// The allocations and releases that a response acknowledges.
-fn acknowledged_writes(op: &Op, reply: &Reply) -> Vec<AcknowledgedWrite> {
+fn acknowledged_writes(op: &ClientOp, reply: &Reply) -> Vec<AcknowledgedWrite> {
     let one = |name: &String, block: Option<&String>, generation: u64| AcknowledgedWrite {
         revision: reply.revision(),
         name: name.clone(),
@@ -227,23 +232,23 @@ fn acknowledged_writes(op: &Op, reply: &Reply) -> Vec<AcknowledgedWrite> {
     };
     match (op, reply) {
         (
-            Op::Claim { name, .. },
+            ClientOp::Claim { name, .. },
             Reply::Holds {
                 block, generation, ..
             },
         )
         | (
-            Op::Get { name, .. },
+            ClientOp::Get { name, .. },
             Reply::Found {
                 block, generation, ..
             },
         ) => {
             vec![one(name, Some(block), *generation)]
         }
-        (Op::Release { name, .. }, Reply::Released { generation, .. }) => {
+        (ClientOp::Release { name, .. }, Reply::Released { generation, .. }) => {
             vec![one(name, None, *generation)]
         }
-        (Op::Batch { operations }, Reply::Batch { replies, revision }) => operations
+        (ClientOp::Batch { operations }, Reply::Batch { replies, revision }) => operations
             .iter()
             .zip(replies)
             .flat_map(|(op, reply)| acknowledged_writes(op, reply))
@@ -257,25 +262,27 @@ fn acknowledged_writes(op: &Op, reply: &Reply) -> Vec<AcknowledgedWrite> {
 }
 
 /// The generations that an operation may release.
-fn generations_to_release(op: &Op) -> Vec<u64> {
+fn generations_to_release(op: &ClientOp) -> Vec<u64> {
     match op {
-        Op::Release { generation, .. } => vec![*generation],
-        Op::Batch { operations } => operations.iter().flat_map(generations_to_release).collect(),
+        ClientOp::Release { generation, .. } => vec![*generation],
+        ClientOp::Batch { operations } => {
+            operations.iter().flat_map(generations_to_release).collect()
+        }
         _ => Vec::new(),
     }
 }
 
-fn to_batch_operation(op: &Op) -> Result<Operation> {
+fn to_batch_operation(op: &ClientOp) -> Result<Operation> {
     match op {
-        Op::Claim { name, ttl_ms, .. } => {
+        ClientOp::Claim { name, ttl_ms, .. } => {
             let ttl = ttl_ms.map(Duration::from_millis);
             Ok(Operation::CreateClaim(Box::new(pools::claim_spec(
                 name, ttl,
             )?)))
         }
-        Op::Release { name, generation } => Ok(Operation::ReleaseClaim(ClaimRelease {
-            tenant: pools::tenant(),
-            name: pools::name(name)?,
+        ClientOp::Release { name, generation } => Ok(Operation::ReleaseClaim(ClaimRelease {
+            tenant: pools::workload_tenant(),
+            name: pools::parse_name(name)?,
             generation: Some(*generation),
         })),
         other => bail!("{other:?} is no part of a batch"),
@@ -283,7 +290,7 @@ fn to_batch_operation(op: &Op) -> Result<Operation> {
 }
 
 /// The answer, as a history has it.
-fn to_history_reply(op: &Op, answer: Answer) -> Result<Reply> {
+fn to_history_reply(op: &ClientOp, answer: Answer) -> Result<Reply> {
     let Answer {
         revision, result, ..
     } = answer;
@@ -293,20 +300,22 @@ fn to_history_reply(op: &Op, answer: Answer) -> Result<Reply> {
     }
 }
 
-fn success_reply(op: &Op, outcome: Outcome, revision: u64) -> Result<Reply> {
+fn success_reply(op: &ClientOp, outcome: Outcome, revision: u64) -> Result<Reply> {
     Ok(match (op, outcome) {
-        (Op::Claim { .. }, Outcome::ClaimCreated(claim)) => allocated_reply(&claim, true, revision),
-        (Op::Claim { .. }, Outcome::ClaimRepeated(claim)) => {
+        (ClientOp::Claim { .. }, Outcome::ClaimCreated(claim)) => {
+            allocated_reply(&claim, true, revision)
+        }
+        (ClientOp::Claim { .. }, Outcome::ClaimRepeated(claim)) => {
             allocated_reply(&claim, false, revision)
         }
         (
-            Op::Release { generation, .. },
+            ClientOp::Release { generation, .. },
             Outcome::ClaimReleased(claim) | Outcome::ClaimAlreadyReleased(claim),
         ) if claim.generation == *generation => Reply::Released {
             generation: claim.generation,
             revision,
         },
-        (Op::Renew { generation, .. }, Outcome::ClaimRenewed(claim))
+        (ClientOp::Renew { generation, .. }, Outcome::ClaimRenewed(claim))
             if claim.generation == *generation =>
         {
             Reply::Renewed {
@@ -314,7 +323,9 @@ fn success_reply(op: &Op, outcome: Outcome, revision: u64) -> Result<Reply> {
                 revision,
             }
         }
-        (Op::Batch { operations }, Outcome::Batch(parts)) if parts.len() == operations.len() => {
+        (ClientOp::Batch { operations }, Outcome::Batch(parts))
+            if parts.len() == operations.len() =>
+        {
             let replies = operations.iter().zip(parts).map(|(op, part)| match part {
                 Ok(outcome) => success_reply(op, outcome, revision),
                 Err(rejection) => bail!("a part of an atomic batch was refused: {rejection:?}"),
@@ -338,7 +349,7 @@ fn allocated_reply(claim: &ClaimView, new: bool, revision: u64) -> Reply {
 }
 
 /// Accepts only the expected rejections: full pools, taken blocks and ended allocations.
-fn expected_rejection_reply(op: &Op, rejection: &Rejection, revision: u64) -> Result<Reply> {
+fn expected_rejection_reply(op: &ClientOp, rejection: &Rejection, revision: u64) -> Result<Reply> {
     let problem = Problem::from_rejection(rejection, revision, Viewer::Admin);
     let may_be = [
         "pool_exhausted",
@@ -356,11 +367,13 @@ fn expected_rejection_reply(op: &Op, rejection: &Rejection, revision: u64) -> Re
 }
 
 fn lookup_block_holder(state: &State, block: Prefix) -> Option<ClaimView> {
-    let space = pools::name(allocator::command::SPACE_DEFAULT).ok()?;
-    let found = state.lookup(&pools::tenant(), &space, block).ok()?;
+    let space = pools::parse_name(allocator::command::SPACE_DEFAULT).ok()?;
+    let found = state
+        .lookup(&pools::workload_tenant(), &space, block)
+        .ok()?;
     found.claim.map(|claim| *claim)
 }
 
-fn micros(time: Duration) -> u64 {
+fn duration_to_micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

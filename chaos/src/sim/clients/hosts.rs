@@ -14,38 +14,39 @@ use anyhow::{Result, anyhow, bail, ensure};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
-use super::Client;
-use super::pools::{self, name};
+use super::SimClient;
+use super::pools::{self, parse_name};
 use crate::sim::ledger::{HOST_COUNT, POD_COUNT, PodState, RecoveryStage};
 
 /// The tenant of all pods.
-pub(in crate::sim) const TENANT: &str = "hosts";
+pub(in crate::sim) const POD_TENANT: &str = "hosts";
 /// The pool that hosts get blocks of, and the pool that they share.
-const POOLS: [(&str, &str, u32); 2] = [("blocks", "10.2.0.0/28", 0), ("shared", "10.3.0.0/29", 1)];
+const POD_POOLS: [(&str, &str, u32); 2] =
+    [("blocks", "10.2.0.0/28", 0), ("shared", "10.3.0.0/29", 1)];
 
 /// The commands that create the tenant and its pools.
 pub(super) fn setup_commands() -> Result<Vec<Command>> {
-    let mut commands = vec![pools::tenant_create_command(TENANT)?];
-    for (pool, cidr, grace_s) in POOLS {
-        let spec = pools::root_pool_spec(name(TENANT)?, pool, cidr, grace_s)?;
+    let mut commands = vec![pools::tenant_create_command(POD_TENANT)?];
+    for (pool, cidr, grace_s) in POD_POOLS {
+        let spec = pools::root_pool_spec(parse_name(POD_TENANT)?, pool, cidr, grace_s)?;
         commands.push(Command::PoolCreate(Box::new(spec)));
     }
     Ok(commands)
 }
 
 pub(in crate::sim) fn pod_name(number: usize) -> Result<Name> {
-    name(&format!("pod-{number}"))
+    parse_name(&format!("pod-{number}"))
 }
 
 fn host_name(host: usize) -> Result<Name> {
-    name(&format!("host-{host}"))
+    parse_name(&format!("host-{host}"))
 }
 
 fn pod_claim_spec(number: usize) -> Result<ClaimSpec> {
     let node = host_name(number % HOST_COUNT)?;
     let pool = PoolRef {
         tenant: None,
-        name: name(POOLS[number % 2].0)?,
+        name: parse_name(POD_POOLS[number % 2].0)?,
     };
     let owner = Owner::new(&format!("{node}/{number}")).map_err(|error| anyhow!("{error}"))?;
     let block = NodeBlock {
@@ -57,11 +58,11 @@ fn pod_claim_spec(number: usize) -> Result<ClaimSpec> {
     Ok(ClaimSpec {
         owner: Some(owner),
         node_block: number.is_multiple_of(2).then(|| Box::new(block)),
-        ..ClaimSpec::new(name(TENANT)?, pod_name(number)?, pool)
+        ..ClaimSpec::new(parse_name(POD_TENANT)?, pod_name(number)?, pool)
     })
 }
 
-impl Client {
+impl SimClient {
     /// Does the next thing for one pod, or for the operator.
     pub(super) async fn run_host_step(&mut self) -> Result<()> {
         let number = self.random.random_range(..POD_COUNT);
@@ -84,7 +85,7 @@ impl Client {
             (None, _) => self.create_host_token(host).await,
             (Some(token), 0) => self.revoke_host_token(*token).await,
             (Some(token), 1) => {
-                self.check_foreign_claim_refused((number + 1) % POD_COUNT, *token)
+                self.check_cross_host_claim_refused((number + 1) % POD_COUNT, *token)
                     .await
             }
             // A node that lags behind authenticates a revoked token, so the state machine has to refuse it.
@@ -113,7 +114,7 @@ impl Client {
                     .set_pod_state(number, PodState::Stopped { generation });
             }
             PodState::Stopped { generation } => Command::ClaimRelease(ClaimRelease {
-                tenant: name(TENANT)?,
+                tenant: parse_name(POD_TENANT)?,
                 name: pod_name(number)?,
                 generation: Some(generation),
             }),
@@ -158,7 +159,7 @@ impl Client {
     }
 
     /// A host claims for a pod of another host.
-    async fn check_foreign_claim_refused(&mut self, number: usize, token: u64) -> Result<()> {
+    async fn check_cross_host_claim_refused(&mut self, number: usize, token: u64) -> Result<()> {
         let command = Command::ClaimCreate(Box::new(pod_claim_spec(number)?));
         let answer = self.send_with_token(command, Some(token)).await?;
         ensure!(
@@ -170,13 +171,13 @@ impl Client {
 
     async fn create_host_token(&mut self, host: usize) -> Result<()> {
         let grant = NodeGrant {
-            tenant: name(TENANT)?,
+            tenant: parse_name(POD_TENANT)?,
             node: Some(host_name(host)?),
             pools: Vec::new(),
             make_pools: false,
         };
         let spec = CredentialSpec {
-            name: name(&format!("token-{:x}", self.random.random::<u64>()))?,
+            name: parse_name(&format!("token-{:x}", self.random.random::<u64>()))?,
             bearer: Bearer::Token(TokenHash(self.random.random())),
             grants: vec![Grant::Node(Box::new(grant))],
             ends_at_ms: None,
@@ -229,15 +230,15 @@ impl Client {
             return Ok(());
         };
         let report = RecoveryReport {
-            tenant: name(TENANT)?,
+            tenant: parse_name(POD_TENANT)?,
             node: host_name(host)?,
             restore_revision: restore.revision,
             recovered: 0,
             conflicts: Vec::new(),
         };
         let open = Command::PoolOpen {
-            tenant: name(TENANT)?,
-            pool: name(POOLS[0].0)?,
+            tenant: parse_name(POD_TENANT)?,
+            pool: parse_name(POD_POOLS[0].0)?,
         };
         for command in [
             Command::RecoveryReport(Box::new(report)),

@@ -47,7 +47,7 @@ pub(super) async fn run_client(
     replica: Replica,
     oracle: Oracle,
 ) -> Result<()> {
-    let mut client = Client {
+    let mut client = SimClient {
         random: StdRng::seed_from_u64(config.seed),
         commands: 0,
         seen_revision: 0,
@@ -89,7 +89,7 @@ pub(super) async fn run_client(
 }
 
 /// A running client.
-struct Client {
+struct SimClient {
     config: ClientConfig,
     replica: Replica,
     oracle: Oracle,
@@ -99,7 +99,7 @@ struct Client {
     seen_revision: u64,
 }
 
-impl Client {
+impl SimClient {
     /// Creates the tenants and their pools, and the first token; false if some of it got no answer.
     async fn create_tenants_and_pools(&mut self) -> Result<bool> {
         // A cluster that formed before it had heard from every member begins with the first state version.

@@ -16,28 +16,31 @@ use allocator::settings::{SettingChange, SettingsEdit};
 use anyhow::{Result, anyhow};
 use rand::Rng;
 
-use super::Client;
-use super::pools::{self, name};
+use super::SimClient;
+use super::pools::{self, parse_name};
 
-pub(super) const TENANT: &str = "chores";
+pub(super) const MISC_COMMANDS_TENANT: &str = "chores";
 
 /// The commands that create the tenant and its pool.
 pub(super) fn setup_commands() -> Result<Vec<Command>> {
-    let pool = pools::root_pool_spec(name(TENANT)?, "root", "10.4.0.0/24", 2)?;
+    let pool = pools::root_pool_spec(parse_name(MISC_COMMANDS_TENANT)?, "root", "10.4.0.0/24", 2)?;
     let pool = Command::PoolCreate(Box::new(pool));
-    Ok(vec![pools::tenant_create_command(TENANT)?, pool])
+    Ok(vec![
+        pools::tenant_create_command(MISC_COMMANDS_TENANT)?,
+        pool,
+    ])
 }
 
-impl Client {
+impl SimClient {
     pub(super) async fn send_misc_command(&mut self) -> Result<()> {
         let command = self.random_misc_command()?;
         self.send_as_admin(command).await.map(drop)
     }
 
     fn random_misc_command(&mut self) -> Result<Command> {
-        let tenant = name(TENANT)?;
+        let tenant = parse_name(MISC_COMMANDS_TENANT)?;
         let number = self.random.random_range(0..4_u8);
-        let (claim, child) = (name(&format!("c{number}"))?, name("child")?);
+        let (claim, child) = (parse_name(&format!("c{number}"))?, parse_name("child")?);
         let pool = |name| PoolRef { tenant: None, name };
         let team = Owner::new("team").map_err(|error| anyhow!("{error}"))?;
         let text = Box::from(format!("{}", self.commands));
@@ -51,7 +54,7 @@ impl Client {
         Ok(match (self.random.random_range(0..17), held) {
             (0, _) => pools::tenant_create_command("spare")?,
             (1, _) => Command::TenantDelete {
-                tenant: name("spare")?,
+                tenant: parse_name("spare")?,
             },
             (2, _) => Command::TenantEdit(Box::new(TenantEdit {
                 tenant,
@@ -59,7 +62,7 @@ impl Client {
             })),
             (3, _) => {
                 let source = PoolSource::Child {
-                    parent: pool(name("root")?),
+                    parent: pool(parse_name("root")?),
                     block: ChildBlock::Length(28),
                 };
                 Command::PoolCreate(Box::new(PoolSpec::new(tenant, child, source)))
@@ -121,12 +124,16 @@ impl Client {
             }
             (12, Some((cidr, generation, _))) => Command::AllocationReclaim(AllocationReclaim {
                 tenant,
-                space: name(SPACE_DEFAULT)?,
+                space: parse_name(SPACE_DEFAULT)?,
                 cidr,
                 generation,
             }),
             _ => {
-                let from = if number == 0 { child } else { name("root")? };
+                let from = if number == 0 {
+                    child
+                } else {
+                    parse_name("root")?
+                };
                 Command::ClaimCreate(Box::new(ClaimSpec {
                     owner: Some(team),
                     ..ClaimSpec::new(tenant, claim, pool(from))

@@ -14,13 +14,13 @@ use anyhow::{Result, anyhow};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
-use super::pools::{name, prefix};
-use super::{Client, hosts, other_commands};
+use super::pools::{parse_name, parse_prefix};
+use super::{SimClient, hosts, other_commands};
 
 /// The addresses of the pool that the hosts share, and of everything that it becomes.
 const SHARED_POOL_CIDR: &str = "10.3.0.0/29";
 
-impl Client {
+impl SimClient {
     pub(super) async fn change_address_plan(&mut self) -> Result<()> {
         let command = if self.random.random_ratio(1, 8) {
             self.random_grow_or_handover()?
@@ -41,23 +41,27 @@ impl Client {
     }
 
     fn random_plan_change(&mut self) -> Result<Option<Command>> {
-        let (tenant, shared) = (name(hosts::TENANT)?, prefix(SHARED_POOL_CIDR)?);
+        let (tenant, shared) = (
+            parse_name(hosts::POD_TENANT)?,
+            parse_prefix(SHARED_POOL_CIDR)?,
+        );
         let filter = PoolFilter::default();
         let applied = self.replica.applied();
         let page = applied.read(|state| state.pools(&tenant, &filter, None, 1_000));
         let mut pools = page.map(|page| page.items).unwrap_or_default();
-        pools.retain(|pool| cidrs(pool).any(|cidr| cidr.overlaps(shared)));
+        pools.retain(|pool| pool_cidrs(pool).any(|cidr| cidr.overlaps(shared)));
         let (Some(pool), Some(other)) = (
             pools.choose(&mut self.random),
             pools.choose(&mut self.random),
         ) else {
             return Ok(None);
         };
-        let fresh = |part: u8| name(&format!("p{}-{}-{part}", self.config.number, self.commands));
+        let fresh =
+            |part: u8| parse_name(&format!("p{}-{}-{part}", self.config.number, self.commands));
         let mut target = pool.spec.name.clone();
         let action = match self.random.random_range(0..12) {
             0..2 => PlanAction::Split {
-                length: cidrs(pool).map(Prefix::length).min().unwrap_or(0) + 1,
+                length: pool_cidrs(pool).map(Prefix::length).min().unwrap_or(0) + 1,
                 routed: false,
                 names: vec![fresh(1)?, fresh(2)?],
             },
@@ -66,15 +70,18 @@ impl Client {
             // Under its own name, hosts would get addresses that an earlier backup does not know.
             6 if target.as_str() != "shared" => {
                 let extra = format!("10.3.{}.0/29", self.random.random_range(1..4));
-                let own = cidrs(pool).filter(|cidr| cidr.overlaps(shared));
-                let extra = self.random.random_bool(0.5).then_some(prefix(&extra)?);
+                let own = pool_cidrs(pool).filter(|cidr| cidr.overlaps(shared));
+                let extra = self
+                    .random
+                    .random_bool(0.5)
+                    .then_some(parse_prefix(&extra)?);
                 PlanAction::Resize(own.chain(extra).collect())
             }
             7 => {
                 target = fresh(0)?;
                 PlanAction::Insert {
                     at: PoolPlace::Top(Some(pool.space.clone())),
-                    cidrs: vec![prefix("10.3.0.0/22")?],
+                    cidrs: vec![parse_prefix("10.3.0.0/22")?],
                 }
             }
             8 => PlanAction::Move {
@@ -88,7 +95,7 @@ impl Client {
                     "default"
                 };
                 PlanAction::Move {
-                    to: PoolPlace::Top(Some(name(space)?)),
+                    to: PoolPlace::Top(Some(parse_name(space)?)),
                     resize_parents: true,
                 }
             }
@@ -105,8 +112,8 @@ impl Client {
 
     /// Grows or hands over a claim that no ledger follows, since both start a new generation.
     fn random_grow_or_handover(&mut self) -> Result<Option<Command>> {
-        let tenant = name(other_commands::TENANT)?;
-        let name = name(&format!("c{}", self.random.random_range(0..4)))?;
+        let tenant = parse_name(other_commands::MISC_COMMANDS_TENANT)?;
+        let name = parse_name(&format!("c{}", self.random.random_range(0..4)))?;
         let applied = self.replica.applied();
         let Ok(held) = applied.read(|state| state.claim(&tenant, &name)) else {
             return Ok(None);
@@ -135,6 +142,6 @@ impl Client {
     }
 }
 
-fn cidrs(pool: &PoolView) -> impl Iterator<Item = Prefix> {
+fn pool_cidrs(pool: &PoolView) -> impl Iterator<Item = Prefix> {
     pool.cidrs.iter().map(|one| one.cidr)
 }

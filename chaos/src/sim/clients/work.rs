@@ -3,13 +3,13 @@
 use rand::Rng;
 use rand::seq::IteratorRandom;
 
-use super::{Client, pools};
-use crate::history::{Consistency, Op};
+use super::{SimClient, pools};
+use crate::history::{ClientOp, Consistency};
 use crate::sim::oracle::OracleState;
 
-impl Client {
+impl SimClient {
     /// Chooses the next operation; `None` for an edit of a pool.
-    pub(super) fn random_op(&mut self) -> Option<Op> {
+    pub(super) fn random_op(&mut self) -> Option<ClientOp> {
         let oracle = self.oracle.clone();
         let mut oracle = oracle.lock();
         Some(match self.random.random_range(0..100) {
@@ -25,7 +25,7 @@ impl Client {
         })
     }
 
-    fn random_claim_op(&mut self, oracle: &mut OracleState) -> Op {
+    fn random_claim_op(&mut self, oracle: &mut OracleState) -> ClientOp {
         let name = if self.random.random_bool(0.3) {
             oracle.names += 1;
             format!("many-{}", oracle.names)
@@ -42,21 +42,21 @@ impl Client {
         format!("{pool}-{}", self.random.random_range(..names))
     }
 
-    fn random_release_op(&mut self, oracle: &OracleState) -> Option<Op> {
+    fn random_release_op(&mut self, oracle: &OracleState) -> Option<ClientOp> {
         let (name, (_, generation)) = oracle.last_known.iter().choose(&mut self.random)?;
-        Some(Op::Release {
+        Some(ClientOp::Release {
             name: name.clone(),
             generation: *generation,
         })
     }
 
-    fn random_renew_op(&mut self, oracle: &OracleState) -> Option<Op> {
+    fn random_renew_op(&mut self, oracle: &OracleState) -> Option<ClientOp> {
         let leases = oracle
             .last_known
             .iter()
             .filter(|(name, _)| (pools::GRACE_AND_TTL_RULES.ttl_ms)(name).is_some());
         let (name, (_, generation)) = leases.choose(&mut self.random)?;
-        Some(Op::Renew {
+        Some(ClientOp::Renew {
             name: name.clone(),
             generation: *generation,
             ttl_ms: (pools::GRACE_AND_TTL_RULES.ttl_ms)(name)?,
@@ -64,8 +64,8 @@ impl Client {
     }
 
     /// Moves a name's block to others, all or nothing.
-    fn random_batch_op(&mut self, oracle: &mut OracleState) -> Op {
-        let mut operations: Vec<Op> = self.random_release_op(oracle).into_iter().collect();
+    fn random_batch_op(&mut self, oracle: &mut OracleState) -> ClientOp {
+        let mut operations: Vec<ClientOp> = self.random_release_op(oracle).into_iter().collect();
         let released = operations.first().map(|op| claim_name_of(op).to_owned());
         for _ in 0..self.random.random_range(1..=2) {
             let claim = self.random_claim_op(oracle);
@@ -76,10 +76,10 @@ impl Client {
                 operations.push(claim);
             }
         }
-        Op::Batch { operations }
+        ClientOp::Batch { operations }
     }
 
-    fn random_read_op(&mut self, oracle: &OracleState) -> Op {
+    fn random_read_op(&mut self, oracle: &OracleState) -> ClientOp {
         let consistency = if self.random.random_bool(0.5) {
             Consistency::Linearizable
         } else {
@@ -92,15 +92,15 @@ impl Client {
         };
         let last_known = oracle.last_known.iter().choose(&mut self.random);
         match last_known {
-            Some((_, (block, _))) if self.random.random_bool(0.3) => Op::Lookup {
+            Some((_, (block, _))) if self.random.random_bool(0.3) => ClientOp::Lookup {
                 block: block.clone(),
                 consistency,
             },
-            Some((name, _)) if self.random.random_bool(0.5) => Op::Get {
+            Some((name, _)) if self.random.random_bool(0.5) => ClientOp::Get {
                 name: name.clone(),
                 consistency,
             },
-            _ => Op::Get {
+            _ => ClientOp::Get {
                 name: self.random_contended_name(),
                 consistency,
             },
@@ -108,8 +108,8 @@ impl Client {
     }
 }
 
-fn claim_op(name: String) -> Op {
-    Op::Claim {
+fn claim_op(name: String) -> ClientOp {
+    ClientOp::Claim {
         pool: pools::pool_for_claim_name(&name).to_owned(),
         cidr: pools::cidr_for_claim_name(&name),
         ttl_ms: (pools::GRACE_AND_TTL_RULES.ttl_ms)(&name),
@@ -117,12 +117,12 @@ fn claim_op(name: String) -> Op {
     }
 }
 
-fn claim_name_of(op: &Op) -> &str {
+fn claim_name_of(op: &ClientOp) -> &str {
     match op {
-        Op::Claim { name, .. }
-        | Op::Release { name, .. }
-        | Op::Renew { name, .. }
-        | Op::Get { name, .. } => name,
-        Op::Batch { .. } | Op::Lookup { .. } => "",
+        ClientOp::Claim { name, .. }
+        | ClientOp::Release { name, .. }
+        | ClientOp::Renew { name, .. }
+        | ClientOp::Get { name, .. } => name,
+        ClientOp::Batch { .. } | ClientOp::Lookup { .. } => "",
     }
 }

@@ -6,16 +6,16 @@ macro_rules! kinds {
     ($($(#[doc = $doc:literal])+ $kind:ident => $text:literal,)+) => {
         /// A kind of fault.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Kind {
+        pub enum FaultKind {
             $($(#[doc = $doc])+ $kind,)+
         }
 
-        impl Kind {
+        impl FaultKind {
             /// All of them.
             pub const ALL: [Self; [$($text),+].len()] = [$(Self::$kind),+];
         }
 
-        impl fmt::Display for Kind {
+        impl fmt::Display for FaultKind {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(match self {
                     $(Self::$kind => $text,)+
@@ -80,7 +80,7 @@ kinds! {
     AllWallClocks => "wall clocks of all",
 }
 
-impl Kind {
+impl FaultKind {
     /// Whether it occurs in every run, so that each has elections, power losses and snapshots.
     pub(in crate::sim) fn occurs_in_every_run(self) -> bool {
         matches!(

@@ -15,7 +15,7 @@ use super::common::derive_seed;
 use super::links::DirectedLinks;
 use super::net::LinkConditions;
 use super::replacement::MemberReplacement;
-use kinds::Kind;
+use kinds::FaultKind;
 
 /// Maximum number of concurrent faults.
 const ACTIVE_FAULTS_MAX: usize = 3;
@@ -40,7 +40,7 @@ pub(super) struct FaultInjector {
 
 /// A fault that lasts.
 struct ActiveFault {
-    kind: Kind,
+    kind: FaultKind,
     until: Duration,
     undo: FaultUndoAction,
 }
@@ -115,7 +115,7 @@ impl FaultInjector {
             run.trace_event(&format!("node {voter} has voted, and loses its power"));
             let until = run.sim.elapsed() + self.random_duration(20, 400);
             self.active.push(ActiveFault {
-                kind: Kind::VoterPowerLoss,
+                kind: FaultKind::VoterPowerLoss,
                 until,
                 undo: FaultUndoAction::StartNodes(vec![voter]),
             });
@@ -147,7 +147,7 @@ impl FaultInjector {
     fn restart_stopped(&mut self, run: &mut SimulationRun<'_>) -> Result<()> {
         let ended: Vec<(u64, String)> = run
             .world
-            .machines()
+            .hosts()
             .filter_map(|(id, machine)| Some((id, machine.exit_reason()?)))
             .collect();
         for (id, reason) in ended {
@@ -163,7 +163,7 @@ impl FaultInjector {
             let until =
                 run.sim.elapsed() + self.random_duration(RESTART_DELAY_MS.0, RESTART_DELAY_MS.1);
             self.active.push(ActiveFault {
-                kind: Kind::Crash,
+                kind: FaultKind::Crash,
                 until,
                 undo: FaultUndoAction::StartNodes(vec![id]),
             });
@@ -171,7 +171,7 @@ impl FaultInjector {
         Ok(())
     }
 
-    fn start_fault(&mut self, run: &mut SimulationRun<'_>, kind: Kind) {
+    fn start_fault(&mut self, run: &mut SimulationRun<'_>, kind: FaultKind) {
         let Some((lasts, nodes, undo)) = self.inject(run, kind) else {
             return;
         };
@@ -188,7 +188,7 @@ impl FaultInjector {
     fn inject(
         &mut self,
         run: &mut SimulationRun<'_>,
-        kind: Kind,
+        kind: FaultKind,
     ) -> Option<(Duration, Vec<u64>, FaultUndoAction)> {
         let all = run.world.scenario.nodes.clone();
         let up = run.running_nodes();
@@ -196,8 +196,12 @@ impl FaultInjector {
         let leader = run.world.newest_known_leader().filter(|id| up.contains(id));
         let lasts = |this: &mut Self, from, to| this.random_duration(from, to);
         Some(match kind {
-            Kind::Crash | Kind::LeaderCrash => {
-                let victim = if kind == Kind::Crash { one } else { leader? };
+            FaultKind::Crash | FaultKind::LeaderCrash => {
+                let victim = if kind == FaultKind::Crash {
+                    one
+                } else {
+                    leader?
+                };
                 run.crash_hosts(&[victim], super::HostCrashKind::Killed);
                 let lasts = lasts(self, 100, 3_000);
                 (
@@ -206,8 +210,8 @@ impl FaultInjector {
                     FaultUndoAction::StartNodes(vec![victim]),
                 )
             }
-            Kind::PowerLoss | Kind::PowerLossOfAll => {
-                let victims: Vec<u64> = if kind == Kind::PowerLoss {
+            FaultKind::PowerLoss | FaultKind::PowerLossOfAll => {
+                let victims: Vec<u64> = if kind == FaultKind::PowerLoss {
                     let count = self.random.random_range(1..=up.len());
                     up.choose_multiple(&mut self.random, count)
                         .copied()
@@ -219,7 +223,7 @@ impl FaultInjector {
                 let lasts = lasts(self, 100, 2_000);
                 (lasts, victims.clone(), FaultUndoAction::StartNodes(victims))
             }
-            Kind::VoterPowerLoss => {
+            FaultKind::VoterPowerLoss => {
                 let leader = leader?;
                 run.crash_hosts(&[leader], super::HostCrashKind::Killed);
                 self.cut_next_voter = true;
@@ -230,12 +234,12 @@ impl FaultInjector {
                     FaultUndoAction::StartNodes(vec![leader]),
                 )
             }
-            Kind::LongAbsence => {
+            FaultKind::LongAbsence => {
                 run.crash_hosts(&[one], super::HostCrashKind::Killed);
                 let lasts = lasts(self, 6_000, 15_000);
                 (lasts, vec![one], FaultUndoAction::StartNodes(vec![one]))
             }
-            Kind::NewDisk => {
+            FaultKind::NewDisk => {
                 if run.wiped > 0 || up.len() < all.len() {
                     return None;
                 }
@@ -252,7 +256,7 @@ impl FaultInjector {
     fn inject_without_stopping_node(
         &mut self,
         run: &mut SimulationRun<'_>,
-        kind: Kind,
+        kind: FaultKind,
         one: u64,
         leader: Option<u64>,
     ) -> Option<(Duration, Vec<u64>, FaultUndoAction)> {
@@ -261,22 +265,22 @@ impl FaultInjector {
             |id: u64| -> Vec<u64> { all.iter().copied().filter(|other| *other != id).collect() };
         let is_disk = matches!(
             kind,
-            Kind::WriteError
-                | Kind::ShortWrite
-                | Kind::SyncError
-                | Kind::DiskFull
-                | Kind::SlowSync
-                | Kind::SlowNode
+            FaultKind::WriteError
+                | FaultKind::ShortWrite
+                | FaultKind::SyncError
+                | FaultKind::DiskFull
+                | FaultKind::SlowSync
+                | FaultKind::SlowNode
         );
         let is_weather = matches!(
             kind,
-            Kind::Loss
-                | Kind::Duplication
-                | Kind::Reordering
-                | Kind::Break
-                | Kind::Delay
-                | Kind::Stall
-                | Kind::SlowNode
+            FaultKind::Loss
+                | FaultKind::Duplication
+                | FaultKind::Reordering
+                | FaultKind::Break
+                | FaultKind::Delay
+                | FaultKind::Stall
+                | FaultKind::SlowNode
         );
         // Two faults on one target would both end with the first.
         let taken = self.active.iter().any(|active| match &active.undo {
@@ -288,22 +292,25 @@ impl FaultInjector {
         if taken {
             return None;
         }
-        let disk = run.world.machine(one).disk();
+        let disk = run.world.host(one).disk();
         let short = self.random_duration(300, 3_000);
         let long = self.random_duration(1_000, 6_000);
         Some(match kind {
-            Kind::WriteError | Kind::ShortWrite | Kind::SyncError | Kind::DiskFull => {
+            FaultKind::WriteError
+            | FaultKind::ShortWrite
+            | FaultKind::SyncError
+            | FaultKind::DiskFull => {
                 run.allow_disk_failure_exit(one);
                 let count = self.random.random_range(1..=3);
                 match kind {
-                    Kind::WriteError => disk.fail_writes(count),
-                    Kind::ShortWrite => disk.tear_writes(count),
-                    Kind::SyncError => disk.fail_syncs(count),
+                    FaultKind::WriteError => disk.fail_writes(count),
+                    FaultKind::ShortWrite => disk.tear_writes(count),
+                    FaultKind::SyncError => disk.fail_syncs(count),
                     _ => disk.set_capacity(Some(disk.used() + self.random.random_range(0..4_096))),
                 }
                 (long, vec![one], FaultUndoAction::HealDisk(one))
             }
-            Kind::SlowSync => {
+            FaultKind::SlowSync => {
                 run.allow_disk_failure_exit(one);
                 disk.set_latency(Latency {
                     sync: (
@@ -314,7 +321,7 @@ impl FaultInjector {
                 });
                 (long, vec![one], FaultUndoAction::HealDisk(one))
             }
-            Kind::SlowNode => {
+            FaultKind::SlowNode => {
                 let slow = self.random_duration(20, 120);
                 disk.set_latency(Latency {
                     write: (Duration::ZERO, slow / 4),
@@ -327,8 +334,12 @@ impl FaultInjector {
                 run.world.net_state.set_link_conditions(one, conditions);
                 (long, vec![one], FaultUndoAction::ResetDiskAndNetwork(one))
             }
-            Kind::Isolated | Kind::LeaderIsolated => {
-                let victim = if kind == Kind::Isolated { one } else { leader? };
+            FaultKind::Isolated | FaultKind::LeaderIsolated => {
+                let victim = if kind == FaultKind::Isolated {
+                    one
+                } else {
+                    leader?
+                };
                 inject_link_cut(
                     run,
                     long,
@@ -336,7 +347,7 @@ impl FaultInjector {
                     super::links::links_between(&[victim], &others(victim)),
                 )
             }
-            Kind::Split => {
+            FaultKind::Split => {
                 let size = self.random.random_range(1..all.len());
                 let half: Vec<u64> = all
                     .choose_multiple(&mut self.random, size)
@@ -354,7 +365,7 @@ impl FaultInjector {
                     super::links::links_between(&half, &rest),
                 )
             }
-            Kind::OneWay => {
+            FaultKind::OneWay => {
                 let victim = if self.random.random_bool(0.5) {
                     leader?
                 } else {
@@ -368,7 +379,7 @@ impl FaultInjector {
                 };
                 inject_link_cut(run, long, vec![victim], directions)
             }
-            Kind::AroundLeader => {
+            FaultKind::AroundLeader => {
                 // The leader reaches all but one, which reaches all but the leader.
                 let leader = leader?;
                 let other = *others(leader).choose(&mut self.random)?;
@@ -379,14 +390,18 @@ impl FaultInjector {
                     super::links::links_between(&[leader], &[other]),
                 )
             }
-            Kind::Loss | Kind::Duplication | Kind::Reordering | Kind::Break | Kind::Delay => {
+            FaultKind::Loss
+            | FaultKind::Duplication
+            | FaultKind::Reordering
+            | FaultKind::Break
+            | FaultKind::Delay => {
                 let rate = self.random.random_range(10..250);
                 let mut conditions = LinkConditions::default();
                 match kind {
-                    Kind::Loss => conditions.drop_per_mille = rate / 2,
-                    Kind::Duplication => conditions.duplicate_per_mille = rate * 2,
-                    Kind::Reordering => conditions.reorder_per_mille = rate,
-                    Kind::Break => conditions.reset_per_mille = rate / 5,
+                    FaultKind::Loss => conditions.drop_per_mille = rate / 2,
+                    FaultKind::Duplication => conditions.duplicate_per_mille = rate * 2,
+                    FaultKind::Reordering => conditions.reorder_per_mille = rate,
+                    FaultKind::Break => conditions.reset_per_mille = rate / 5,
                     _ => conditions.delay = self.random_duration(5, 150),
                 }
                 for id in &all {
@@ -394,7 +409,7 @@ impl FaultInjector {
                 }
                 (long, all.clone(), FaultUndoAction::ResetNetwork(all))
             }
-            Kind::Stall => {
+            FaultKind::Stall => {
                 let conditions = LinkConditions {
                     stalled: true,
                     ..LinkConditions::default()
@@ -402,15 +417,15 @@ impl FaultInjector {
                 run.world.net_state.set_link_conditions(one, conditions);
                 (short, vec![one], FaultUndoAction::ResetNetwork(vec![one]))
             }
-            Kind::WallClock => {
+            FaultKind::WallClock => {
                 let by_s: i64 = *[-3, 5, 70, -4_000, 40_000_000, -2_000_000_000, 2_000_000_000]
                     .choose(&mut self.random)?;
-                run.world.machine(one).shift_wall_clock(by_s * 1_000);
+                run.world.host(one).shift_wall_clock(by_s * 1_000);
                 (Duration::ZERO, vec![one], FaultUndoAction::Nothing)
             }
-            Kind::AllWallClocks => {
+            FaultKind::AllWallClocks => {
                 let by_s: i64 = *[70, 31_536_000, -31_536_000].choose(&mut self.random)?;
-                for (_, machine) in run.world.machines() {
+                for (_, machine) in run.world.hosts() {
                     machine.shift_wall_clock(by_s * 1_000);
                 }
                 (long, all, FaultUndoAction::RewindClocks(by_s * 1_000))
@@ -455,7 +470,7 @@ fn undo_fault(run: &mut SimulationRun<'_>, over: &ActiveFault) {
             }
         }
         FaultUndoAction::RewindClocks(by_ms) => {
-            for (_, machine) in run.world.machines() {
+            for (_, machine) in run.world.hosts() {
                 machine.shift_wall_clock(-by_ms);
             }
         }
@@ -473,7 +488,7 @@ fn heal_disk(run: &mut SimulationRun<'_>, node: u64) {
     if let Some(until) = run.exit_allowed_until.get_mut(&node) {
         *until = (*until).min(now + DISK_FAULT_DETECTION_TIMEOUT);
     }
-    let disk = run.world.machine(node).disk();
+    let disk = run.world.host(node).disk();
     disk.fail_writes(0);
     disk.tear_writes(0);
     disk.fail_syncs(0);

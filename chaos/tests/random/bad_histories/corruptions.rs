@@ -2,7 +2,7 @@
 //!
 //! A mutation is skipped if the history has nothing that it applies to.
 
-use chaos::history::{Consistency, Event, Line, Op, Reply};
+use chaos::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -10,13 +10,13 @@ use rand::seq::IndexedRandom;
 use super::index::{GrantedClaim, HistoryIndex, flatten_batch};
 
 /// A corruption: its name, the checker that must detect it, and the mutation.
-pub(crate) type Corruption = (
+pub(crate) type HistoryCorruption = (
     &'static str,
     &'static str,
-    fn(&HistoryIndex<'_>, &mut StdRng) -> Option<Vec<Line>>,
+    fn(&HistoryIndex<'_>, &mut StdRng) -> Option<Vec<HistoryLine>>,
 );
 
-pub(crate) const CORRUPTIONS: &[Corruption] = &[
+pub(crate) const HISTORY_CORRUPTIONS: &[HistoryCorruption] = &[
     ("a lost claim", "final_lists", inject_lost_claim),
     (
         "a claim lost to a read",
@@ -77,20 +77,20 @@ pub(crate) const CORRUPTIONS: &[Corruption] = &[
     (
         "a failed claim that allocates",
         "nothing_unasked",
-        inject_applied_failed_claim,
+        mark_granted_claim_as_failed,
     ),
 ];
 
-fn get_op(name: &str) -> Op {
-    Op::Get {
+fn get_op(name: &str) -> ClientOp {
+    ClientOp::Get {
         name: name.to_owned(),
         consistency: Consistency::Linearizable,
     }
 }
 
 /// A claim of `block` under a name that the history does not use.
-fn rival_claim(block: &str) -> Op {
-    Op::Claim {
+fn conflicting_claim_op(block: &str) -> ClientOp {
+    ClientOp::Claim {
         name: "thief".to_owned(),
         pool: "wide".to_owned(),
         cidr: Some(block.to_owned()),
@@ -98,31 +98,41 @@ fn rival_claim(block: &str) -> Op {
     }
 }
 
-fn inject_lost_claim(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_lost_claim(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
     let lost = (*history.permanent_allocations().choose(random)?).clone();
     Some(history.with_changed_claim_lists(|claims| claims.retain(|held| held.name != lost.name)))
 }
 
-fn inject_read_missing_claim(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_read_missing_claim(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let lost = (*history.permanent_allocations().choose(random)?).clone();
     let after = random.random_range(lost.index..=history.last_response_index());
-    let revision = history.revision_at(after);
+    let revision = history.highest_revision_up_to_line(after);
     Some(history.with_inserted_request(after, get_op(&lost.name), Reply::Nothing { revision }))
 }
 
-fn with_rival_claim(history: &HistoryIndex<'_>, after: usize, block: &str) -> Vec<Line> {
+fn with_conflicting_claim(
+    history: &HistoryIndex<'_>,
+    after: usize,
+    block: &str,
+) -> Vec<HistoryLine> {
     let reply = Reply::Holds {
         block: block.to_owned(),
         generation: history.generation + 1,
         new: true,
         revision: history.revision + 1,
     };
-    history.with_inserted_request(after, rival_claim(block), reply)
+    history.with_inserted_request(after, conflicting_claim_op(block), reply)
 }
 
-fn inject_double_allocation(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_double_allocation(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
-    Some(with_rival_claim(
+    Some(with_conflicting_claim(
         history,
         history.last_response_index(),
         &permanent.choose(random)?.block,
@@ -132,18 +142,18 @@ fn inject_double_allocation(history: &HistoryIndex<'_>, random: &mut StdRng) -> 
 fn inject_overlapping_allocation(
     history: &HistoryIndex<'_>,
     random: &mut StdRng,
-) -> Option<Vec<Line>> {
+) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
     let block = &permanent.choose(random)?.block;
     let (network, _) = block.rsplit_once('.')?;
-    Some(with_rival_claim(
+    Some(with_conflicting_claim(
         history,
         history.last_response_index(),
         &format!("{network}.0/24"),
     ))
 }
 
-fn inject_stale_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_stale_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
     let (name, generation, index) = *history.acknowledged_releases().choose(random)?;
     let known = history
         .granted
@@ -153,12 +163,12 @@ fn inject_stale_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<
     let reply = Reply::Found {
         block: known.block.clone(),
         generation,
-        revision: history.revision_at(after),
+        revision: history.highest_revision_up_to_line(after),
     };
     Some(history.with_inserted_request(after, get_op(name), reply))
 }
 
-fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
     let released = history.acknowledged_releases();
     let in_grace: Vec<(&GrantedClaim, usize)> = released
         .iter()
@@ -169,11 +179,11 @@ fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option
                 .find(|one| one.generation == *generation)?;
             // The first release or renewal of it must be recent.
             let first = history.matching_line_indexes(|what| match what {
-                Event::Invoke { op, .. } => flatten_batch(op).iter().any(|op| match op {
-                    Op::Release {
+                HistoryEvent::Invoke { op, .. } => flatten_batch(op).iter().any(|op| match op {
+                    ClientOp::Release {
                         generation: one, ..
                     }
-                    | Op::Renew {
+                    | ClientOp::Renew {
                         generation: one, ..
                     } => one == generation,
                     _ => false,
@@ -185,7 +195,7 @@ fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option
             let has_grace = granted.block.starts_with("10.1.") && granted.ttl_ms.is_none();
             // The block must not be allocated again later.
             let is_last = history.lines.iter().all(|line| match &line.what {
-                Event::Watched {
+                HistoryEvent::Watched {
                     change: Some(change),
                     ..
                 } => change.block != granted.block || change.generation <= Some(*generation),
@@ -195,16 +205,19 @@ fn inject_early_reuse(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option
         })
         .collect();
     let (granted, index) = *in_grace.choose(random)?;
-    Some(with_rival_claim(history, index, &granted.block))
+    Some(with_conflicting_claim(history, index, &granted.block))
 }
 
-fn inject_early_lease_expiry(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_early_lease_expiry(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let leased: Vec<&GrantedClaim> = history
         .granted
         .iter()
         .filter(|one| {
             let invoked = history.matching_line_indexes(
-                |what| matches!(what, Event::Invoke { id, .. } if *id == one.id),
+                |what| matches!(what, HistoryEvent::Invoke { id, .. } if *id == one.id),
             );
             let asked_us = history.lines[invoked[0]].at_us;
             let ends_us = one.ttl_ms.map(|ttl| asked_us + ttl * 1_000);
@@ -213,7 +226,7 @@ fn inject_early_lease_expiry(history: &HistoryIndex<'_>, random: &mut StdRng) ->
         })
         .collect();
     let granted = leased.choose(random)?;
-    let revision = history.revision_at(granted.index);
+    let revision = history.highest_revision_up_to_line(granted.index);
     Some(history.with_inserted_request(
         granted.index,
         get_op(&granted.name),
@@ -221,19 +234,19 @@ fn inject_early_lease_expiry(history: &HistoryIndex<'_>, random: &mut StdRng) ->
     ))
 }
 
-fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<HistoryLine>> {
     // Drop an event after which the watch continues. The other watch still reports it.
     let events = history.matching_line_indexes(|what| {
         matches!(
             what,
-            Event::Watched {
+            HistoryEvent::Watched {
                 change: Some(_),
                 ..
             }
         )
     });
     let index = *events.choose(random)?;
-    let Event::Watched {
+    let HistoryEvent::Watched {
         watch, revision, ..
     } = history.lines[index].what
     else {
@@ -242,8 +255,8 @@ fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<V
     let continues = history.lines[index + 1..]
         .iter()
         .find_map(|line| match &line.what {
-            Event::Watching { watch: other, .. } if *other == watch => Some(false),
-            Event::Watched {
+            HistoryEvent::Watching { watch: other, .. } if *other == watch => Some(false),
+            HistoryEvent::Watched {
                 watch: other,
                 revision: next,
                 change,
@@ -259,11 +272,11 @@ fn inject_watch_gap(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<V
 fn inject_duplicate_watch_event(
     history: &HistoryIndex<'_>,
     random: &mut StdRng,
-) -> Option<Vec<Line>> {
+) -> Option<Vec<HistoryLine>> {
     let events = history.matching_line_indexes(|what| {
         matches!(
             what,
-            Event::Watched {
+            HistoryEvent::Watched {
                 change: Some(_),
                 ..
             }
@@ -275,13 +288,16 @@ fn inject_duplicate_watch_event(
     Some(lines)
 }
 
-fn inject_reused_generation(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_reused_generation(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let alone: Vec<&GrantedClaim> = history.granted.iter().filter(|one| !one.in_batch).collect();
     let (one, other) = (alone.choose(random)?, alone.choose(random)?);
     let is_other = one.name != other.name;
     is_other.then(|| {
         history.with_changed_line(one.index, |what| {
-            if let Event::Ok {
+            if let HistoryEvent::Ok {
                 reply: Reply::Holds { generation, .. },
                 ..
             } = what
@@ -295,23 +311,26 @@ fn inject_reused_generation(history: &HistoryIndex<'_>, random: &mut StdRng) -> 
 fn inject_revision_regression(
     history: &HistoryIndex<'_>,
     random: &mut StdRng,
-) -> Option<Vec<Line>> {
+) -> Option<Vec<HistoryLine>> {
     let after = random.random_range(1..=history.last_response_index());
-    let revision = history.revision_at(after).checked_sub(1)?;
+    let revision = history.highest_revision_up_to_line(after).checked_sub(1)?;
     let reply = Reply::Nothing { revision };
     Some(history.with_inserted_request(after, get_op("nobody"), reply))
 }
 
-fn inject_duplicate_revision(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_duplicate_revision(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let alone: Vec<&GrantedClaim> = history.granted.iter().filter(|one| !one.in_batch).collect();
     let (one, other) = (alone.choose(random)?, alone.choose(random)?);
-    let Event::Ok { reply, .. } = &history.lines[other.index].what else {
+    let HistoryEvent::Ok { reply, .. } = &history.lines[other.index].what else {
         return None;
     };
     let taken = reply.revision();
     (one.index != other.index).then(|| {
         history.with_changed_line(one.index, |what| {
-            if let Event::Ok {
+            if let HistoryEvent::Ok {
                 reply: Reply::Holds { revision, .. },
                 ..
             } = what
@@ -325,26 +344,29 @@ fn inject_duplicate_revision(history: &HistoryIndex<'_>, random: &mut StdRng) ->
 fn inject_read_below_min_revision(
     history: &HistoryIndex<'_>,
     random: &mut StdRng,
-) -> Option<Vec<Line>> {
+) -> Option<Vec<HistoryLine>> {
     let reads = history.matching_line_indexes(|what| match what {
-        Event::Ok { id, .. } => history
+        HistoryEvent::Ok { id, .. } => history
             .local_read_min_revision(*id)
             .is_some_and(|least| least > 0),
         _ => false,
     });
     let index = *reads.choose(random)?;
     Some(history.with_changed_line(index, |what| {
-        if let Event::Ok { id, reply } = what {
+        if let HistoryEvent::Ok { id, reply } = what {
             let least = history.local_read_min_revision(*id).unwrap_or(1);
             *reply = super::world::with_revision(reply.clone(), least - 1);
         }
     }))
 }
 
-fn inject_wrong_local_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_wrong_local_read(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
     let granted = *permanent.choose(random)?;
-    let get = Op::Get {
+    let get = ClientOp::Get {
         name: granted.name.clone(),
         consistency: Consistency::Local { min_revision: 0 },
     };
@@ -354,17 +376,23 @@ fn inject_wrong_local_read(history: &HistoryIndex<'_>, random: &mut StdRng) -> O
     Some(history.with_inserted_request(history.last_response_index(), get, reply))
 }
 
-fn inject_digest_mismatch(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
-    let digests = history.matching_line_indexes(|what| matches!(what, Event::Digest { .. }));
+fn inject_digest_mismatch(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
+    let digests = history.matching_line_indexes(|what| matches!(what, HistoryEvent::Digest { .. }));
     let index = *digests.choose(random)?;
     Some(history.with_changed_line(index, |what| {
-        if let Event::Digest { digest, .. } = what {
+        if let HistoryEvent::Digest { digest, .. } = what {
             "another".clone_into(digest);
         }
     }))
 }
 
-fn inject_undone_release(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_undone_release(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let released = history.acknowledged_releases();
     let (name, generation, _) = *released.choose(random)?;
     let known = history
@@ -382,17 +410,20 @@ fn inject_undone_release(history: &HistoryIndex<'_>, random: &mut StdRng) -> Opt
     }))
 }
 
-fn inject_partial_batch(history: &HistoryIndex<'_>, random: &mut StdRng) -> Option<Vec<Line>> {
+fn inject_partial_batch(
+    history: &HistoryIndex<'_>,
+    random: &mut StdRng,
+) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
     let batched: Vec<&&GrantedClaim> = permanent.iter().filter(|one| one.in_batch).collect();
     let lost = (**batched.choose(random)?).clone();
     Some(history.with_changed_claim_lists(|claims| claims.retain(|held| held.name != lost.name)))
 }
 
-fn inject_applied_failed_claim(
+fn mark_granted_claim_as_failed(
     history: &HistoryIndex<'_>,
     random: &mut StdRng,
-) -> Option<Vec<Line>> {
+) -> Option<Vec<HistoryLine>> {
     let permanent = history.permanent_allocations();
     let granted = *permanent
         .iter()
@@ -402,18 +433,18 @@ fn inject_applied_failed_claim(
     // No claim of that name with an unknown outcome may explain the allocation.
     let is_open = |id: u64| {
         !history.lines.iter().any(|line| {
-            matches!(&line.what, Event::Ok { id: one, .. } | Event::Fail { id: one, .. } if *one == id)
+            matches!(&line.what, HistoryEvent::Ok { id: one, .. } | HistoryEvent::Fail { id: one, .. } if *one == id)
         })
     };
     let may_be_another = history.ops.iter().any(|(id, op)| {
         let claims = flatten_batch(op).iter();
         let mut same =
-            claims.filter(|op| matches!(op, Op::Claim { name, .. } if *name == granted.name));
+            claims.filter(|op| matches!(op, ClientOp::Claim { name, .. } if *name == granted.name));
         same.next().is_some() && is_open(*id)
     });
     (!may_be_another).then(|| {
         history.with_changed_line(granted.index, |what| {
-            *what = Event::Fail {
+            *what = HistoryEvent::Fail {
                 id: granted.id,
                 code: "no_leader".to_owned(),
             };

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chaos::history::{Consistency, Event, Line, Op, Reply};
+use chaos::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
 
 /// An index of a correct history.
 pub(crate) struct HistoryIndex<'a> {
-    pub(super) lines: &'a [Line],
-    pub(super) ops: BTreeMap<u64, &'a Op>,
+    pub(super) lines: &'a [HistoryLine],
+    pub(super) ops: BTreeMap<u64, &'a ClientOp>,
     /// Acknowledged new allocations.
     pub(super) granted: Vec<GrantedClaim>,
     /// Generations for which a release or renewal was requested.
@@ -29,7 +29,7 @@ pub(super) struct GrantedClaim {
 }
 
 impl<'a> HistoryIndex<'a> {
-    pub(crate) fn from_history(lines: &'a [Line]) -> Self {
+    pub(crate) fn from_history(lines: &'a [HistoryLine]) -> Self {
         let mut history = Self {
             lines,
             ops: BTreeMap::new(),
@@ -40,16 +40,18 @@ impl<'a> HistoryIndex<'a> {
         };
         for (index, line) in lines.iter().enumerate() {
             match &line.what {
-                Event::Invoke { id, op, .. } => {
+                HistoryEvent::Invoke { id, op, .. } => {
                     history.ops.insert(*id, op);
                     for op in flatten_batch(op) {
-                        if let Op::Release { generation, .. } | Op::Renew { generation, .. } = op {
+                        if let ClientOp::Release { generation, .. }
+                        | ClientOp::Renew { generation, .. } = op
+                        {
                             history.released_or_renewed.insert(*generation);
                         }
                     }
                 }
-                Event::Ok { id, reply } => history.index_reply(index, *id, reply),
-                Event::Claims {
+                HistoryEvent::Ok { id, reply } => history.index_reply(index, *id, reply),
+                HistoryEvent::Claims {
                     revision, claims, ..
                 } => {
                     history.revision = history.revision.max(*revision);
@@ -72,7 +74,7 @@ impl<'a> HistoryIndex<'a> {
         };
         for (op, reply) in flatten_batch(op).iter().zip(replies) {
             if let (
-                Op::Claim { name, ttl_ms, .. },
+                ClientOp::Claim { name, ttl_ms, .. },
                 Reply::Holds {
                     block,
                     generation,
@@ -108,11 +110,11 @@ impl<'a> HistoryIndex<'a> {
     pub(super) fn acknowledged_releases(&self) -> Vec<(&'a str, u64, usize)> {
         let answers = self.lines.iter().enumerate();
         let released = answers.filter_map(|(index, line)| match &line.what {
-            Event::Ok {
+            HistoryEvent::Ok {
                 id,
                 reply: Reply::Released { generation, .. },
             } => match self.ops[id] {
-                Op::Release { name, .. } => Some((name.as_str(), *generation, index)),
+                ClientOp::Release { name, .. } => Some((name.as_str(), *generation, index)),
                 _ => None,
             },
             _ => None,
@@ -121,18 +123,23 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// The history with a request and its response inserted after a line.
-    pub(super) fn with_inserted_request(&self, after: usize, op: Op, reply: Reply) -> Vec<Line> {
+    pub(super) fn with_inserted_request(
+        &self,
+        after: usize,
+        op: ClientOp,
+        reply: Reply,
+    ) -> Vec<HistoryLine> {
         let mut lines = self.lines.to_vec();
         let at_us = lines[after].at_us;
         let id = 1_000_000;
-        let invoke = Event::Invoke {
+        let invoke = HistoryEvent::Invoke {
             id,
             client: id,
             node: 1,
             op,
         };
-        let both = [invoke, Event::Ok { id, reply }];
-        let both = both.map(|what| Line { at_us, what });
+        let both = [invoke, HistoryEvent::Ok { id, reply }];
+        let both = both.map(|what| HistoryLine { at_us, what });
         let rest = lines.split_off(after + 1);
         lines.extend(both);
         lines.extend(rest);
@@ -140,10 +147,10 @@ impl<'a> HistoryIndex<'a> {
     }
 
     /// The highest revision in any response up to a line.
-    pub(super) fn revision_at(&self, after: usize) -> u64 {
+    pub(super) fn highest_revision_up_to_line(&self, after: usize) -> u64 {
         let shown = self.lines[..=after].iter().map(|line| match &line.what {
-            Event::Ok { reply, .. } => reply.revision(),
-            Event::Watched { revision, .. } => *revision,
+            HistoryEvent::Ok { reply, .. } => reply.revision(),
+            HistoryEvent::Watched { revision, .. } => *revision,
             _ => 0,
         });
         shown.max().unwrap_or(0)
@@ -153,10 +160,10 @@ impl<'a> HistoryIndex<'a> {
     pub(super) fn with_changed_claim_lists(
         &self,
         change: impl Fn(&mut Vec<chaos::history::ClaimedBlock>),
-    ) -> Vec<Line> {
+    ) -> Vec<HistoryLine> {
         let mut lines = self.lines.to_vec();
         for line in &mut lines {
-            if let Event::Claims { claims, .. } = &mut line.what {
+            if let HistoryEvent::Claims { claims, .. } = &mut line.what {
                 change(claims);
             }
         }
@@ -166,28 +173,28 @@ impl<'a> HistoryIndex<'a> {
     pub(super) fn with_changed_line(
         &self,
         index: usize,
-        change: impl FnOnce(&mut Event),
-    ) -> Vec<Line> {
+        change: impl FnOnce(&mut HistoryEvent),
+    ) -> Vec<HistoryLine> {
         let mut lines = self.lines.to_vec();
         change(&mut lines[index].what);
         lines
     }
 
     /// The indexes of the matching lines.
-    pub(super) fn matching_line_indexes(&self, is: impl Fn(&Event) -> bool) -> Vec<usize> {
+    pub(super) fn matching_line_indexes(&self, is: impl Fn(&HistoryEvent) -> bool) -> Vec<usize> {
         let lines = self.lines.iter().enumerate();
         let indexes = lines.filter(|(_, line)| is(&line.what));
         indexes.map(|(index, _)| index).collect()
     }
 
     pub(super) fn last_response_index(&self) -> usize {
-        let answers = self.matching_line_indexes(|what| matches!(what, Event::Ok { .. }));
+        let answers = self.matching_line_indexes(|what| matches!(what, HistoryEvent::Ok { .. }));
         answers.last().copied().unwrap_or(0)
     }
 
     pub(super) fn local_read_min_revision(&self, id: u64) -> Option<u64> {
         match self.ops.get(&id)? {
-            Op::Get {
+            ClientOp::Get {
                 consistency: Consistency::Local { min_revision },
                 ..
             } => Some(*min_revision),
@@ -196,9 +203,9 @@ impl<'a> HistoryIndex<'a> {
     }
 }
 
-pub(super) fn flatten_batch(op: &Op) -> &[Op] {
+pub(super) fn flatten_batch(op: &ClientOp) -> &[ClientOp] {
     match op {
-        Op::Batch { operations } => operations,
+        ClientOp::Batch { operations } => operations,
         one => std::slice::from_ref(one),
     }
 }

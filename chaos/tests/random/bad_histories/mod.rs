@@ -14,15 +14,15 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use chaos::checkers::{Kind, Verdict, check};
-use chaos::history::{Event, Line, Reply, read};
+use chaos::checkers::{FindingKind, Verdict, run_all_checkers};
+use chaos::history::{HistoryEvent, HistoryLine, Reply, read_history};
+use cluster_tests::quick_or_full;
 use cluster_tests::requirements::print_uncaptured;
-use cluster_tests::size;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use corruptions::CORRUPTIONS;
+use corruptions::HISTORY_CORRUPTIONS;
 use index::HistoryIndex;
 use simulator::{HistoryConfig, generate_history};
 
@@ -56,7 +56,7 @@ const FAULTY_HISTORY_EXAMPLES: &[(&str, &[&str])] = &[
 #[test]
 fn checkers_reject_each_faulty_history_and_accept_its_correction() -> Result<()> {
     for (name, expected) in FAULTY_HISTORY_EXAMPLES {
-        let verdict = check(&load_history(&format!("{name}.bad"))?);
+        let verdict = run_all_checkers(&load_history(&format!("{name}.bad"))?);
         let failed = verdict.failed_checkers();
         for checker in *expected {
             ensure!(
@@ -64,7 +64,7 @@ fn checkers_reject_each_faulty_history_and_accept_its_correction() -> Result<()>
                 "{name}: only {failed:?} failed, not {checker}"
             );
         }
-        let verdict = check(&load_history(&format!("{name}.good"))?);
+        let verdict = run_all_checkers(&load_history(&format!("{name}.good"))?);
         ensure!(
             verdict.is_ok(),
             "the corrected {name}: {}",
@@ -96,7 +96,7 @@ fn history_docs_have_a_valid_example_and_list_every_checker() -> Result<()> {
         .split("```json\n")
         .nth(1)
         .and_then(|rest| rest.split("```").next());
-    let lines = read(example.context("an example")?.as_bytes())?;
+    let lines = read_history(example.context("an example")?.as_bytes())?;
     let events: BTreeSet<String> = lines
         .iter()
         .map(|line| serde_json::to_value(line).map(|line| line["event"].to_string()))
@@ -110,7 +110,7 @@ fn history_docs_have_a_valid_example_and_list_every_checker() -> Result<()> {
             "no example of {event}"
         );
     }
-    let verdict = check(&lines);
+    let verdict = run_all_checkers(&lines);
     ensure!(verdict.is_ok(), "{}", format_findings(&verdict));
     for examined in &verdict.checkers {
         let row = format!("\n| `{}` | ", examined.checker);
@@ -153,9 +153,9 @@ fn check_command_prints_report_writes_html_and_sets_exit_code() -> Result<()> {
 fn checkers_accept_correct_random_histories_and_reject_corrupted_ones() -> Result<()> {
     let mut caught: BTreeMap<&str, u32> = BTreeMap::new();
     let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-    for seed in 0..size(20, 40) {
+    for seed in 0..quick_or_full(20, 40) {
         let lines = generate_history(small_history_config(seed));
-        let verdict = check(&lines);
+        let verdict = run_all_checkers(&lines);
         ensure!(
             verdict.is_ok(),
             "seed {seed}: {}",
@@ -168,11 +168,11 @@ fn checkers_accept_correct_random_histories_and_reject_corrupted_ones() -> Resul
         }
         let facts = HistoryIndex::from_history(&lines);
         let mut random = StdRng::seed_from_u64(seed);
-        for (kind, checker, corrupt) in CORRUPTIONS {
+        for (kind, checker, corrupt) in HISTORY_CORRUPTIONS {
             let Some(corrupted) = corrupt(&facts, &mut random) else {
                 continue;
             };
-            let failed = check(&corrupted).failed_checkers();
+            let failed = run_all_checkers(&corrupted).failed_checkers();
             ensure!(
                 failed.contains(checker),
                 "seed {seed}: {kind}: only {failed:?} failed, not {checker}"
@@ -180,10 +180,13 @@ fn checkers_accept_correct_random_histories_and_reject_corrupted_ones() -> Resul
             *caught.entry(kind).or_default() += 1;
         }
     }
-    for (kind, ..) in CORRUPTIONS {
+    for (kind, ..) in HISTORY_CORRUPTIONS {
         let count = caught.get(kind).copied().unwrap_or(0);
         print_uncaptured(&format!("{kind}: {count} caught of {count}"));
-        ensure!(count >= size(1, 10), "{kind} was tried {count} times only");
+        ensure!(
+            count >= quick_or_full(1, 10),
+            "{kind} was tried {count} times only"
+        );
     }
     // Every checker must have examined something.
     counts.retain(|(_, what), _| *what != "not judged");
@@ -206,7 +209,7 @@ fn checkers_detect_most_randomly_altered_responses() -> Result<()> {
                 continue;
             };
             *tried.entry(kind).or_default() += 1;
-            let noticed = !check(&changed).failed_checkers().is_empty();
+            let noticed = !run_all_checkers(&changed).failed_checkers().is_empty();
             *caught.entry(kind).or_default() += u32::from(noticed);
         }
     }
@@ -223,7 +226,7 @@ fn linearizability_check_stays_linear_despite_unknown_outcomes() {
     // A third of the operations that a run of ten minutes has; half of them on contended names, one in twenty unknown.
     let long = generate_history(HistoryConfig {
         seed: 1,
-        operations: size(2_000, 20_000),
+        operations: quick_or_full(2_000, 20_000),
         clients: 24,
         unknown_percent: 5,
         contended: 16,
@@ -233,7 +236,7 @@ fn linearizability_check_stays_linear_despite_unknown_outcomes() {
         ..small_history_config(2)
     });
     for lines in [long, many_unknown] {
-        let verdict = check(&lines);
+        let verdict = run_all_checkers(&lines);
         assert!(verdict.is_ok(), "{}", format_findings(&verdict));
         for checker in ["linearizable_names", "linearizable_blocks"] {
             let count = |what| verdict.count(checker, what);
@@ -260,12 +263,12 @@ fn small_history_config(seed: u64) -> HistoryConfig {
 }
 
 /// Changes the generation, block, holder or revision in one response.
-fn alter_response(lines: &mut [Line], random: &mut StdRng) -> Option<&'static str> {
+fn alter_response(lines: &mut [HistoryLine], random: &mut StdRng) -> Option<&'static str> {
     let responses: Vec<usize> = (0..lines.len())
-        .filter(|index| matches!(lines[*index].what, Event::Ok { .. }))
+        .filter(|index| matches!(lines[*index].what, HistoryEvent::Ok { .. }))
         .collect();
     let index = *responses.choose(random)?;
-    let Event::Ok { reply, .. } = &mut lines[index].what else {
+    let HistoryEvent::Ok { reply, .. } = &mut lines[index].what else {
         return None;
     };
     let other = random.random_range(1..4);
@@ -296,10 +299,10 @@ fn alter_response(lines: &mut [Line], random: &mut StdRng) -> Option<&'static st
     }
 }
 
-fn load_history(name: &str) -> Result<Vec<Line>> {
+fn load_history(name: &str) -> Result<Vec<HistoryLine>> {
     let path = histories_dir().join(format!("{name}.jsonl"));
     let text = std::fs::read(&path).with_context(|| format!("{}", path.display()))?;
-    read(text.as_slice()).with_context(|| format!("{}", path.display()))
+    read_history(text.as_slice()).with_context(|| format!("{}", path.display()))
 }
 
 fn histories_dir() -> PathBuf {
@@ -311,7 +314,7 @@ fn format_findings(verdict: &Verdict) -> String {
         .findings
         .iter()
         .map(|finding| {
-            let kind = if finding.kind == Kind::Violation {
+            let kind = if finding.kind == FindingKind::Violation {
                 ""
             } else {
                 "? "

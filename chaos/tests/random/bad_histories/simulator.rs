@@ -4,11 +4,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use chaos::history::{ClaimedBlock, Consistency, Event, Line, Op, Reply, Stage};
+use chaos::history::{
+    ClaimedBlock, ClientOp, Consistency, FaultStage, HistoryEvent, HistoryLine, Reply,
+};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::world::{AllocatorModel, get_reply, lookup_reply, pools, with_revision};
+use super::world::{
+    AllocatorModel, model_pool_configs, reply_for_get_op, reply_for_lookup_op, with_revision,
+};
 
 /// The parameters of a history.
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +26,7 @@ pub(crate) struct HistoryConfig {
     pub(crate) contended: u64,
 }
 
-pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<Line> {
+pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<HistoryLine> {
     let mut run = HistoryGenerator {
         setup,
         random: StdRng::seed_from_u64(setup.seed),
@@ -36,12 +40,12 @@ pub(crate) fn generate_history(setup: HistoryConfig) -> Vec<Line> {
         min_revisions: BTreeMap::new(),
         watchers: [Watcher::default(); 2],
     };
-    run.begin();
+    run.start_run();
     while let Some(Reverse((us, _, step))) = run.scheduled.pop() {
         run.now_us = us;
         run.step(step);
     }
-    run.end();
+    run.record_final_state();
     run.lines
 }
 
@@ -50,8 +54,8 @@ struct HistoryGenerator {
     random: StdRng,
     model: AllocatorModel,
     scheduled: BinaryHeap<Reverse<(u64, u64, ScheduledStep)>>,
-    requests: Vec<Request>,
-    lines: Vec<Line>,
+    requests: Vec<GeneratedRequest>,
+    lines: Vec<HistoryLine>,
     now_us: u64,
     invoked: u64,
     /// The allocations that the clients have seen.
@@ -61,9 +65,9 @@ struct HistoryGenerator {
     watchers: [Watcher; 2],
 }
 
-struct Request {
+struct GeneratedRequest {
     client: u64,
-    op: Op,
+    op: ClientOp,
     outcome: RequestOutcome,
     reply: Option<Reply>,
 }
@@ -93,14 +97,14 @@ struct Watcher {
 }
 
 impl HistoryGenerator {
-    fn begin(&mut self) {
-        self.record(Event::Run {
+    fn start_run(&mut self) {
+        self.record(HistoryEvent::Run {
             format: 1,
             seed: self.setup.seed,
             nodes: vec![1, 2, 3],
-            pools: pools(),
+            pools: model_pool_configs(),
         });
-        self.record(Event::Leader { node: 1, term: 1 });
+        self.record(HistoryEvent::Leader { node: 1, term: 1 });
         for client in 0..self.setup.clients {
             let wait_us = self.random.random_range(1..20_000);
             self.schedule(wait_us, ScheduledStep::Send(client));
@@ -122,14 +126,14 @@ impl HistoryGenerator {
             ScheduledStep::Answer(slot) => self.complete_request(slot),
             ScheduledStep::Due => {
                 self.model.expire(self.now_us);
-                if self.is_busy() {
+                if self.has_operations_left() {
                     let wait_us = self.random.random_range(1_000..120_000);
                     self.schedule(wait_us, ScheduledStep::Due);
                 }
             }
             ScheduledStep::Deliver(watcher) => {
                 self.deliver_watch_events(watcher);
-                if self.is_busy() {
+                if self.has_operations_left() {
                     let wait_us = self.random.random_range(1_000..60_000);
                     self.schedule(wait_us, ScheduledStep::Deliver(watcher));
                 }
@@ -137,17 +141,17 @@ impl HistoryGenerator {
         }
     }
 
-    fn is_busy(&self) -> bool {
+    fn has_operations_left(&self) -> bool {
         self.invoked < self.setup.operations
     }
 
     fn send(&mut self, client: u64) {
-        if !self.is_busy() {
+        if !self.has_operations_left() {
             return;
         }
         self.invoked += 1;
         let op = self.random_op(client);
-        let is_read = matches!(op, Op::Get { .. } | Op::Lookup { .. });
+        let is_read = matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. });
         let drawn = self.random.random_range(0..200);
         let outcome = match drawn {
             _ if drawn < 2 * self.setup.unknown_percent => match drawn % 8 {
@@ -159,13 +163,13 @@ impl HistoryGenerator {
         };
         let slot = self.requests.len();
         let node = self.random.random_range(1..=3);
-        self.record(Event::Invoke {
+        self.record(HistoryEvent::Invoke {
             id: index_to_u64(slot),
             client,
             node,
             op: op.clone(),
         });
-        self.requests.push(Request {
+        self.requests.push(GeneratedRequest {
             client,
             op,
             outcome,
@@ -193,9 +197,11 @@ impl HistoryGenerator {
         self.schedule(answer_us, ScheduledStep::Answer(slot));
     }
 
-    fn apply(&mut self, slot: usize, op: &Op) -> Reply {
+    fn apply(&mut self, slot: usize, op: &ClientOp) -> Reply {
         let consistency = match op {
-            Op::Get { consistency, .. } | Op::Lookup { consistency, .. } => *consistency,
+            ClientOp::Get { consistency, .. } | ClientOp::Lookup { consistency, .. } => {
+                *consistency
+            }
             _ => Consistency::Linearizable,
         };
         let Consistency::Local { min_revision } = consistency else {
@@ -210,15 +216,19 @@ impl HistoryGenerator {
             "operation {slot} is not served early"
         );
         let reply = match op {
-            Op::Get { name, .. } => get_reply(self.model.allocation_at_revision(name, revision)),
-            Op::Lookup { block, .. } => lookup_reply(self.model.holder_at(block, revision)),
+            ClientOp::Get { name, .. } => {
+                reply_for_get_op(self.model.allocation_at_revision(name, revision))
+            }
+            ClientOp::Lookup { block, .. } => {
+                reply_for_lookup_op(self.model.holder_at_revision(block, revision))
+            }
             _ => Reply::Nothing { revision },
         };
         with_revision(reply, revision)
     }
 
     fn complete_request(&mut self, slot: usize) {
-        let Request {
+        let GeneratedRequest {
             client,
             outcome,
             reply,
@@ -230,13 +240,13 @@ impl HistoryGenerator {
                 self.remember_reply(slot, &reply);
                 let least = self.min_revisions.entry(client).or_default();
                 *least = (*least).max(reply.revision());
-                self.record(Event::Ok { id, reply });
+                self.record(HistoryEvent::Ok { id, reply });
             }
-            (RequestOutcome::Failed, _) => self.record(Event::Fail {
+            (RequestOutcome::Failed, _) => self.record(HistoryEvent::Fail {
                 id,
                 code: "no_leader".to_owned(),
             }),
-            (RequestOutcome::Unknown, _) => self.record(Event::Unknown {
+            (RequestOutcome::Unknown, _) => self.record(HistoryEvent::Unknown {
                 id,
                 code: "outcome_unknown".to_owned(),
             }),
@@ -249,7 +259,7 @@ impl HistoryGenerator {
     fn remember_reply(&mut self, slot: usize, reply: &Reply) {
         let op = self.requests[slot].op.clone();
         match (&op, reply) {
-            (Op::Batch { operations }, Reply::Batch { replies, .. }) => {
+            (ClientOp::Batch { operations }, Reply::Batch { replies, .. }) => {
                 for (op, reply) in operations.iter().zip(replies) {
                     self.remember_single_reply(op, reply);
                 }
@@ -258,10 +268,10 @@ impl HistoryGenerator {
         }
     }
 
-    fn remember_single_reply(&mut self, op: &Op, reply: &Reply) {
+    fn remember_single_reply(&mut self, op: &ClientOp, reply: &Reply) {
         match (op, reply) {
             (
-                Op::Claim { name, .. } | Op::Get { name, .. },
+                ClientOp::Claim { name, .. } | ClientOp::Get { name, .. },
                 Reply::Holds {
                     block, generation, ..
                 }
@@ -277,19 +287,19 @@ impl HistoryGenerator {
                 self.seen_allocations.insert(name.clone(), held);
             }
             // Some clients repeat a release.
-            (Op::Release { name, .. }, _) if self.random.random_bool(0.8) => {
+            (ClientOp::Release { name, .. }, _) if self.random.random_bool(0.8) => {
                 self.seen_allocations.remove(name);
             }
             _ => {}
         }
     }
 
-    fn random_op(&mut self, client: u64) -> Op {
+    fn random_op(&mut self, client: u64) -> ClientOp {
         let name = self.random_claim_name(client);
         let known = self.seen_allocations.get(&name).cloned();
         match (self.random.random_range(0..100), known) {
             (0..20, Some(held)) => release_op(&held),
-            (20..27, Some(held)) => Op::Renew {
+            (20..27, Some(held)) => ClientOp::Renew {
                 name,
                 generation: held.generation,
                 ttl_ms: self.random.random_range(1..4) * 500,
@@ -299,21 +309,21 @@ impl HistoryGenerator {
                     self.random_claim_name(client),
                     self.random_claim_name(client),
                 );
-                Op::Batch {
+                ClientOp::Batch {
                     operations: vec![claim_op(&first), release_op(&held), claim_op(&second)],
                 }
             }
-            (33..45, _) => Op::Get {
+            (33..45, _) => ClientOp::Get {
                 name,
                 consistency: Consistency::Linearizable,
             },
-            (45..55, _) => Op::Get {
+            (45..55, _) => ClientOp::Get {
                 name,
                 consistency: self.random_local_consistency(client),
             },
             (55..65, Some(held)) => {
                 let is_local = self.random.random_bool(0.5);
-                Op::Lookup {
+                ClientOp::Lookup {
                     block: held.block,
                     consistency: if is_local {
                         self.random_local_consistency(client)
@@ -350,7 +360,7 @@ impl HistoryGenerator {
         let last = delivered
             .checked_sub(1)
             .map(|last| &self.model.changes[last]);
-        self.record(Event::Watching {
+        self.record(HistoryEvent::Watching {
             watch: index_to_u64(watcher),
             node: 1,
             from_revision: last.map_or(0, |(revision, ..)| *revision),
@@ -363,7 +373,7 @@ impl HistoryGenerator {
         self.watchers[watcher].delivered += new_changes.len();
         let is_idle = new_changes.is_empty();
         for (revision, ordinal, change) in new_changes {
-            self.record(Event::Watched {
+            self.record(HistoryEvent::Watched {
                 watch: index_to_u64(watcher),
                 revision,
                 ordinal,
@@ -371,7 +381,7 @@ impl HistoryGenerator {
             });
         }
         if is_idle || self.random.random_range(0..30) == 0 {
-            self.record(Event::Watched {
+            self.record(HistoryEvent::Watched {
                 watch: index_to_u64(watcher),
                 revision: self.model.revision,
                 ordinal: 0,
@@ -387,17 +397,17 @@ impl HistoryGenerator {
     fn record_random_fault(&mut self) {
         let node = self.random.random_range(1..=3);
         let kind = ["kill", "partition", "slow disk"][self.random.random_range(0..3)];
-        self.record(Event::Fault {
+        self.record(HistoryEvent::Fault {
             kind: kind.to_owned(),
             nodes: vec![node],
-            stage: Stage::Happens,
+            stage: FaultStage::Happens,
         });
         let next = node % 3 + 1;
         let term = index_to_u64(self.lines.len());
-        self.record(Event::Leader { node: next, term });
+        self.record(HistoryEvent::Leader { node: next, term });
     }
 
-    fn end(&mut self) {
+    fn record_final_state(&mut self) {
         self.now_us += 1;
         for watcher in 0..self.watchers.len() {
             self.deliver_watch_events(watcher);
@@ -408,13 +418,13 @@ impl HistoryGenerator {
             .map(|allocation| allocation.claimed.clone())
             .collect();
         for node in 1..=3 {
-            self.record(Event::Digest {
+            self.record(HistoryEvent::Digest {
                 node,
                 revision: self.model.revision,
                 index: 7,
                 digest: format!("{:032x}", self.setup.seed),
             });
-            self.record(Event::Claims {
+            self.record(HistoryEvent::Claims {
                 node,
                 revision: self.model.revision,
                 claims: claims.clone(),
@@ -429,8 +439,8 @@ impl HistoryGenerator {
             .push(Reverse((self.now_us + wait_us, number, step)));
     }
 
-    fn record(&mut self, what: Event) {
-        self.lines.push(Line {
+    fn record(&mut self, what: HistoryEvent) {
+        self.lines.push(HistoryLine {
             at_us: self.now_us,
             what,
         });
@@ -438,7 +448,7 @@ impl HistoryGenerator {
 }
 
 /// All claims of one name have the same parameters.
-fn claim_op(name: &str) -> Op {
+fn claim_op(name: &str) -> ClientOp {
     let number: u64 = name
         .bytes()
         .filter(u8::is_ascii_digit)
@@ -454,16 +464,16 @@ fn claim_op(name: &str) -> Op {
         _ => (1, None),
     };
     let has_lease = number.is_multiple_of(3);
-    Op::Claim {
+    ClientOp::Claim {
         name: name.to_owned(),
-        pool: pools()[pool].name.clone(),
+        pool: model_pool_configs()[pool].name.clone(),
         cidr,
         ttl_ms: has_lease.then_some(700),
     }
 }
 
-fn release_op(held: &ClaimedBlock) -> Op {
-    Op::Release {
+fn release_op(held: &ClaimedBlock) -> ClientOp {
+    ClientOp::Release {
         name: held.name.clone(),
         generation: held.generation,
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chaos::history::{Change, ClaimedBlock, Op, PoolConfig, Reply};
+use chaos::history::{AllocationChange, ClaimedBlock, ClientOp, PoolConfig, Reply};
 
 /// The current and past allocations.
 #[derive(Debug, Default)]
@@ -16,7 +16,7 @@ pub(crate) struct AllocatorModel {
     /// The allocations of each name, with the revision at which each began.
     history: BTreeMap<String, Vec<(u64, Option<ClaimedBlock>)>>,
     /// Every change with its revision and ordinal.
-    pub(crate) changes: Vec<(u64, u64, Change)>,
+    pub(crate) changes: Vec<(u64, u64, AllocationChange)>,
 }
 
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub(crate) struct Allocation {
 }
 
 /// The pools. They allocate single addresses unless a claim names a block.
-pub(crate) fn pools() -> Vec<PoolConfig> {
+pub(crate) fn model_pool_configs() -> Vec<PoolConfig> {
     let pool = |name: &str, cidr: &str, grace_ms| PoolConfig {
         name: name.to_owned(),
         cidrs: vec![cidr.to_owned()],
@@ -43,10 +43,10 @@ pub(crate) fn pools() -> Vec<PoolConfig> {
 
 impl AllocatorModel {
     /// Applies an operation at `now_us`, and returns the response with the new revision.
-    pub(crate) fn apply(&mut self, op: &Op, now_us: u64) -> Reply {
+    pub(crate) fn apply(&mut self, op: &ClientOp, now_us: u64) -> Reply {
         let mut changes = Vec::new();
         let answer = match op {
-            Op::Batch { operations } => self.apply_batch(operations, now_us, &mut changes),
+            ClientOp::Batch { operations } => self.apply_batch(operations, now_us, &mut changes),
             one => self.apply_single_op(one, now_us, &mut changes),
         };
         self.commit(changes);
@@ -75,7 +75,7 @@ impl AllocatorModel {
             .find(|(_, (_, until))| *until <= now_us);
         if let Some(block) = done.map(|(block, _)| block.clone()) {
             self.in_grace.remove(&block);
-            let change = Change {
+            let change = AllocationChange {
                 kind: "reclaimed".to_owned(),
                 block,
                 name: None,
@@ -97,7 +97,7 @@ impl AllocatorModel {
     }
 
     /// The allocation that contained a block at a revision.
-    pub(crate) fn holder_at(&self, block: &str, revision: u64) -> Option<&ClaimedBlock> {
+    pub(crate) fn holder_at_revision(&self, block: &str, revision: u64) -> Option<&ClaimedBlock> {
         let names = self.history.keys();
         let mut held = names.filter_map(|name| self.allocation_at_revision(name, revision));
         held.find(|held| block_contains(&held.block, block))
@@ -110,9 +110,9 @@ impl AllocatorModel {
     /// Applies the operations atomically.
     fn apply_batch(
         &mut self,
-        operations: &[Op],
+        operations: &[ClientOp],
         now_us: u64,
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<AllocationChange>,
     ) -> Result<Reply, &'static str> {
         let before = (
             self.generation,
@@ -141,18 +141,18 @@ impl AllocatorModel {
 
     fn apply_single_op(
         &mut self,
-        op: &Op,
+        op: &ClientOp,
         now_us: u64,
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<AllocationChange>,
     ) -> Result<Reply, &'static str> {
         match op {
-            Op::Claim {
+            ClientOp::Claim {
                 name,
                 pool,
                 cidr,
                 ttl_ms,
             } => self.claim(name, pool, cidr.as_deref(), (*ttl_ms, now_us), changes),
-            Op::Release { name, generation } => {
+            ClientOp::Release { name, generation } => {
                 let held = self
                     .allocations
                     .get(name)
@@ -171,7 +171,7 @@ impl AllocatorModel {
                     revision: 0,
                 })
             }
-            Op::Renew {
+            ClientOp::Renew {
                 name,
                 generation,
                 ttl_ms,
@@ -187,18 +187,20 @@ impl AllocatorModel {
                     revision: 0,
                 })
             }
-            Op::Get { name, .. } => Ok(get_reply(
+            ClientOp::Get { name, .. } => Ok(reply_for_get_op(
                 self.allocations
                     .get(name)
                     .map(|allocation| &allocation.claimed),
             )),
-            Op::Lookup { block, .. } => {
+            ClientOp::Lookup { block, .. } => {
                 let mut held = self.allocations.values();
                 let holder =
                     held.find(|allocation| block_contains(&allocation.claimed.block, block));
-                Ok(lookup_reply(holder.map(|allocation| &allocation.claimed)))
+                Ok(reply_for_lookup_op(
+                    holder.map(|allocation| &allocation.claimed),
+                ))
             }
-            Op::Batch { .. } => Err("invalid_field"),
+            ClientOp::Batch { .. } => Err("invalid_field"),
         }
     }
 
@@ -208,11 +210,13 @@ impl AllocatorModel {
         pool: &str,
         cidr: Option<&str>,
         (ttl_ms, now_us): (Option<u64>, u64),
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<AllocationChange>,
     ) -> Result<Reply, &'static str> {
         let (mut kind, mut is_new) = ("allocated", false);
         if !self.allocations.contains_key(name) {
-            let slot = pools().iter().position(|fact| fact.name == pool);
+            let slot = model_pool_configs()
+                .iter()
+                .position(|fact| fact.name == pool);
             let slot = slot.ok_or("pool_not_found")?;
             let own = self.in_grace.iter().find(|(block, (who, _))| {
                 who == name && cidr.is_none_or(|cidr| cidr == block.as_str())
@@ -256,9 +260,15 @@ impl AllocatorModel {
         })
     }
 
-    fn end_allocation(&mut self, name: &str, kind: &str, now_us: u64, changes: &mut Vec<Change>) {
+    fn end_allocation(
+        &mut self,
+        name: &str,
+        kind: &str,
+        now_us: u64,
+        changes: &mut Vec<AllocationChange>,
+    ) {
         if let Some(allocation) = self.allocations.remove(name) {
-            let grace_us = pools()[allocation.pool].grace_ms * 1_000;
+            let grace_us = model_pool_configs()[allocation.pool].grace_ms * 1_000;
             if grace_us > 0 {
                 let in_grace = (name.to_owned(), now_us + grace_us);
                 self.in_grace
@@ -278,7 +288,7 @@ impl AllocatorModel {
         all.any(|other| blocks_overlap(other, block))
     }
 
-    fn commit(&mut self, changes: Vec<Change>) {
+    fn commit(&mut self, changes: Vec<AllocationChange>) {
         if changes.is_empty() {
             return;
         }
@@ -298,7 +308,7 @@ impl AllocatorModel {
 }
 
 /// The response to a read, without its revision.
-pub(crate) fn get_reply(held: Option<&ClaimedBlock>) -> Reply {
+pub(crate) fn reply_for_get_op(held: Option<&ClaimedBlock>) -> Reply {
     match held {
         Some(held) => Reply::Found {
             block: held.block.clone(),
@@ -310,7 +320,7 @@ pub(crate) fn get_reply(held: Option<&ClaimedBlock>) -> Reply {
 }
 
 /// The response to a lookup, without its revision.
-pub(crate) fn lookup_reply(held: Option<&ClaimedBlock>) -> Reply {
+pub(crate) fn reply_for_lookup_op(held: Option<&ClaimedBlock>) -> Reply {
     match held {
         Some(held) => Reply::HeldBy {
             name: held.name.clone(),
@@ -336,8 +346,8 @@ pub(crate) fn with_revision(mut reply: Reply, now: u64) -> Reply {
     reply
 }
 
-fn allocation_change(kind: &str, held: &ClaimedBlock) -> Change {
-    Change {
+fn allocation_change(kind: &str, held: &ClaimedBlock) -> AllocationChange {
+    AllocationChange {
         kind: kind.to_owned(),
         block: held.block.clone(),
         name: Some(held.name.clone()),

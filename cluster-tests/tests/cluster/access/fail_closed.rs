@@ -4,19 +4,19 @@ use std::fs;
 use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured, token};
-use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::released::ReleasedData;
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const RECOVERY_TOKEN: &str = "another-token-of-an-administrator-0123456789";
-const RECOVERY_FILE: &str = "new-admin-token";
+const RECOVERY_TOKEN_FILE: &str = "new-admin-token";
 
 /// Runs `ipamctl` with the file `token` of a directory.
-fn ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Result<Output> {
-    let output = Command::new(binary::ipamctl()?)
+fn run_ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Result<Output> {
+    let output = Command::new(binary::ipamctl_path()?)
         .env(
             "IPAMCTL_ENDPOINTS",
             format!("http://{}", cluster.address(1)),
@@ -29,7 +29,7 @@ fn ipamctl(cluster: &TestCluster, directory: &TempDir, arguments: &[&str]) -> Re
     Ok(output)
 }
 
-async fn wait_for_status(
+async fn wait_for_http_status(
     cluster: &TestCluster,
     id: u64,
     token: &str,
@@ -38,18 +38,18 @@ async fn wait_for_status(
 ) -> Result<Value> {
     wait::until(
         &format!("{path} is answered {status}"),
-        READY_WITHIN,
+        READY_TIMEOUT,
         || async {
             let mut connection = cluster.connection(id).with_token(token);
             connection.get(path).await.ok()?.expect(status).ok()
         },
     )
     .await
-    .with_context(|| cluster.printed(id))
+    .with_context(|| cluster.node_output(id))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn before_the_upgrade_only_the_bootstrap_token_is_accepted() -> Result<()> {
+async fn cluster_with_0_1_0_data_accepts_only_bootstrap_token_until_upgraded() -> Result<()> {
     let directory = TempDir::with_prefix("ipam-access-")?;
     ReleasedData("0.1.0").unpack("one", directory.path())?;
     let file = directory.path().join("token");
@@ -57,7 +57,7 @@ async fn before_the_upgrade_only_the_bootstrap_token_is_accepted() -> Result<()>
     let flag = format!("--bootstrap-token-file={}", file.display());
     let data_roots = [directory.path().to_owned()];
     let cluster = TestCluster::unstarted(1, &[&flag], Some(&data_roots))?;
-    let cluster = cluster.started().await?;
+    let cluster = cluster.start_and_wait().await?;
 
     let mut anonymous = cluster.connection(1);
     let refused = anonymous.get("/v1/tenants").await?.expect(401)?;
@@ -74,9 +74,9 @@ async fn before_the_upgrade_only_the_bootstrap_token_is_accepted() -> Result<()>
         "{health}"
     );
 
-    ipamctl(&cluster, &directory, &["cluster", "upgrade"])?;
+    run_ipamctl(&cluster, &directory, &["cluster", "upgrade"])?;
     ensure!(anonymous.get("/v1/tenants").await?.status != 200);
-    let tokens = wait_for_status(&cluster, 1, ADMIN_TOKEN, "/v1/tokens", 200).await?;
+    let tokens = wait_for_http_status(&cluster, 1, ADMIN_TOKEN, "/v1/tokens", 200).await?;
     ensure!(tokens["items"][0]["name"] == "bootstrap", "{tokens}");
     anonymous.get("/v1/tenants").await?.expect(401)?;
     Ok(())
@@ -84,8 +84,8 @@ async fn before_the_upgrade_only_the_bootstrap_token_is_accepted() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_token_file_works_once_on_any_node() -> Result<()> {
-    let (mut cluster, _first) = secured(3, &[]).await?;
-    let status = wait_for_status(
+    let (mut cluster, _first) = start_secured_cluster(3, &[]).await?;
+    let status = wait_for_http_status(
         &cluster,
         1,
         ADMIN_TOKEN,
@@ -97,16 +97,22 @@ async fn recovery_token_file_works_once_on_any_node() -> Result<()> {
     let (follower, stopped) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     cluster.kill(stopped)?;
     for id in [follower, stopped] {
-        fs::write(cluster.data_dir(id).join(RECOVERY_FILE), RECOVERY_TOKEN)?;
+        fs::write(
+            cluster.data_dir(id).join(RECOVERY_TOKEN_FILE),
+            RECOVERY_TOKEN,
+        )?;
     }
-    wait_for_status(&cluster, leader, RECOVERY_TOKEN, "/v1/tokens", 200).await?;
+    wait_for_http_status(&cluster, leader, RECOVERY_TOKEN, "/v1/tokens", 200).await?;
     let mut admin = cluster.connection(leader).with_token(RECOVERY_TOKEN);
     admin.delete("/v1/tokens/recovery").await?.expect(200)?;
 
-    fs::write(cluster.data_dir(leader).join(RECOVERY_FILE), RECOVERY_TOKEN)?;
+    fs::write(
+        cluster.data_dir(leader).join(RECOVERY_TOKEN_FILE),
+        RECOVERY_TOKEN,
+    )?;
     cluster.start(stopped)?;
-    wait::until("all copies are removed", READY_WITHIN, || async {
-        let is_gone = |id| !cluster.data_dir(id).join(RECOVERY_FILE).exists();
+    wait::until("all copies are removed", READY_TIMEOUT, || async {
+        let is_gone = |id| !cluster.data_dir(id).join(RECOVERY_TOKEN_FILE).exists();
         cluster.ids().into_iter().all(is_gone).then_some(())
     })
     .await?;
@@ -116,11 +122,11 @@ async fn recovery_token_file_works_once_on_any_node() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_leader_returns_503_for_admin_reads() -> Result<()> {
-    let (mut cluster, _first) = secured(3, &["--request-timeout-ms", "500"]).await?;
+    let (mut cluster, _first) = start_secured_cluster(3, &["--request-timeout-ms", "500"]).await?;
     for id in [2, 3] {
         cluster.kill(id)?;
     }
-    let refused = wait_for_status(&cluster, 1, ADMIN_TOKEN, "/v1/tokens", 503).await?;
+    let refused = wait_for_http_status(&cluster, 1, ADMIN_TOKEN, "/v1/tokens", 503).await?;
     ensure!(
         refused.to_string().contains("contact with the leader"),
         "{refused}"
@@ -143,12 +149,12 @@ async fn node_without_leader_returns_503_for_admin_reads() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn staleness_flag_stops_reads_on_node_without_leader() -> Result<()> {
     let flags = ["--request-timeout-ms=500", "--read-staleness-ms-max=1000"];
-    let (mut cluster, _first) = secured(3, &flags).await?;
-    wait_for_status(&cluster, 1, ADMIN_TOKEN, "/v1/pools", 200).await?;
+    let (mut cluster, _first) = start_secured_cluster(3, &flags).await?;
+    wait_for_http_status(&cluster, 1, ADMIN_TOKEN, "/v1/pools", 200).await?;
     for id in [2, 3] {
         cluster.kill(id)?;
     }
-    wait_for_status(&cluster, 1, ADMIN_TOKEN, "/v1/pools", 503).await?;
+    wait_for_http_status(&cluster, 1, ADMIN_TOKEN, "/v1/pools", 503).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     for path in ["/v1/cluster", "/metrics"] {
         admin.get(path).await?.expect(200)?;
@@ -158,17 +164,17 @@ async fn staleness_flag_stops_reads_on_node_without_leader() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoking_last_admin_token_prints_recovery_instructions() -> Result<()> {
-    let (cluster, first) = secured(1, &[]).await?;
+    let (cluster, first) = start_secured_cluster(1, &[]).await?;
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
-    token(&mut admin, "second", json!([{ "role": "admin" }])).await?;
-    token(&mut admin, "operator", json!([{ "role": "operator" }])).await?;
+    create_token(&mut admin, "second", json!([{ "role": "admin" }])).await?;
+    create_token(&mut admin, "operator", json!([{ "role": "operator" }])).await?;
     for (name, how, is_warned) in [
         ("second", "--yes", false),
         ("bootstrap", "--dry-run", true),
         ("bootstrap", "--yes", true),
     ] {
-        let output = ipamctl(&cluster, &first, &["token", "revoke", name, how])?;
-        let warned = String::from_utf8_lossy(&output.stderr).contains(RECOVERY_FILE);
+        let output = run_ipamctl(&cluster, &first, &["token", "revoke", name, how])?;
+        let warned = String::from_utf8_lossy(&output.stderr).contains(RECOVERY_TOKEN_FILE);
         ensure!(warned == is_warned, "{name} {how}: {output:?}");
     }
     Ok(())

@@ -89,7 +89,7 @@ async fn advance_log_clock(to: &mut Connection, ms: u64) -> Result<Value> {
 /// A cluster with the tenant and its pool `p`.
 async fn start_cluster_with_pool(size: u64) -> Result<(TestCluster, Tenant)> {
     let cluster = TestCluster::unstarted(size, &["--test-clock", "--insecure"], None)?;
-    let cluster = cluster.started().await?;
+    let cluster = cluster.start_and_wait().await?;
     let pool = json!({ "name": "p", "cidrs": ["10.0.0.0/26"], "graceSeconds": 600 });
     let tenant = Tenant::with_pool(&mut cluster.connection(1), TENANT, &pool).await?;
     Ok((cluster, tenant))
@@ -107,14 +107,14 @@ async fn download_backup(cluster: &TestCluster, folder: &TempDir) -> Result<Path
 
 async fn start_restored_cluster(file: &Path, size: u64) -> Result<TestCluster> {
     let cluster = TestCluster::unstarted(size, &["--test-clock", "--insecure"], None)?;
-    let mut restore = Command::new(binary::ipamd()?);
+    let mut restore = Command::new(binary::ipamd_path()?);
     restore.args(["restore", "--from"]).arg(file);
     let output = restore
         .arg("--data-dir")
         .arg(cluster.data_dir(1))
         .output()?;
     ensure!(output.status.success(), "{output:?}");
-    cluster.started().await
+    cluster.start_and_wait().await
 }
 
 /// Runs `ipamctl cluster recover` with a file of this content, if there is any. Returns the exit code and all output.
@@ -129,7 +129,7 @@ fn run_cluster_recover(
         status,
         stdout,
         stderr,
-    } = Command::new(binary::ipamctl()?)
+    } = Command::new(binary::ipamctl_path()?)
         .env(
             "IPAMCTL_ENDPOINTS",
             format!("http://{}", cluster.address(1)),
@@ -155,7 +155,7 @@ async fn no_address_has_two_holders_after_two_restores_of_one_backup() -> Result
         .churn(&tenant, &mut cluster.connection(1), 150)
         .await?;
     let file = download_backup(&cluster, &folder).await?;
-    for steps in cluster_tests::size([200, 100], [1_000, 300]) {
+    for steps in cluster_tests::quick_or_full([200, 100], [1_000, 300]) {
         let mut to = cluster.connection(1);
         holders.churn(&tenant, &mut to, steps).await?;
         let lost = holders.clone();
@@ -176,7 +176,7 @@ async fn no_address_has_two_holders_after_two_restores_of_one_backup() -> Result
             .await?;
         ensure!(watch.code() == "compacted", "{watch:?}");
         let read = to
-            .get_with("/v1/tenants", "If-Min-Revision", &revision)
+            .get_with_header("/v1/tenants", "If-Min-Revision", &revision)
             .await?;
         read.expect(200)?;
 
@@ -275,7 +275,7 @@ async fn recovery_file_overrides_backup_and_invalid_row_keeps_pool_closed() -> R
 }
 
 /// A restored node whose pool `p` has the claim `web` at 10.0.0.0, and whose pool `nets` has `lan` at 10.4.0.0/24.
-async fn restored_with_two_claims() -> Result<(TestCluster, Tenant, u64)> {
+async fn restore_with_two_claims() -> Result<(TestCluster, Tenant, u64)> {
     let folder = TempDir::with_prefix("ipam-recover-")?;
     let (cluster, tenant) = start_cluster_with_pool(1).await?;
     let mut to = cluster.connection(1);
@@ -291,7 +291,7 @@ async fn restored_with_two_claims() -> Result<(TestCluster, Tenant, u64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovery_keeps_addresses_that_the_file_does_not_list() -> Result<()> {
-    let (cluster, tenant, _) = restored_with_two_claims().await?;
+    let (cluster, tenant, _) = restore_with_two_claims().await?;
     let mut to = cluster.connection(1);
     let before = tenant.claims(&mut to).await?;
     let in_use = |name: &str, cidr: &str| json!({ "name": name, "pool": "p", "cidr": cidr, "recovery": true });
@@ -332,7 +332,7 @@ async fn recovery_keeps_addresses_that_the_file_does_not_list() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recovering_newer_generation_invalidates_generation_from_backup() -> Result<()> {
-    let (cluster, tenant, generation) = restored_with_two_claims().await?;
+    let (cluster, tenant, generation) = restore_with_two_claims().await?;
     let export = format!(
         "name,pool,cidr,owner,phase,generation\nweb,p,10.0.0.0/32,team/web,Allocated,{}\n",
         generation + 1

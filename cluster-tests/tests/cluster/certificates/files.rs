@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::access::{ADMIN_TOKEN, secured};
-use cluster_tests::cluster::READY_WITHIN;
+use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
+use cluster_tests::cluster::READY_TIMEOUT;
 use cluster_tests::process::Process;
 use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
@@ -60,7 +60,7 @@ impl Pki {
         self.0.path().join(name)
     }
 
-    fn flag(&self, flag: &str, name: &str) -> String {
+    fn path_flag(&self, flag: &str, name: &str) -> String {
         format!("--{flag}={}", self.path(name).display())
     }
 
@@ -71,14 +71,14 @@ impl Pki {
         ca: &str,
         cert: Option<&str>,
     ) -> Result<(bool, String)> {
-        let output = Command::new(binary::ipamctl()?)
+        let output = Command::new(binary::ipamctl_path()?)
             .env(
                 "IPAMCTL_ENDPOINTS",
                 format!("https://{}", cluster.address(1)),
             )
             .env("XDG_CONFIG_HOME", self.0.path())
-            .args(["--timeout", "3", "whoami", &self.flag("ca-file", ca)])
-            .args(cert.map(|cert| self.flag("cert", cert)))
+            .args(["--timeout", "3", "whoami", &self.path_flag("ca-file", ca)])
+            .args(cert.map(|cert| self.path_flag("cert", cert)))
             .stdin(Stdio::null())
             .output()?;
         let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
@@ -120,15 +120,15 @@ const ISSUE_X509_V1_SCRIPT: &str = "openssl req -new -x509v1 -in good/csr -CA ca
 #[ignore = "needs openssl"]
 async fn an_unusable_key_or_certificate_is_refused_with_its_cause() -> Result<()> {
     let pki = Pki::new()?;
-    let cluster = TestCluster::unstarted(1, &[&pki.flag("tls-cert", "x")], None)?;
+    let cluster = TestCluster::unstarted(1, &[&pki.path_flag("tls-cert", "x")], None)?;
     for (script, cause) in UNUSABLE_CERTIFICATE_CASES
         .into_iter()
         .chain([(ISSUE_X509_V1_SCRIPT, "X.509 v1")])
     {
         pki.run(&format!("{COPY_CERTIFICATE_SCRIPT} rm -f log; {script}"))?;
-        let mut node = Process::start(&mut cluster.command(1)?, &pki.path("log"))?;
-        let status = node.wait_for_exit(READY_WITHIN).await.context(script)?;
-        let printed = node.printed();
+        let mut node = Process::start(&mut cluster.serve_command(1)?, &pki.path("log"))?;
+        let status = node.wait_for_exit(READY_TIMEOUT).await.context(script)?;
+        let printed = node.output();
         ensure!(
             !status.success() && printed.contains(cause),
             "{script}: {printed}"
@@ -149,15 +149,15 @@ async fn pem_files_with_byte_order_mark_load_and_health_check_detects_tls() -> R
         fs::write(pki.path(file), format!("\u{feff}{text}"))?;
     }
     let flags = [
-        pki.flag("tls-cert", "x"),
-        pki.flag("peer-cert", "x"),
-        pki.flag("client-ca", "x"),
+        pki.path_flag("tls-cert", "x"),
+        pki.path_flag("peer-cert", "x"),
+        pki.path_flag("client-ca", "x"),
     ];
     let mut cluster = TestCluster::unstarted(1, &flags.each_ref().map(String::as_str), None)?;
     cluster.start(1)?;
-    let mut health = Command::new(binary::ipamd()?);
+    let mut health = Command::new(binary::ipamd_path()?);
     health.args(["health", "--listen", &cluster.address(1).to_string()]);
-    wait::until("`ipamd health` succeeds", READY_WITHIN, || {
+    wait::until("`ipamd health` succeeds", READY_TIMEOUT, || {
         std::future::ready(
             health
                 .output()
@@ -166,7 +166,7 @@ async fn pem_files_with_byte_order_mark_load_and_health_check_detects_tls() -> R
         )
     })
     .await
-    .with_context(|| cluster.printed(1))?;
+    .with_context(|| cluster.node_output(1))?;
     let (succeeded, printed) = pki.whoami(&cluster, "x/ca.crt", Some("x"))?;
     ensure!(succeeded, "{printed}");
     Ok(())
@@ -179,8 +179,10 @@ async fn ca_certificate_as_server_certificate_is_rejected_with_working_fix() -> 
     pki.run(
         "cp -r good x; openssl req -x509 -key x/tls.key -subj /CN=x -addext $HOST -out x/tls.crt",
     )?;
-    let flags = [&pki.flag("tls-cert", "x"), "--allow-plain"];
-    let cluster = TestCluster::unstarted(1, &flags, None)?.started().await?;
+    let flags = [&pki.path_flag("tls-cert", "x"), "--allow-plain"];
+    let cluster = TestCluster::unstarted(1, &flags, None)?
+        .start_and_wait()
+        .await?;
     let (succeeded, printed) = pki.whoami(&cluster, "x/tls.crt", None)?;
     ensure!(!succeeded && printed.contains("CA:TRUE"), "{printed}");
     let command = printed.split('`').nth(1).context("a command")?;
@@ -196,14 +198,14 @@ async fn ca_certificate_as_server_certificate_is_rejected_with_working_fix() -> 
 }
 
 async fn wait_for_log_text(cluster: &TestCluster, text: &str) -> Result<()> {
-    wait::until(text, READY_WITHIN, || async {
-        cluster.printed(1).contains(text).then_some(())
+    wait::until(text, READY_TIMEOUT, || async {
+        cluster.node_output(1).contains(text).then_some(())
     })
     .await
-    .with_context(|| cluster.printed(1))
+    .with_context(|| cluster.node_output(1))
 }
 
-async fn metric(cluster: &TestCluster, name: &str, port: &str) -> Option<u64> {
+async fn read_port_metric(cluster: &TestCluster, name: &str, port: &str) -> Option<u64> {
     let metrics = cluster.connection(1).get("/metrics").await.ok()?.body;
     let series = format!("{name}{{port=\"{port}\"}} ");
     let mut lines = str::from_utf8(&metrics).ok()?.lines();
@@ -218,13 +220,15 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
     let pki = Pki::new()?;
     pki.run("root other; ln -s good live")?;
     let flags = [
-        &pki.flag("tls-cert", "live"),
-        &pki.flag("peer-cert", "live"),
+        &pki.path_flag("tls-cert", "live"),
+        &pki.path_flag("peer-cert", "live"),
         "--allow-plain",
     ];
-    let cluster = TestCluster::unstarted(1, &flags, None)?.started().await?;
-    let ends = wait::until(CERTIFICATE_EXPIRY_METRIC, READY_WITHIN, || {
-        metric(&cluster, CERTIFICATE_EXPIRY_METRIC, "peers")
+    let cluster = TestCluster::unstarted(1, &flags, None)?
+        .start_and_wait()
+        .await?;
+    let ends = wait::until(CERTIFICATE_EXPIRY_METRIC, READY_TIMEOUT, || {
+        read_port_metric(&cluster, CERTIFICATE_EXPIRY_METRIC, "peers")
     })
     .await?;
     let through = |end: &str| {
@@ -260,7 +264,7 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
         pki.run(&format!("n=bad{number}; {script}; ln -sfn $n live"))?;
         cluster.signal(1, Signal::HUP)?;
         wait_for_log_text(&cluster, cause).await?;
-        wait::until(cause, READY_WITHIN, || async {
+        wait::until(cause, READY_TIMEOUT, || async {
             let health = cluster
                 .connection(1)
                 .get("/readyz")
@@ -278,11 +282,11 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
         })
         .await?;
         ensure!(
-            metric(&cluster, RELOAD_FAILED_METRIC, "peers").await == Some(1),
+            read_port_metric(&cluster, RELOAD_FAILED_METRIC, "peers").await == Some(1),
             "{script}"
         );
         ensure!(
-            metric(&cluster, CERTIFICATE_EXPIRY_METRIC, "peers").await == Some(ends),
+            read_port_metric(&cluster, CERTIFICATE_EXPIRY_METRIC, "peers").await == Some(ends),
             "{script}"
         );
     }
@@ -296,14 +300,14 @@ async fn sighup_reloads_valid_certificates_and_ignores_invalid_ones() -> Result<
     ))?;
     cluster.signal(1, Signal::HUP)?;
     for port in ["http", "peers"] {
-        wait::until("the chain is loaded", READY_WITHIN, || async {
-            metric(&cluster, CERTIFICATE_EXPIRY_METRIC, port)
+        wait::until("the chain is loaded", READY_TIMEOUT, || async {
+            read_port_metric(&cluster, CERTIFICATE_EXPIRY_METRIC, port)
                 .await
                 .filter(|ends| *ends == soon)
         })
         .await?;
         ensure!(
-            metric(&cluster, RELOAD_FAILED_METRIC, port).await == Some(0),
+            read_port_metric(&cluster, RELOAD_FAILED_METRIC, port).await == Some(0),
             "{port}"
         );
     }
@@ -325,11 +329,11 @@ fn get_over_tls(stream: &mut TlsClientStream, path: &str) -> Result<String> {
 async fn access_ends_when_the_client_certificate_expires() -> Result<()> {
     let pki = Pki::new()?;
     let flags = [
-        &pki.flag("tls-cert", "good"),
-        &pki.flag("client-ca", "good"),
+        &pki.path_flag("tls-cert", "good"),
+        &pki.path_flag("client-ca", "good"),
         "--allow-plain",
     ];
-    let (cluster, _first) = secured(1, &flags).await?;
+    let (cluster, _first) = start_secured_cluster(1, &flags).await?;
     let binding = json!({ "name": "b", "certificate": "robot", "roles": [{ "role": "viewer" }] });
     let mut admin = cluster.connection(1).with_token(ADMIN_TOKEN);
     let made = admin.post("/v1/bindings", &binding).await?.expect(201)?;
@@ -350,7 +354,7 @@ async fn access_ends_when_the_client_certificate_expires() -> Result<()> {
     let config = Arc::new(config);
     let connect = || -> Result<TlsClientStream> {
         let socket = TcpStream::connect(cluster.address(1))?;
-        socket.set_read_timeout(Some(READY_WITHIN))?;
+        socket.set_read_timeout(Some(READY_TIMEOUT))?;
         let session = ClientConnection::new(Arc::clone(&config), "127.0.0.1".try_into()?)?;
         Ok(StreamOwned::new(session, socket))
     };

@@ -79,7 +79,7 @@ async fn phpipam_state_subnet_and_gateway_columns_are_imported() -> Result<()> {
 
     let fixture = node.new_fixture()?;
     let outcome = fixture.import("phpipam-subnets.csv")?;
-    assert_eq!(outcome.counts(), [3, 2, 0, 0, 0, 1, 0]);
+    assert_eq!(outcome.import_counts(), [3, 2, 0, 0, 0, 1, 0]);
     outcome.expect_stderr("1 row skipped: it has no address");
     Ok(())
 }
@@ -120,7 +120,10 @@ async fn range_and_hosts_inside_it_import_in_any_order() -> Result<()> {
         "in.csv",
         "IP,Hostname\n10.70.0.101,a\n10.70.0.100,b\n10.70.0.130,c\n10.70.0.140,d\n",
     )?;
-    assert_eq!(fixture.import("in.csv")?.counts(), [4, 4, 0, 0, 0, 0, 0]);
+    assert_eq!(
+        fixture.import("in.csv")?.import_counts(),
+        [4, 4, 0, 0, 0, 0, 0]
+    );
     assert_eq!(fixture.taken_last_octets([10, 70, 0])?, "16-31 100-199");
     Ok(())
 }
@@ -129,10 +132,10 @@ async fn range_and_hosts_inside_it_import_in_any_order() -> Result<()> {
 async fn import_never_splits_an_existing_claim() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.76.0.0/24")?;
-    fixture.ok("claim create pods --pool lan --cidr 10.76.0.112/28")?;
+    fixture.run_ok("claim create pods --pool lan --cidr 10.76.0.112/28")?;
     let outcome = fixture.run("import netbox-in-range.csv")?;
     assert_eq!(outcome.code, 5, "{outcome:?}");
-    fixture.ok("claim show pods")?;
+    fixture.run_ok("claim show pods")?;
     Ok(())
 }
 
@@ -142,7 +145,7 @@ async fn row_with_several_blocks_counts_once_in_import_summary() -> Result<()> {
     let outcome = node
         .fixture_with_lan_pool("10.76.0.0/24")?
         .import("netbox-ranges.csv")?;
-    assert_eq!(outcome.counts(), [1, 1, 0, 0, 0, 0, 0]);
+    assert_eq!(outcome.import_counts(), [1, 1, 0, 0, 0, 0, 0]);
     Ok(())
 }
 
@@ -164,7 +167,7 @@ async fn importing_address_with_prefix_length_creates_its_pool() -> Result<()> {
     }
     // The pool around it reserves an address of this subnet, so its host goes there.
     let fixture = node.new_fixture()?;
-    fixture.ok("pool create lan --cidr 10.63.0.0/16 --usable-only")?;
+    fixture.run_ok("pool create lan --cidr 10.63.0.0/16 --usable-only")?;
     fixture.write(
         "edge.csv",
         "IP,Host,Gateway\n10.63.0.9/24,a,10.63.0.1\n10.63.7.0/31,b,\n",
@@ -287,7 +290,7 @@ async fn address_in_unknown_column_stops_import_until_column_is_mapped() -> Resu
         ),
         (1, 0)
     );
-    fixture.ok("claim create ilo --pool lan --cidr 10.1.0.6/32")?;
+    fixture.run_ok("claim create ilo --pool lan --cidr 10.1.0.6/32")?;
     fixture.import("own.csv")?;
     Ok(())
 }
@@ -313,7 +316,7 @@ async fn cidr_in_table_title_becomes_pool_only_if_no_pool_covers_it() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn suffix_shared_by_rows_is_read_as_prefix_length_not_second_address() -> Result<()> {
+async fn import_reads_same_slash_suffix_on_all_rows_as_prefix_length() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.0.0.0/8")?;
     fixture.write("hosts.csv", "IP,Host\n10.0.8.20/21,a\n10.0.9.7/21,b\n")?;
@@ -323,10 +326,10 @@ async fn suffix_shared_by_rows_is_read_as_prefix_length_not_second_address() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_in_a_comment_is_reserved() -> Result<()> {
+async fn import_reserves_address_mentioned_in_unmapped_comment_column() -> Result<()> {
     let node = ImportTestNode::start().await?;
     let fixture = node.fixture_with_lan_pool("10.0.0.0/24")?;
-    fixture.ok("claim create pods --pool lan --cidr 10.0.0.64/26")?;
+    fixture.run_ok("claim create pods --pool lan --cidr 10.0.0.64/26")?;
     let text = "IP,Host,Comment\n10.0.0.5,a,iLO 10.0.0.7\n10.0.0.6,b,talks to 10.0.0.70\n";
     fixture.write("hosts.csv", text)?;
     fixture.import("hosts.csv --column Comment=description")?;
@@ -336,8 +339,8 @@ async fn an_address_in_a_comment_is_reserved() -> Result<()> {
         .expect_stderr("line 2: 10.0.0.7 is reserved because column \"Comment\" mentions it");
     assert_eq!(fixture.taken_last_octets([10, 0, 0])?, "5-7 64-127");
     fixture.write("hosts.csv", &format!("{text}10.0.0.7,ilo,\n"))?;
-    let outcome = fixture.ok("import hosts.csv --update")?;
-    assert_eq!(outcome.counts(), [3, 0, 2, 0, 1, 0, 0]);
+    let outcome = fixture.run_ok("import hosts.csv --update")?;
+    assert_eq!(outcome.import_counts(), [3, 0, 2, 0, 1, 0, 0]);
     Ok(())
 }
 
@@ -485,7 +488,7 @@ async fn address_in_any_notation_is_allocated_or_stops_the_import() -> Result<()
     let node = ImportTestNode::start().await?;
     for (text, taken) in ADDRESS_NOTATION_CASES {
         let fixture = node.new_fixture()?;
-        fixture.ok("pool create lan --cidr 10.0.0.0/24")?;
+        fixture.run_ok("pool create lan --cidr 10.0.0.0/24")?;
         fixture.write("file", text)?;
         let outcome = fixture.run("import file")?;
         let found = (outcome.code, fixture.taken_last_octets([10, 0, 0])?);

@@ -46,7 +46,7 @@ async fn hosts_files_and_the_leases_of_dhcpd_and_dnsmasq_are_read() -> Result<()
     );
 
     let fixture = node.fixture_with_lan_pool("10.79.0.0/24")?;
-    fixture.ok("pool create six --cidr fd00::/48")?;
+    fixture.run_ok("pool create six --cidr fd00::/48")?;
     fixture.import("dhcpd-log.leases")?;
     assert_eq!(fixture.taken_last_octets([10, 79, 0])?, "2 5 7");
     let claims = fixture.export("claims")?;

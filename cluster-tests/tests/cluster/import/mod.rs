@@ -20,7 +20,7 @@ struct ImportTestNode {
 }
 
 /// An empty tenant, and a directory with copies of the sample files.
-struct Fixture {
+struct ImportFixture {
     endpoint: String,
     tenant: String,
     home: TempDir,
@@ -40,8 +40,8 @@ impl ImportTestNode {
         Ok(Self { cluster, tenants })
     }
 
-    fn new_fixture(&self) -> Result<Fixture> {
-        let fixture = Fixture {
+    fn new_fixture(&self) -> Result<ImportFixture> {
+        let fixture = ImportFixture {
             endpoint: format!("http://{}", self.cluster.address(1)),
             tenant: format!("t{}", self.tenants.fetch_add(1, Ordering::Relaxed)),
             home: tempfile::tempdir()?,
@@ -50,25 +50,25 @@ impl ImportTestNode {
             let file = file?;
             std::fs::copy(file.path(), fixture.home.path().join(file.file_name()))?;
         }
-        fixture.ok(&format!("tenant create {}", fixture.tenant))?;
+        fixture.run_ok(&format!("tenant create {}", fixture.tenant))?;
         Ok(fixture)
     }
 
     /// A site with the pool `lan`.
-    fn fixture_with_lan_pool(&self, cidr: &str) -> Result<Fixture> {
+    fn fixture_with_lan_pool(&self, cidr: &str) -> Result<ImportFixture> {
         let fixture = self.new_fixture()?;
-        fixture.ok(&format!("pool create lan --cidr {cidr}"))?;
+        fixture.run_ok(&format!("pool create lan --cidr {cidr}"))?;
         Ok(fixture)
     }
 }
 
-impl Fixture {
+impl ImportFixture {
     fn write(&self, name: &str, text: &str) -> Result<()> {
         Ok(std::fs::write(self.home.path().join(name), text)?)
     }
 
     fn run(&self, line: &str) -> Result<CommandOutput> {
-        let output = Command::new(binary::ipamctl()?)
+        let output = Command::new(binary::ipamctl_path()?)
             .args(line.split(' '))
             .env("IPAMCTL_ENDPOINTS", &self.endpoint)
             .env("IPAMCTL_TENANT", &self.tenant)
@@ -83,7 +83,7 @@ impl Fixture {
         })
     }
 
-    fn ok(&self, line: &str) -> Result<CommandOutput> {
+    fn run_ok(&self, line: &str) -> Result<CommandOutput> {
         let outcome = self.run(line)?;
         ensure!(outcome.code == 0, "{line}: {outcome:?}");
         Ok(outcome)
@@ -91,9 +91,9 @@ impl Fixture {
 
     /// Imports, and checks that a second run finds nothing to do.
     fn import(&self, arguments: &str) -> Result<CommandOutput> {
-        let first = self.ok(&format!("import {arguments}"))?;
-        let again = self.ok(&format!("import {arguments} --update"))?;
-        let [_, created, _, _, changed, ..] = again.counts()[..] else {
+        let first = self.run_ok(&format!("import {arguments}"))?;
+        let again = self.run_ok(&format!("import {arguments} --update"))?;
+        let [_, created, _, _, changed, ..] = again.import_counts()[..] else {
             anyhow::bail!("no counts: {again:?}");
         };
         ensure!((created, changed) == (0, 0), "{arguments}: {again:?}");
@@ -101,7 +101,7 @@ impl Fixture {
     }
 
     fn export(&self, what: &str) -> Result<Vec<Value>> {
-        let lines = self.ok(&format!("export {what} --format json"))?.stdout;
+        let lines = self.run_ok(&format!("export {what} --format json"))?.stdout;
         let documents = lines.lines().map(serde_json::from_str);
         Ok(documents.collect::<Result<_, _>>()?)
     }
@@ -179,7 +179,7 @@ impl Fixture {
 
 impl CommandOutput {
     /// Rows, created, unchanged, different, changed, skipped, refused.
-    fn counts(&self) -> Vec<u64> {
+    fn import_counts(&self) -> Vec<u64> {
         let words = self.stdout.split_whitespace();
         words.filter_map(|word| word.parse().ok()).collect()
     }

@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 use super::ImportTestNode;
 
 /// The kinds of column, each with headings that are known or suggest its meaning.
-const HEADINGS: [&[&str]; 11] = [
+const COLUMN_HEADINGS: [&[&str]; 11] = [
     &["Subnet", "Network", "Prefix"],
     &["Gateway", "Default GW", "routers"],
     &["DHCP range", "Reserved"],
@@ -39,7 +39,7 @@ const ROW_NUMBER_COLUMN: usize = 10;
 /// The letters of unknown headings.
 const UNKNOWN_HEADING_LETTERS: std::ops::RangeInclusive<char> = 'q'..='z';
 
-type Row = [String; HEADINGS.len()];
+type Row = [String; COLUMN_HEADINGS.len()];
 
 struct AddressPlan {
     files: Vec<String>,
@@ -138,7 +138,7 @@ fn render_random_table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
     for (number, row) in rows.iter_mut().enumerate() {
         row[ROW_NUMBER_COLUMN] = (number + 1).to_string();
     }
-    let mut columns: Vec<usize> = (0..HEADINGS.len()).collect();
+    let mut columns: Vec<usize> = (0..COLUMN_HEADINGS.len()).collect();
     columns.retain(|column| {
         rows.iter().any(|row| !row[*column].is_empty()) || random.random_bool(0.2)
     });
@@ -146,7 +146,7 @@ fn render_random_table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
     let unknown = *[0.0, 0.2, 0.5, 1.0].choose(random).unwrap_or(&0.0);
     let headings = columns
         .iter()
-        .map(|column| match HEADINGS[*column].choose(random) {
+        .map(|column| match COLUMN_HEADINGS[*column].choose(random) {
             Some(known) if !random.random_bool(unknown) => (*known).to_owned(),
             _ => (0..6)
                 .map(|_| random.random_range(UNKNOWN_HEADING_LETTERS))
@@ -173,7 +173,7 @@ fn render_random_table(random: &mut StdRng, mut rows: Vec<Row>) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn import_of_random_tables_fails_or_allocates_every_used_address() -> Result<()> {
     let node = ImportTestNode::start().await?;
-    let usual = cluster_tests::size(20, 60);
+    let usual = cluster_tests::quick_or_full(20, 60);
     let plans = std::env::var("IPAM_TESTS_PLANS").map_or(Ok(usual), |count| count.parse())?;
     let mut imported = 0;
     for seed in 0..plans {

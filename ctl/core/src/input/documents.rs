@@ -109,7 +109,7 @@ const LIST_METADATA_KEYS: &[&str] = &[
 fn into_list_items(value: Value) -> Result<Vec<Value>, Value> {
     match value {
         Value::Array(items) => Ok(items),
-        Value::Object(mut fields) if is_list(&fields) => match fields.remove("items") {
+        Value::Object(mut fields) if is_list_document(&fields) => match fields.remove("items") {
             Some(Value::Array(items)) => Ok(items),
             Some(other) => {
                 fields.insert("items".to_owned(), other);
@@ -121,7 +121,7 @@ fn into_list_items(value: Value) -> Result<Vec<Value>, Value> {
     }
 }
 
-fn is_list(fields: &Map<String, Value>) -> bool {
+fn is_list_document(fields: &Map<String, Value>) -> bool {
     match fields.get("kind").and_then(Value::as_str) {
         Some(kind) => kind.ends_with("List"),
         None => fields

@@ -3,20 +3,20 @@
 use std::path::Path;
 
 use super::text;
-use crate::failure::Failure;
+use crate::failure::CliError;
 
 /// The entries of a file. `validate` validates an entry; if one is invalid, the whole file is refused.
 pub fn read(
     path: &Path,
     validate: impl Fn(&str) -> Result<(), String>,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, CliError> {
     let entries = parse_list_entries(&text::whole(path)?);
     let entries =
-        entries.map_err(|reason| Failure::File(format!("{}: {reason}", text::named(path))))?;
+        entries.map_err(|reason| CliError::File(format!("{}: {reason}", text::named(path))))?;
     for (line, entry) in &entries {
         if let Err(reason) = validate(entry) {
             let name = text::named(path);
-            return Err(Failure::File(format!(
+            return Err(CliError::File(format!(
                 "{name}, line {line}: {entry:?} {reason}"
             )));
         }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use encoding_rs::{Decoder, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::output;
 
 /// Bytes that are read at once.
@@ -45,7 +45,7 @@ enum Encoding {
 
 /// A reader that yields UTF-8 without a byte order mark.
 #[expect(missing_debug_implementations, reason = "the decoder has none")]
-pub struct Text<R> {
+pub struct DecodingReader<R> {
     source: R,
     encoding: Encoding,
     /// Bytes that are not decoded yet.
@@ -58,7 +58,7 @@ pub struct Text<R> {
     guessed: Arc<AtomicBool>,
 }
 
-impl<R: Read> Text<R> {
+impl<R: Read> DecodingReader<R> {
     /// Detects the encoding from the first bytes.
     pub fn new(source: R) -> io::Result<Self> {
         Self::with(source, None)
@@ -189,7 +189,7 @@ impl<R: Read> Text<R> {
     }
 }
 
-impl<R: Read> Read for Text<R> {
+impl<R: Read> Read for DecodingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.consumed == self.decoded.len() && !(self.is_at_eof && self.raw.is_empty()) {
             self.decode_next_chunk()?;
@@ -219,7 +219,7 @@ pub fn named(path: &Path) -> String {
 }
 
 /// A file as bytes.
-pub fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
+pub fn open(path: &Path) -> Result<Box<dyn Read>, CliError> {
     if path == Path::new("-") {
         return Ok(Box::new(io::stdin()));
     }
@@ -230,13 +230,13 @@ pub fn open(path: &Path) -> Result<Box<dyn Read>, Failure> {
 }
 
 /// A whole file as text.
-pub fn whole(path: &Path) -> Result<String, Failure> {
+pub fn whole(path: &Path) -> Result<String, CliError> {
     if path.is_dir() {
         let reason = format!("{} is a directory, not a file", path.display());
-        return Err(Failure::File(reason));
+        return Err(CliError::File(reason));
     }
     let wrong = |source| unreadable(path, source);
-    let mut text = Text::new(open(path)?).map_err(wrong)?;
+    let mut text = DecodingReader::new(open(path)?).map_err(wrong)?;
     let mut whole = String::new();
     text.read_to_string(&mut whole).map_err(wrong)?;
     if text.guessed.load(Ordering::Relaxed) {
@@ -254,12 +254,12 @@ pub fn total_bytes<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<u64>
 }
 
 /// The failure for a file with invalid content, or one that cannot be opened.
-pub fn unreadable(path: &Path, source: io::Error) -> Failure {
+pub fn unreadable(path: &Path, source: io::Error) -> CliError {
     let name = named(path);
     if source.kind() == io::ErrorKind::InvalidData {
-        return Failure::File(format!("{name}: {source}"));
+        return CliError::File(format!("{name}: {source}"));
     }
-    Failure::Local {
+    CliError::Local {
         what: format!("cannot read {name}"),
         source,
     }
@@ -282,14 +282,15 @@ mod tests {
     }
 
     fn decode_in_chunks(bytes: &[u8], step: usize) -> Result<(String, bool), String> {
-        let mut text = Text::new(ShortReader(bytes, step)).map_err(|error| error.to_string())?;
+        let mut text =
+            DecodingReader::new(ShortReader(bytes, step)).map_err(|error| error.to_string())?;
         let mut whole = String::new();
         text.read_to_string(&mut whole)
             .map_err(|error| error.to_string())?;
         Ok((whole, text.guessed.load(Ordering::Relaxed)))
     }
 
-    fn utf_16(text: &str, to: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    fn encode_utf16_bytes(text: &str, to: fn(u16) -> [u8; 2]) -> Vec<u8> {
         text.encode_utf16().flat_map(to).collect()
     }
 
@@ -302,10 +303,10 @@ mod tests {
         for (bytes, expected, guessed) in [
             (text.clone().into_bytes(), &text, false),
             (marked.clone().into_bytes(), &text, false),
-            (utf_16(&marked, u16::to_le_bytes), &text, false),
-            (utf_16(&marked, u16::to_be_bytes), &text, false),
-            (utf_16(&text, u16::to_le_bytes), &text, false),
-            (utf_16(&text, u16::to_be_bytes), &text, false),
+            (encode_utf16_bytes(&marked, u16::to_le_bytes), &text, false),
+            (encode_utf16_bytes(&marked, u16::to_be_bytes), &text, false),
+            (encode_utf16_bytes(&text, u16::to_le_bytes), &text, false),
+            (encode_utf16_bytes(&text, u16::to_be_bytes), &text, false),
             (page, &latin, true),
             (Vec::new(), &String::new(), false),
             (b"a".to_vec(), &"a".to_owned(), false),

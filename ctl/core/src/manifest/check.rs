@@ -6,13 +6,13 @@ use api::requests::{ClaimCreate, ClassCreate, Naming, PoolCreate, TenantCreate};
 use serde_json::{Map, Value, json};
 
 use super::unwrapped::UnwrappedDocument;
-use super::{Document, DocumentLocation, Key, Kind, Paths, ValidationError, without_nulls};
+use super::{DocumentLocation, Key, Kind, ManifestDocument, Paths, ValidationError, without_nulls};
 
 /// Validates every field; `tenant` is the default tenant. Also returns how a document of another system was converted.
 pub(super) fn validate_document(
     unwrapped: UnwrappedDocument,
     tenant: Option<&Name>,
-) -> Result<(Document, Option<String>), Vec<ValidationError>> {
+) -> Result<(ManifestDocument, Option<String>), Vec<ValidationError>> {
     let UnwrappedDocument {
         location,
         kind,
@@ -65,7 +65,7 @@ pub(super) fn validate_document(
         Ok(_) => {
             let key = Key { kind, tenant, name };
             let conversion = conversion.map(|from| format!("{from} became {key}"));
-            let document = Document {
+            let document = ManifestDocument {
                 location,
                 key,
                 fields,

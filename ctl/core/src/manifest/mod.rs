@@ -24,7 +24,7 @@ use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::output;
 
 pub use api::kube::translate::Paths;
@@ -120,7 +120,7 @@ impl fmt::Display for Key {
 
 /// A validated document.
 #[derive(Debug, Clone)]
-pub struct Document {
+pub struct ManifestDocument {
     /// Its location.
     pub location: DocumentLocation,
     /// The object that it describes.
@@ -138,7 +138,7 @@ pub struct Document {
 /// Request fields that the allocated block makes redundant.
 const BLOCK_REQUEST_FIELDS: &[&str] = &["prefixLength", "cidr", "within", "poolSelector"];
 
-impl Document {
+impl ManifestDocument {
     /// The fields for creating the object, without those that are `null`.
     pub fn creation(&self) -> Value {
         let mut fields = without_nulls(&self.fields);
@@ -282,13 +282,13 @@ impl ValidationError {
 #[derive(Debug)]
 pub struct Loaded {
     /// In creation order.
-    pub documents: Vec<Document>,
+    pub documents: Vec<ManifestDocument>,
     /// The names of the files without any document.
     pub empty: Vec<String>,
 }
 
 /// Reads the files, validates all documents and orders them. `tenant` is the default tenant of pools and claims.
-pub fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, Failure> {
+pub fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, CliError> {
     let read::LoadedManifests {
         documents,
         empty_files,
@@ -306,7 +306,7 @@ pub fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, Failure>
         .collect();
     locations.dedup();
     if !locations.is_empty() {
-        return Err(Failure::Documents {
+        return Err(CliError::Documents {
             failed: locations.len(),
             total,
         });
@@ -321,7 +321,7 @@ pub fn load(files: &[PathBuf], tenant: Option<&Name>) -> Result<Loaded, Failure>
 }
 
 /// Reads documents from a text instead of files.
-pub fn of_text(text: &str, tenant: Option<&Name>) -> Result<Vec<Document>, Vec<String>> {
+pub fn of_text(text: &str, tenant: Option<&Name>) -> Result<Vec<ManifestDocument>, Vec<String>> {
     let mut raw = Vec::new();
     read::parse_manifest_documents("text", text, &mut raw)
         .map_err(|failure| vec![failure.to_string()])?;
@@ -359,7 +359,7 @@ pub fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
 /// The valid documents, with the errors and notes of all.
 #[derive(Debug, Default)]
 struct ManifestValidationResult {
-    documents: Vec<Document>,
+    documents: Vec<ManifestDocument>,
     errors: Vec<ValidationError>,
     /// How documents of other systems were converted.
     notes: Vec<String>,

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{Document, Key, Kind, ValidationError};
+use super::{Key, Kind, ManifestDocument, ValidationError};
 
 /// An error for each duplicate document, with the location of the first.
-pub(super) fn duplicate_document_errors(documents: &[Document]) -> Vec<ValidationError> {
-    let mut first: BTreeMap<&Key, &Document> = BTreeMap::new();
+pub(super) fn duplicate_document_errors(documents: &[ManifestDocument]) -> Vec<ValidationError> {
+    let mut first: BTreeMap<&Key, &ManifestDocument> = BTreeMap::new();
     let mut errors = Vec::new();
     for document in documents {
         match first.get(&document.key) {
@@ -24,7 +24,7 @@ pub(super) fn duplicate_document_errors(documents: &[Document]) -> Vec<Validatio
 
 /// Sorts tenants first, then classes and pools with parents before children, then claims, and otherwise keeps the order. Pools whose
 /// parents form a cycle come last among the pools, and the server refuses each.
-pub(super) fn sort_by_dependency(mut documents: Vec<Document>) -> Vec<Document> {
+pub(super) fn sort_by_dependency(mut documents: Vec<ManifestDocument>) -> Vec<ManifestDocument> {
     let parents: BTreeMap<Key, Option<Key>> = documents
         .iter()
         .filter(|document| matches!(document.key.kind, Kind::Class | Kind::Pool))

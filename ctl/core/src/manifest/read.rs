@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::DocumentLocation;
-use crate::failure::Failure;
+use crate::failure::CliError;
 use crate::input::documents::of_text;
 use crate::input::text::{named, unreadable, whole};
 use crate::output;
@@ -23,7 +23,7 @@ pub(super) struct LoadedManifests {
 }
 
 impl LoadedManifests {
-    fn load_file(&mut self, path: &Path) -> Result<(), Failure> {
+    fn load_file(&mut self, path: &Path) -> Result<(), CliError> {
         let (name, before) = (named(path), self.documents.len());
         parse_manifest_documents(&name, &whole(path)?, &mut self.documents)?;
         if self.documents.len() == before {
@@ -34,7 +34,7 @@ impl LoadedManifests {
 }
 
 /// Reads every document of the files, and of the files directly in the directories, in name order.
-pub(super) fn load_manifests(files: &[PathBuf]) -> Result<LoadedManifests, Failure> {
+pub(super) fn load_manifests(files: &[PathBuf]) -> Result<LoadedManifests, CliError> {
     let mut found = LoadedManifests::default();
     for file in files {
         if file.as_os_str() != "-" && file.is_dir() {
@@ -46,12 +46,12 @@ pub(super) fn load_manifests(files: &[PathBuf]) -> Result<LoadedManifests, Failu
         }
     }
     if found.documents.is_empty() {
-        return Err(Failure::File("the files contain no documents".to_owned()));
+        return Err(CliError::File("the files contain no documents".to_owned()));
     }
     Ok(found)
 }
 
-fn list_manifest_files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn list_manifest_files(folder: &Path) -> Result<Vec<PathBuf>, CliError> {
     let (mut paths, mut others) = (Vec::new(), Vec::new());
     for entry in fs::read_dir(folder).map_err(|source| unreadable(folder, source))? {
         let path = entry.map_err(|source| unreadable(folder, source))?.path();
@@ -95,8 +95,8 @@ pub(super) fn parse_manifest_documents(
     file: &str,
     text: &str,
     into: &mut Vec<(DocumentLocation, Value)>,
-) -> Result<(), Failure> {
-    let found = of_text(text).map_err(|reason| Failure::File(format!("{file} {reason}")))?;
+) -> Result<(), CliError> {
+    let found = of_text(text).map_err(|reason| CliError::File(format!("{file} {reason}")))?;
     into.extend(found.into_iter().map(|found| {
         let location = DocumentLocation {
             file: file.to_owned(),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn large_yaml_file_is_read_and_no_stays_a_string() {
+    fn large_yaml_file_is_read_and_the_word_no_is_not_a_boolean() {
         let many = "a: {b: [1, 2], c: no}\n---\n".repeat(60_000);
         let found = parse_sample_documents(&many).unwrap();
         assert_eq!(found.len(), 60_000);
@@ -223,7 +223,7 @@ mod tests {
             .collect();
         assert_eq!(numbers, [0, 1, 2, 3]);
         let missing = load_manifests(&[folder.path().join("none.yaml")]).unwrap_err();
-        assert!(matches!(missing, Failure::Local { .. }));
+        assert!(matches!(missing, CliError::Local { .. }));
         let empty = tempfile::tempdir().unwrap();
         assert!(load_manifests(&[empty.path().to_owned()]).is_err());
     }

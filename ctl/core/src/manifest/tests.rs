@@ -67,7 +67,7 @@ quota: {claims: 5, pools: null}
 }
 
 #[test]
-fn milo_pools_and_claims_report_their_conversion() {
+fn milo_pools_and_claims_are_converted_with_notes() {
     assert_manifest_result(
         r#"
 apiVersion: ipam.miloapis.com/v1alpha1

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::args::Format;
 use crate::clock;
-use crate::failure::Failure;
+use crate::failure::CliError;
 
 pub use crate::sanitize::printable;
 pub use access::roles;
@@ -82,7 +82,7 @@ impl Output {
     }
 
     /// One object.
-    pub fn one<T: Row>(self, item: &T) -> Result<(), Failure> {
+    pub fn one<T: Row>(self, item: &T) -> Result<(), CliError> {
         let text = match self.format {
             Format::Json => to_pretty_json(item)?,
             Format::Yaml => yaml(item)?,
@@ -94,12 +94,12 @@ impl Output {
     }
 
     /// Prints a list. An empty list is noted on stderr, since it prints nothing.
-    pub fn list<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), Failure> {
+    pub fn list<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), CliError> {
         self.print_items(items, revision, |shown| shown.render_rows(items))
     }
 
     /// Prints a list across all tenants, with the tenant as the first column.
-    pub fn list_all<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), Failure> {
+    pub fn list_all<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), CliError> {
         self.print_items(items, revision, |shown| {
             shown.render_rows_with_tenants(items)
         })
@@ -110,7 +110,7 @@ impl Output {
         items: &[T],
         revision: Option<u64>,
         rows: impl FnOnce(Self) -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let text = match self.format {
             Format::Json => to_pretty_json(&ListDocument { items, revision })?,
             Format::Yaml => yaml(&ListDocument { items, revision })?,
@@ -129,7 +129,7 @@ impl Output {
         item: &T,
         name: &str,
         text: impl FnOnce(bool) -> String,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let text = match self.format {
             Format::Json => to_pretty_json(item)?,
             Format::Yaml => yaml(item)?,
@@ -175,13 +175,13 @@ impl Output {
 }
 
 /// Prints raw text, such as a completion script.
-pub fn write(text: &str) -> Result<(), Failure> {
+pub fn write(text: &str) -> Result<(), CliError> {
     // A closed pipe is not an error: `ipamctl claim list | head`.
     write_next(text).map(|_| ())
 }
 
 /// Prints one item of a stream, and returns whether stdout is still open.
-pub fn write_next(text: &str) -> Result<bool, Failure> {
+pub fn write_next(text: &str) -> Result<bool, CliError> {
     let mut stdout = io::stdout().lock();
     match stdout
         .write_all(text.as_bytes())
@@ -189,7 +189,7 @@ pub fn write_next(text: &str) -> Result<bool, Failure> {
     {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-        Err(source) => Err(Failure::Local {
+        Err(source) => Err(CliError::Local {
             what: "cannot write to stdout".to_owned(),
             source,
         }),
@@ -207,16 +207,16 @@ fn disables_color(no_color: Option<&OsStr>) -> bool {
     no_color.is_some_and(|value| !value.is_empty())
 }
 
-fn to_pretty_json<T: Serialize>(item: &T) -> Result<String, Failure> {
+fn to_pretty_json<T: Serialize>(item: &T) -> Result<String, CliError> {
     let text = serde_json::to_string_pretty(item)
-        .map_err(|error| Failure::File(format!("cannot write JSON: {error}")))?;
+        .map_err(|error| CliError::File(format!("cannot write JSON: {error}")))?;
     Ok(text + "\n")
 }
 
 /// A document as YAML.
-pub fn yaml<T: Serialize>(item: &T) -> Result<String, Failure> {
+pub fn yaml<T: Serialize>(item: &T) -> Result<String, CliError> {
     serde_saphyr::to_string(item)
-        .map_err(|error| Failure::File(format!("cannot write YAML: {error}")))
+        .map_err(|error| CliError::File(format!("cannot write YAML: {error}")))
 }
 
 #[cfg(test)]

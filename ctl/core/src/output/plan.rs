@@ -90,14 +90,14 @@ fn pool_tree_rows(pools: &[PlanPool]) -> Vec<Vec<String>> {
     let mut rows = Vec::new();
     for top in pools
         .iter()
-        .filter(|pool| !pools.iter().any(|it| is_child(pool, it)))
+        .filter(|pool| !pools.iter().any(|it| is_child_pool(pool, it)))
     {
         push_subtree_rows(&mut rows, pools, top, ("", ""));
     }
     rows
 }
 
-fn is_child(pool: &PlanPool, of: &PlanPool) -> bool {
+fn is_child_pool(pool: &PlanPool, of: &PlanPool) -> bool {
     let parent = pool.parent.as_ref();
     parent.is_some_and(|parent| parent.tenant.is_none() && parent.name == of.name.as_str())
 }
@@ -128,7 +128,7 @@ fn push_subtree_rows(
         pool.claims.to_string(),
         joined(&aliases),
     ]);
-    let mut children = pools.iter().filter(|it| is_child(it, pool)).peekable();
+    let mut children = pools.iter().filter(|it| is_child_pool(it, pool)).peekable();
     while let Some(child) = children.next() {
         let (branch, below) = match children.peek() {
             None => ("└─ ", "   "),

@@ -159,14 +159,14 @@ mod tests {
 
     use super::*;
 
-    const COLUMNS: &[Column] = &[
+    const SAMPLE_COLUMNS: &[Column] = &[
         column("NAME"),
         wide_column("OWNER"),
         column("PHASE"),
         column("AGE"),
     ];
 
-    fn rows() -> Vec<Vec<String>> {
+    fn sample_rows() -> Vec<Vec<String>> {
         let row = |cells: [&str; 4]| cells.map(str::to_owned).to_vec();
         vec![
             row(["p", "node-7", "Ready", "5s"]),
@@ -181,13 +181,13 @@ mod tests {
             p               Ready       5s
             a-longer-name   Exhausted   3d4h
         "#]]
-        .assert_eq(&render(COLUMNS, &rows(), false, false));
+        .assert_eq(&render(SAMPLE_COLUMNS, &sample_rows(), false, false));
         expect![[r#"
             NAME            OWNER    PHASE       AGE
             p               node-7   Ready       5s
             a-longer-name   -        Exhausted   3d4h
         "#]]
-        .assert_eq(&render(COLUMNS, &rows(), true, false));
+        .assert_eq(&render(SAMPLE_COLUMNS, &sample_rows(), true, false));
     }
 
     #[test]
@@ -198,13 +198,13 @@ mod tests {
             NAME   OWNER                                  PHASE   AGE
             p      a=1\nb=\u{1b}[31m\u{9b}2J\t\u{202e}é   Ready   5s
         "#]]
-        .assert_eq(&render(COLUMNS, &[row], true, false));
+        .assert_eq(&render(SAMPLE_COLUMNS, &[row], true, false));
     }
 
     #[test]
     fn color_does_not_change_column_alignment() {
-        let plain = render(COLUMNS, &rows(), true, false);
-        let coloured = render(COLUMNS, &rows(), true, true);
+        let plain = render(SAMPLE_COLUMNS, &sample_rows(), true, false);
+        let coloured = render(SAMPLE_COLUMNS, &sample_rows(), true, true);
         assert!(coloured.contains("\x1b[31mExhausted\x1b[0m"));
         let bare = coloured
             .replace("\x1b[31m", "")

@@ -5,7 +5,7 @@ use allocator::view::Phase;
 use api::fields::ClaimTarget;
 use api::plural::counted;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use super::run::{ImportRun, PendingBatch};
 use crate::report::RowOutcome;
@@ -22,7 +22,7 @@ impl ImportRun<'_> {
         location: RowRef,
         claim: ClaimCreate,
         bytes: usize,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         // A dry run cannot ask a pool that does not exist.
         let pool = claim.pool.as_ref().filter(|pool| pool.tenant.is_none());
         if pool.is_some_and(|pool| self.dry_run_pools.contains(&pool.name))
@@ -45,7 +45,7 @@ impl ImportRun<'_> {
     }
 
     /// Sends the pending claims as soon as another batch may be in flight.
-    pub(super) async fn send_pending_batch(&mut self) -> Result<(), Failure> {
+    pub(super) async fn send_pending_batch(&mut self) -> Result<(), CliError> {
         let PendingBatch {
             locations, claims, ..
         } = std::mem::take(&mut self.batch);
@@ -72,12 +72,12 @@ impl ImportRun<'_> {
     }
 
     /// Waits for the response to one batch. If the whole batch failed, the import ends; it can safely be run again.
-    pub(super) async fn receive_batch_response(&mut self) -> Result<(), Failure> {
+    pub(super) async fn receive_batch_response(&mut self) -> Result<(), CliError> {
         let Some(sent) = self.sent.join_next().await else {
             return Ok(());
         };
         let (locations, batch, results) =
-            sent.map_err(|error| Failure::File(format!("a batch was interrupted: {error}")))?;
+            sent.map_err(|error| CliError::File(format!("a batch was interrupted: {error}")))?;
         let results = match results {
             Ok(results) => results,
             Err(error) => {
@@ -93,7 +93,7 @@ impl ImportRun<'_> {
             let (rows, answers) = (locations.len(), results.len());
             let rows = counted(rows, "row");
             let reason = format!("a node gave {answers} answers for {rows}");
-            return Err(Failure::File(reason));
+            return Err(CliError::File(reason));
         }
         let claims = batch
             .operations

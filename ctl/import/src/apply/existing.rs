@@ -8,7 +8,7 @@ use api::host_labels::DNS_NAME_LABEL;
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::Claim;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
 use super::run::{ImportRun, is_row_block_covered};
@@ -16,7 +16,7 @@ use crate::export_claims::is_of_other_tenant;
 use crate::report::RowOutcome;
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, address_suffix};
 use crate::split;
-use crate::step::{RowRef, Step, is_name_of_row};
+use crate::step::{ImportStep, RowRef, is_name_of_row};
 
 impl ImportRun<'_> {
     /// Handles a claim that the cluster has refused.
@@ -25,7 +25,7 @@ impl ImportRun<'_> {
         location: &RowRef,
         claim: ClaimCreate,
         problem: &Problem,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut operations = self
             .releases_for_blocking_reservations(problem, &location.pool, claim.cidr.iter())
             .await?;
@@ -55,7 +55,7 @@ impl ImportRun<'_> {
         }
         let is_taken = problem.known_code() == Some(Code::AddressTaken);
         if is_taken && claim.exported.is_some_and(|it| it.phase == Phase::Released) {
-            return self.record_local_step(Step::skipped(
+            return self.record_local_step(ImportStep::skipped(
                 location.clone(),
                 "it was released, and its block is allocated again",
             ));
@@ -76,7 +76,7 @@ impl ImportRun<'_> {
         location: &RowRef,
         mut claim: ClaimCreate,
         problem: &Problem,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let Some(name) = previous_claim_name(location, problem) else {
             let tenant = self.context.tenant()?;
             if location.is_from_sheet
@@ -131,7 +131,7 @@ impl ImportRun<'_> {
     }
 
     /// The claim of that name, if there is one.
-    async fn find_claim(&self, name: &Name) -> Result<Option<Claim>, Failure> {
+    async fn find_claim(&self, name: &Name) -> Result<Option<Claim>, CliError> {
         let tenant = self.context.tenant()?;
         match self.client.claim_show(tenant, name).await {
             Ok(answer) => Ok(Some(answer.body)),
@@ -146,7 +146,7 @@ impl ImportRun<'_> {
         location: &RowRef,
         request: &ClaimCreate,
         existing: &Claim,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let mut patch = claim_merge_patch(request, existing);
         // A row whose only label comes from its name says nothing about the other labels.
         if location.is_from_sheet

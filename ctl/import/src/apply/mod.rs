@@ -7,16 +7,16 @@ mod refused;
 mod run;
 
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::args::Import;
-use crate::pipeline::Pipeline;
-use crate::step::Step;
+use crate::pipeline::ImportPipeline;
+use crate::step::ImportStep;
 use run::ImportRun;
 
 /// `ipamctl import`.
-pub async fn run(context: &Context, import: &Import) -> Result<(), Failure> {
-    let mut run = ImportRun::new(context, import, Pipeline::new(context, import).await?)?;
+pub async fn run(context: &Context, import: &Import) -> Result<(), CliError> {
+    let mut run = ImportRun::new(context, import, ImportPipeline::new(context, import).await?)?;
     let outcome = run.apply_all_steps().await;
     let outcome = outcome
         .and(run.restore_pool_draining().await)
@@ -29,21 +29,21 @@ pub async fn run(context: &Context, import: &Import) -> Result<(), Failure> {
 }
 
 impl ImportRun<'_> {
-    async fn apply_all_steps(&mut self) -> Result<(), Failure> {
+    async fn apply_all_steps(&mut self) -> Result<(), CliError> {
         // If reading a file fails midway, the earlier rows are still imported.
         let read = loop {
             match self.pipeline.next().await {
-                Ok(Some(Step::Claim {
+                Ok(Some(ImportStep::Claim {
                     location,
                     claim,
                     bytes,
                 })) => {
                     self.enqueue_claim(location, *claim, bytes).await?;
                 }
-                Ok(Some(Step::Pool { location, pool })) => {
+                Ok(Some(ImportStep::Pool { location, pool })) => {
                     self.create_pool(&location, &pool).await?;
                 }
-                Ok(Some(Step::Class { location, class })) => {
+                Ok(Some(ImportStep::Class { location, class })) => {
                     self.create_class(&location, &class).await?;
                 }
                 Ok(Some(step)) => self.record_local_step(step)?,

@@ -5,7 +5,7 @@ use api::problem::Code;
 use api::requests::{Batch, ClassCreate, PoolCreate};
 use api::views::Pool;
 use client::Answer;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::{Value, json};
 
 use super::run::ImportRun;
@@ -18,7 +18,7 @@ impl ImportRun<'_> {
         &mut self,
         location: &RowRef,
         class: &ClassCreate,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         match self
             .client
             .class_create(self.context.tenant()?, class)
@@ -52,13 +52,14 @@ impl ImportRun<'_> {
         &mut self,
         location: &RowRef,
         pool: &PoolCreate,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let is_dry = self.import.dry_run.dry_run;
         let has_dry_run_parent = pool
             .parent
             .as_ref()
             .is_some_and(|parent| self.dry_run_pools.contains(&parent.name));
-        let is_exact = pool.resolved_cidrs.is_empty() || self.pipeline.accepts_exports().await?;
+        let is_exact =
+            pool.resolved_cidrs.is_empty() || self.pipeline.cluster_accepts_exports().await?;
         if let (false, Some(parent)) = (is_exact && !pool.resolved_cidrs.is_empty(), &pool.parent) {
             self.undrain_pool_temporarily(&parent.to_string()).await?;
         }
@@ -151,7 +152,7 @@ impl ImportRun<'_> {
     }
 
     /// Lets a draining pool that this run has created accept a row that is not from an export, until the run ends.
-    pub(super) async fn undrain_pool_temporarily(&mut self, pool: &str) -> Result<(), Failure> {
+    pub(super) async fn undrain_pool_temporarily(&mut self, pool: &str) -> Result<(), CliError> {
         if let Some(index) = self.draining.iter().position(|name| name.as_str() == pool) {
             let name = self.draining.swap_remove(index);
             self.set_drain(&name, &json!({ "drain": false })).await?;
@@ -160,14 +161,14 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    pub(super) async fn restore_pool_draining(&mut self) -> Result<(), Failure> {
+    pub(super) async fn restore_pool_draining(&mut self) -> Result<(), CliError> {
         for pool in std::mem::take(&mut self.pools_to_drain) {
             self.set_drain(&pool, &json!({ "drain": true })).await?;
         }
         Ok(())
     }
 
-    async fn set_drain(&self, pool: &Name, patch: &Value) -> Result<(), Failure> {
+    async fn set_drain(&self, pool: &Name, patch: &Value) -> Result<(), CliError> {
         self.client
             .pool_edit(self.context.tenant()?, pool, patch, None)
             .await?;

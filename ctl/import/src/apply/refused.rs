@@ -15,7 +15,7 @@ use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease};
 use api::views::Pool;
 use client::Filter;
 use ctl_core::context::collect;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::json;
 
 use super::run::ImportRun;
@@ -30,7 +30,7 @@ const RESERVATIONS_PER_BATCH_MAX: usize = 500;
 
 impl ImportRun<'_> {
     /// Reserves what is free of the refused rows' blocks. If that fails, as at a quota, the pool is drained.
-    pub(super) async fn reserve_refused_row_blocks(&mut self) -> Result<(), Failure> {
+    pub(super) async fn reserve_refused_row_blocks(&mut self) -> Result<(), CliError> {
         let rows = take(&mut self.refused);
         if rows.is_empty() || self.import.dry_run.dry_run {
             return Ok(());
@@ -83,7 +83,7 @@ impl ImportRun<'_> {
         for (pool, reason) in failed {
             self.pipeline.progress.note(&format!("a refused row's block cannot be reserved: {reason} Draining pool {pool}; end that with 'ipamctl pool drain {pool} --end'"));
             let name =
-                Name::new(&pool).map_err(|error| Failure::File(format!("{pool}: {error}")))?;
+                Name::new(&pool).map_err(|error| CliError::File(format!("{pool}: {error}")))?;
             self.client
                 .pool_edit(self.tenant, &name, &json!({ "drain": true }), None)
                 .await?;
@@ -95,7 +95,7 @@ impl ImportRun<'_> {
     async fn row_blocks_by_pool(
         &self,
         rows: &[RowRef],
-    ) -> Result<BTreeSet<(String, Prefix)>, Failure> {
+    ) -> Result<BTreeSet<(String, Prefix)>, CliError> {
         let (client, tenant) = (&self.client, self.tenant);
         let page = |filter| async move { client.pool_list(tenant, &filter).await };
         let (all, _) = collect(Filter::new(), None, page).await?;
@@ -170,7 +170,7 @@ impl ImportRun<'_> {
         problem: &Problem,
         pool: &str,
         blocks: impl Iterator<Item = &String>,
-    ) -> Result<Vec<BatchOperation>, Failure> {
+    ) -> Result<Vec<BatchOperation>, CliError> {
         let holder = problem
             .facts
             .get("held")

@@ -11,13 +11,13 @@ use api::requests::{Batch, ClaimCreate};
 use api::views::Claim;
 use client::Client;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use tokio::task::JoinSet;
 
 use crate::args::Import;
-use crate::pipeline::Pipeline;
+use crate::pipeline::ImportPipeline;
 use crate::report::{ImportReport, RowOutcome};
-use crate::step::{RowRef, Step};
+use crate::step::{ImportStep, RowRef};
 
 /// The number of rows that a dry run describes individually.
 const DRY_RUN_ROWS_SHOWN_MAX: u64 = 1_000;
@@ -45,7 +45,7 @@ pub(super) struct ImportRun<'a> {
     pub(super) import: &'a Import,
     pub(super) client: Client,
     pub(super) report: ImportReport,
-    pub(super) pipeline: Pipeline<'a>,
+    pub(super) pipeline: ImportPipeline<'a>,
     /// Pools that exist only in a dry run, so the node cannot be asked about them.
     pub(super) dry_run_pools: BTreeSet<String>,
     /// Classes that exist only in a dry run.
@@ -69,8 +69,8 @@ impl<'a> ImportRun<'a> {
     pub(super) fn new(
         context: &'a Context,
         import: &'a Import,
-        pipeline: Pipeline<'a>,
-    ) -> Result<Self, Failure> {
+        pipeline: ImportPipeline<'a>,
+    ) -> Result<Self, CliError> {
         Ok(Self {
             context,
             tenant: context.tenant()?,
@@ -92,10 +92,12 @@ impl<'a> ImportRun<'a> {
     }
 
     /// A step that needs no request.
-    pub(super) fn record_local_step(&mut self, step: Step) -> Result<(), Failure> {
+    pub(super) fn record_local_step(&mut self, step: ImportStep) -> Result<(), CliError> {
         match step {
-            Step::Exists(location) => self.report.record_outcome(&location, RowOutcome::Unchanged),
-            Step::Skipped {
+            ImportStep::Exists(location) => {
+                self.report.record_outcome(&location, RowOutcome::Unchanged);
+            }
+            ImportStep::Skipped {
                 location,
                 reason,
                 detail,
@@ -108,7 +110,7 @@ impl<'a> ImportRun<'a> {
                     &self.pipeline.progress,
                 )?;
             }
-            Step::Refused {
+            ImportStep::Refused {
                 location,
                 code,
                 detail,
@@ -123,12 +125,15 @@ impl<'a> ImportRun<'a> {
                 )?;
                 self.refused.push(location);
             }
-            Step::SkippedAddress(location, reason) => {
+            ImportStep::SkippedAddress(location, reason) => {
                 self.report
                     .write_report_line(&location, "skipped", "address", reason)?;
             }
-            Step::Note(text) => self.print_note(&text),
-            Step::Skipped { .. } | Step::Class { .. } | Step::Pool { .. } | Step::Claim { .. } => {}
+            ImportStep::Note(text) => self.print_note(&text),
+            ImportStep::Skipped { .. }
+            | ImportStep::Class { .. }
+            | ImportStep::Pool { .. }
+            | ImportStep::Claim { .. } => {}
         }
         Ok(())
     }
@@ -191,8 +196,8 @@ impl<'a> ImportRun<'a> {
         &mut self,
         location: &RowRef,
         problem: &Problem,
-    ) -> Result<(), Failure> {
-        self.record_local_step(Step::refused(location.clone(), problem))?;
+    ) -> Result<(), CliError> {
+        self.record_local_step(ImportStep::refused(location.clone(), problem))?;
         let is_pool_there = problem.known_code() == Some(Code::AlreadyExists);
         let is_covered = is_row_block_covered(location, problem);
         // The rows of an export never collide, so one of the two may be from another space.

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use ctl_core::input::text::Text;
+use ctl_core::input::text::DecodingReader;
 
 /// The endings of the files of one log, the oldest first.
 const LEASE_FILE_SUFFIXES: [&str; 4] = [".2", ".1", ".completed", ""];
@@ -40,7 +40,7 @@ fn is_kea_lease_file(path: &Path) -> bool {
         return false;
     }
     let mut head = Vec::new();
-    let text = File::open(path).and_then(Text::new);
+    let text = File::open(path).and_then(DecodingReader::new);
     let read = text.and_then(|text| text.take(256).read_to_end(&mut head));
     read.is_ok() && String::from_utf8_lossy(&head).contains("valid_lifetime")
 }

@@ -31,7 +31,7 @@ pub(super) fn looks_like_hosts_file(head: &str) -> bool {
     non_comment_lines(head).next().is_some_and(is_host) && hosts.len() > others.len() && !is_table
 }
 
-pub(super) fn read_hosts(
+pub(super) fn read_hosts_file(
     file: &Arc<str>,
     source: &mut dyn BufRead,
 ) -> io::Result<Vec<ImportTable>> {

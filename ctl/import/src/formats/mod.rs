@@ -24,7 +24,7 @@ pub(super) fn detect_file_format(head: &str) -> Option<FileFormatReader> {
     } else if lines::looks_like_dnsmasq_leases(head) {
         Some(lines::read_dnsmasq_leases)
     } else if lines::looks_like_hosts_file(head) {
-        Some(lines::read_hosts)
+        Some(lines::read_hosts_file)
     } else {
         None
     }

@@ -32,7 +32,7 @@ pub(crate) struct JsonTableBuilder {
 
 /// The objects that contain an object.
 #[derive(Debug, Default)]
-struct EnclosingObjects {
+struct JsonParentContext {
     path: String,
     items: Vec<AddressItem>,
     /// The name of an object that has its addresses only in lists, such as a machine with interfaces.
@@ -64,7 +64,7 @@ impl JsonTableBuilder {
 
     pub(crate) fn add(&mut self, object: &Map<String, Value>) {
         for (key, object) in as_keyed_object_list(object).unwrap_or_else(|| vec![("", object)]) {
-            self.add_nested_object(key, object, &EnclosingObjects::default());
+            self.add_nested_object(key, object, &JsonParentContext::default());
         }
     }
 
@@ -86,7 +86,7 @@ impl JsonTableBuilder {
         &mut self,
         key: &str,
         object: &Map<String, Value>,
-        outer: &EnclosingObjects,
+        outer: &JsonParentContext,
     ) {
         let mut flat = FlattenedObject::default();
         flat.add_fields(object, "");
@@ -138,7 +138,7 @@ impl JsonTableBuilder {
             flat.cells.push(("name".to_owned(), name.clone()));
             self.push_row(&outer.path, flat.cells);
         }
-        let mut inner = EnclosingObjects {
+        let mut inner = JsonParentContext {
             path: String::new(),
             name: if own.is_empty() { name } else { String::new() },
             items: [described, outer.items.clone()].concat(),

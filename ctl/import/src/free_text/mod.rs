@@ -18,7 +18,7 @@ use crate::grid::{ImportTable, TableSource, check_row_limit};
 use crate::scanner;
 use elements::{ROOT_ELEMENT_INDEX, TextStatement};
 use facts::{HostFacts, UniqueValue};
-use roles::{AddressRole, FoundAddress, FoundAddresses};
+use roles::{AddressRole, FreeTextAddress, FreeTextAddressCollector};
 
 /// The largest text: it is held in memory.
 pub(crate) const INPUT_BYTES_MAX: usize = 256 << 20;
@@ -59,7 +59,7 @@ pub(crate) const SKIP_REASONS: [&str; 5] = [
 pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTable> {
     check_size_and_completeness(text)
         .map_err(|reason| io::Error::new(io::ErrorKind::InvalidData, reason))?;
-    let mut addresses = FoundAddresses::default();
+    let mut addresses = FreeTextAddressCollector::default();
     let (mut own_facts, mut elements) = (Vec::new(), Vec::<HostFacts<'_>>::new());
     let mut heading = "";
     let parents = elements::for_each_statement(text, |statement| {
@@ -71,7 +71,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
         heading = statement.text.strip_suffix(':').unwrap_or(heading);
         let new = addresses.add_statement(statement, &tokens);
         if !statement.is_comment {
-            mark_subject_addresses(new, &mut facts, own_facts.len());
+            link_addresses_to_host_facts(new, &mut facts, own_facts.len());
             own_facts.extend((!new.is_empty()).then_some(facts));
             elements.resize(
                 elements.len().max(statement.element + 1),
@@ -125,7 +125,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
         }
     }
     for (one, scopes) in rows {
-        push_row(&mut grid, one, &scopes);
+        push_address_row(&mut grid, one, &scopes);
     }
     Ok(grid)
 }
@@ -175,16 +175,20 @@ fn check_size_and_completeness(text: &str) -> Result<(), String> {
 }
 
 /// Marks the addresses that a statement is about, and gives each of several the next lower one as its neighbor.
-fn mark_subject_addresses(found: &mut [FoundAddress<'_>], facts: &mut HostFacts<'_>, index: usize) {
+fn link_addresses_to_host_facts(
+    found: &mut [FreeTextAddress<'_>],
+    facts: &mut HostFacts<'_>,
+    index: usize,
+) {
     // A host may be called `gateway`.
     let is_described = found.len() == 1
         && (facts.mac != UniqueValue::None
             || facts.name != UniqueValue::None
             || facts.is_unanswered);
-    let is_subject = |one: &&mut FoundAddress<'_>| {
+    let is_subject = |one: &&mut FreeTextAddress<'_>| {
         matches!(one.item, AddressItem::Host(..)) && (is_described || one.role == AddressRole::None)
     };
-    let mut subjects: Vec<&mut FoundAddress<'_>> = found.iter_mut().filter(is_subject).collect();
+    let mut subjects: Vec<&mut FreeTextAddress<'_>> = found.iter_mut().filter(is_subject).collect();
     subjects.sort_by_key(|one| one.item.span().first);
     // Addresses with a MAC address each are not a range.
     let is_list = facts.mac == UniqueValue::Several;
@@ -207,7 +211,11 @@ fn mark_subject_addresses(found: &mut [FoundAddress<'_>], facts: &mut HostFacts<
 }
 
 /// `scopes` are the facts of the statement and of the elements that are about this address, the innermost first.
-fn push_row(grid: &mut ImportTable, found: &FoundAddress<'_>, scopes: &[&HostFacts<'_>]) {
+fn push_address_row(
+    grid: &mut ImportTable,
+    found: &FreeTextAddress<'_>,
+    scopes: &[&HostFacts<'_>],
+) {
     let TextStatement {
         number,
         line,

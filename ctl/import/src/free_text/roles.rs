@@ -30,7 +30,7 @@ pub(super) enum AddressRole {
 
 /// An item of the text.
 #[derive(Debug)]
-pub(super) struct FoundAddress<'a> {
+pub(super) struct FreeTextAddress<'a> {
     pub(super) item: AddressItem,
     pub(super) role: AddressRole,
     pub(super) statement: TextStatement<'a>,
@@ -51,8 +51,8 @@ struct RangeBoundKey {
 
 /// The items of a text so far.
 #[derive(Debug, Default)]
-pub(super) struct FoundAddresses<'a> {
-    pub(super) addresses: Vec<FoundAddress<'a>>,
+pub(super) struct FreeTextAddressCollector<'a> {
+    pub(super) addresses: Vec<FreeTextAddress<'a>>,
     /// The index of the first item after the word `range`, until another word follows.
     range_start: Option<usize>,
     /// The ends that are not joined yet, with the index of their item.
@@ -61,13 +61,13 @@ pub(super) struct FoundAddresses<'a> {
     pending_key: &'a str,
 }
 
-impl<'a> FoundAddresses<'a> {
+impl<'a> FreeTextAddressCollector<'a> {
     /// Adds the items of a statement, and returns the new ones that are not in a comment.
     pub(super) fn add_statement(
         &mut self,
         mut statement: TextStatement<'a>,
         tokens: &[AddressToken],
-    ) -> &mut [FoundAddress<'a>] {
+    ) -> &mut [FreeTextAddress<'a>] {
         let (text, start, is_comment) =
             (statement.text, self.addresses.len(), statement.is_comment);
         let comment_start = [" # ", "\t# ", " ; ", "\t; ", " // "]
@@ -82,7 +82,7 @@ impl<'a> FoundAddresses<'a> {
             let is_listed = !gap.contains(char::is_alphabetic);
             if !is_listed {
                 is_pair = has_any_word(gap, "range ranges pool exclude excluded");
-                role = role_of_key(last_word(gap), previous.is_some());
+                role = address_role_for_keyword(last_word(gap), previous.is_some());
                 self.track_range_keyword(gap, statement.is_comment);
             }
             let item = match (token.item, previous) {
@@ -123,7 +123,7 @@ impl<'a> FoundAddresses<'a> {
                 let is_reversed = is_second
                     && self.range_start.is_some()
                     && matches!(self.addresses[count - 1].item, AddressItem::Host(other, _) if other > address);
-                if is_reversed || is_cut_range(address, &text[end..]) {
+                if is_reversed || is_truncated_range(address, &text[end..]) {
                     range_end = Some(RangeBoundKey {
                         is_certain: true,
                         ..RangeBoundKey::default()
@@ -139,7 +139,7 @@ impl<'a> FoundAddresses<'a> {
                 }
             }
             if !address::is_special_use_address(item.span().first) {
-                self.addresses.push(FoundAddress {
+                self.addresses.push(FreeTextAddress {
                     item,
                     role,
                     statement,
@@ -160,7 +160,7 @@ impl<'a> FoundAddresses<'a> {
     }
 
     /// All items, with the ends that lack a counterpart marked.
-    pub(super) fn finish(mut self) -> Vec<FoundAddress<'a>> {
+    pub(super) fn finish(mut self) -> Vec<FreeTextAddress<'a>> {
         for (index, end) in self.open_ends {
             let found = &mut self.addresses[index];
             if let (AddressItem::Host(address, _), true) = (found.item, end.is_certain)
@@ -226,7 +226,7 @@ impl<'a> FoundAddresses<'a> {
 
 impl RangeBoundKey {
     fn of_key(key: &str) -> Option<Self> {
-        let key = &separate_words(key);
+        let key = &split_key_into_words(key);
         let mut stem: String = key.matches(char::is_numeric).collect();
         let mut is_first = None;
         for word in key
@@ -253,7 +253,7 @@ impl RangeBoundKey {
 }
 
 /// Separates the words of `LowerIP` and `DHCPSTART`.
-fn separate_words(key: &str) -> String {
+fn split_key_into_words(key: &str) -> String {
     let (mut words, mut is_after_lowercase) = (String::new(), false);
     for letter in key.chars() {
         words.extend((is_after_lowercase && letter.is_uppercase()).then_some(' '));
@@ -264,16 +264,16 @@ fn separate_words(key: &str) -> String {
 }
 
 /// Whether the text after an address continues a range whose other end is shortened, as in `- .120`, or on the next line.
-fn is_cut_range(address: Address, rest: &str) -> bool {
-    const MARKUP: [char; 7] = [' ', '\t', '`', '*', '"', '\'', '|'];
-    let after_markup = rest.trim_start_matches(MARKUP);
+fn is_truncated_range(address: Address, rest: &str) -> bool {
+    const MARKUP_CHARS: [char; 7] = [' ', '\t', '`', '*', '"', '\'', '|'];
+    let after_markup = rest.trim_start_matches(MARKUP_CHARS);
     let mut links = ["-", "–", "to ", "through "].iter();
     let after_link = links.find_map(|link| after_markup.strip_prefix(link));
     // A dash in a cell of its own is an empty value.
     let after_link = after_link.filter(|it| !it.trim_start().starts_with('|'));
     let end = after_link
         .unwrap_or(after_markup)
-        .trim_start_matches(MARKUP);
+        .trim_start_matches(MARKUP_CHARS);
     let octet = end.strip_prefix('.').or(after_link.and(Some(end)));
     let octet = octet.and_then(|it| {
         it.split(|one: char| !one.is_alphanumeric() && !".:".contains(one))
@@ -296,7 +296,7 @@ fn last_word(text: &str) -> &str {
 }
 
 /// The role that a word gives the address after it.
-fn role_of_key(word: &str, follows_address: bool) -> AddressRole {
+fn address_role_for_keyword(word: &str, follows_address: bool) -> AddressRole {
     if word_list_contains("brd Bcast", word) || word.to_lowercase().contains("broadcast") {
         return AddressRole::Broadcast;
     }

@@ -18,14 +18,14 @@ const ROW_BYTES_MAX: usize = 1 << 20;
 
 /// A row that is not blank.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Row {
+pub(crate) struct InputRow {
     /// The line on which it starts, from 1.
     pub(crate) line: u64,
     /// Its cells. Unquoted cells are trimmed.
     pub(crate) cells: Vec<String>,
 }
 
-impl Row {
+impl InputRow {
     /// The error if the row has non-empty cells beyond the last heading. Spreadsheets pad the header row, so such cells were
     /// shifted by an unquoted delimiter.
     pub(crate) fn extra_cells_error(&self, columns: usize) -> Option<String> {
@@ -52,7 +52,7 @@ struct CsvRowParser<R> {
 
 /// The parser's state within a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CellState {
+enum CsvCellState {
     /// In an unquoted cell, or at the start of a cell.
     Plain,
     Quoted,
@@ -84,9 +84,9 @@ impl<R: BufRead> CsvRowParser<R> {
     }
 
     /// The next row, blank or not.
-    fn next(&mut self) -> io::Result<Option<Row>> {
+    fn next(&mut self) -> io::Result<Option<InputRow>> {
         let (line, mut cells) = (self.line, Vec::new());
-        let (mut cell, mut at, mut was_quoted) = (Vec::new(), CellState::Plain, false);
+        let (mut cell, mut at, mut was_quoted) = (Vec::new(), CsvCellState::Plain, false);
         let (mut opened, mut bytes) = (line, 0);
         loop {
             let byte = self.next_byte()?;
@@ -98,46 +98,48 @@ impl<R: BufRead> CsvRowParser<R> {
                 ));
             }
             match (at, byte) {
-                (CellState::Quoted, None) => {
+                (CsvCellState::Quoted, None) => {
                     return Err(invalid_line_error(
                         opened,
                         "opens a quote that is never closed",
                     ));
                 }
                 (_, None) if cells.is_empty() && cell.is_empty() && !was_quoted => return Ok(None),
-                (CellState::Quoted, Some(b'"')) => at = CellState::Closing,
-                (CellState::Quoted, Some(byte)) => {
+                (CsvCellState::Quoted, Some(b'"')) => at = CsvCellState::Closing,
+                (CsvCellState::Quoted, Some(byte)) => {
                     self.line += u64::from(byte == b'\n');
                     cell.push(byte);
                 }
-                (CellState::Closing, Some(b'"')) => {
+                (CsvCellState::Closing, Some(b'"')) => {
                     cell.push(b'"');
-                    at = CellState::Quoted;
+                    at = CsvCellState::Quoted;
                 }
-                (CellState::Plain, Some(b'"'))
+                (CsvCellState::Plain, Some(b'"'))
                     if cell.iter().all(u8::is_ascii_whitespace) && !was_quoted =>
                 {
                     cell.clear();
-                    (at, was_quoted, opened) = (CellState::Quoted, true, self.line);
+                    (at, was_quoted, opened) = (CsvCellState::Quoted, true, self.line);
                 }
-                (CellState::Plain | CellState::Closing, Some(byte)) if byte == self.delimiter => {
+                (CsvCellState::Plain | CsvCellState::Closing, Some(byte))
+                    if byte == self.delimiter =>
+                {
                     cells.push(decode_cell(std::mem::take(&mut cell), was_quoted)?);
-                    (at, was_quoted) = (CellState::Plain, false);
+                    (at, was_quoted) = (CsvCellState::Plain, false);
                 }
-                (CellState::Plain | CellState::Closing, None | Some(b'\n' | b'\r')) => {
+                (CsvCellState::Plain | CsvCellState::Closing, None | Some(b'\n' | b'\r')) => {
                     cells.push(decode_cell(cell, was_quoted)?);
                     self.is_after_cr = byte == Some(b'\r');
                     self.line += u64::from(byte.is_some());
-                    return Ok(Some(Row { line, cells }));
+                    return Ok(Some(InputRow { line, cells }));
                 }
-                (CellState::Closing, Some(b' ' | b'\t')) => {}
-                (CellState::Closing, Some(_)) => {
+                (CsvCellState::Closing, Some(b' ' | b'\t')) => {}
+                (CsvCellState::Closing, Some(_)) => {
                     return Err(invalid_line_error(
                         opened,
                         "has text after a closing quote; write a quote inside a cell as two quotes",
                     ));
                 }
-                (CellState::Plain, Some(byte)) => cell.push(byte),
+                (CsvCellState::Plain, Some(byte)) => cell.push(byte),
             }
         }
     }
@@ -167,15 +169,15 @@ pub(crate) struct CsvReader<R> {
 
 impl<R: Read> CsvReader<R> {
     /// Uses the delimiter with which the first rows get the highest `score`; of equal ones, the most usual.
-    pub(crate) fn new<S: Ord>(mut source: R, score: impl Fn(&[Row]) -> S) -> io::Result<Self> {
+    pub(crate) fn new<S: Ord>(mut source: R, score: impl Fn(&[InputRow]) -> S) -> io::Result<Self> {
         let mut head = Vec::new();
         let most = u64::try_from(DELIMITER_SAMPLE_BYTES).unwrap_or(u64::MAX);
         source.by_ref().take(most).read_to_end(&mut head)?;
-        let first_rows = |delimiter: u8| -> Vec<Row> {
+        let first_rows = |delimiter: u8| -> Vec<InputRow> {
             let mut rows = CsvRowParser::new(Cursor::new(&head), delimiter);
             // An error is reported when the rows are read.
             let rows = std::iter::from_fn(|| rows.next().ok().flatten());
-            rows.filter(|row| !is_blank(row))
+            rows.filter(|row| !is_blank_row(row))
                 .take(HEADING_SEARCH_ROWS)
                 .collect()
         };
@@ -196,11 +198,11 @@ impl<R: Read> CsvReader<R> {
 }
 
 impl<R: Read> Iterator for CsvReader<R> {
-    type Item = io::Result<Row>;
+    type Item = io::Result<InputRow>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut rows = std::iter::from_fn(|| self.rows.next().transpose());
-        let mut row = rows.find(|row| !row.as_ref().is_ok_and(is_blank))?;
+        let mut row = rows.find(|row| !row.as_ref().is_ok_and(is_blank_row))?;
         if let Ok(row) = &mut row
             && self.aligned_cell_count == Some(count_filled_cells(row))
         {
@@ -211,7 +213,7 @@ impl<R: Read> Iterator for CsvReader<R> {
 }
 
 /// A rule under the headings, as in Markdown, counts as blank.
-fn is_blank(row: &Row) -> bool {
+fn is_blank_row(row: &InputRow) -> bool {
     let is_rule =
         |cell: &String| cell.contains("---") && cell.trim_matches(['-', ':', '+']).is_empty();
     row.cells
@@ -219,13 +221,13 @@ fn is_blank(row: &Row) -> bool {
         .all(|cell| cell.is_empty() || is_rule(cell))
 }
 
-fn count_filled_cells(row: &Row) -> usize {
+fn count_filled_cells(row: &InputRow) -> usize {
     row.cells.iter().filter(|cell| !cell.is_empty()).count()
 }
 
 /// The number of filled cells, if all rows except titles have the same number and end in different columns.
-fn tab_aligned_cell_count(rows: &[Row]) -> Option<usize> {
-    let end = |row: &Row| row.cells.iter().rposition(|cell| !cell.is_empty());
+fn tab_aligned_cell_count(rows: &[InputRow]) -> Option<usize> {
+    let end = |row: &InputRow| row.cells.iter().rposition(|cell| !cell.is_empty());
     let mut rows = rows.iter().filter(|row| count_filled_cells(row) > 1);
     let first = rows.next()?;
     let is_aligned = rows
@@ -240,7 +242,7 @@ mod tests {
     use super::*;
 
     fn read_csv_rows(text: &str) -> Result<Vec<String>, String> {
-        let widest = |rows: &[Row]| rows.iter().map(|row| row.cells.len()).max();
+        let widest = |rows: &[InputRow]| rows.iter().map(|row| row.cells.len()).max();
         let rows = CsvReader::new(text.as_bytes(), widest).unwrap();
         let rows = rows.map(|row| row.map(|row| format!("{} {}", row.line, row.cells.join("|"))));
         let rows: io::Result<_> = rows.collect();

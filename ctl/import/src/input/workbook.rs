@@ -7,7 +7,7 @@ use std::sync::Arc;
 use calamine::{Data, DataRef, Dimensions, Reader, Sheets, open_workbook_auto_from_rs};
 
 use super::ods_merges::{self, TOO_LARGE_MESSAGE};
-use super::table::Row;
+use super::table::InputRow;
 
 /// The largest file: it is held in memory.
 const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
@@ -31,7 +31,7 @@ pub(crate) struct Workbook {
 /// The rows of a sheet so far.
 #[derive(Debug, Default)]
 struct SheetRowsBuilder {
-    rows: Vec<Row>,
+    rows: Vec<InputRow>,
     bytes: usize,
 }
 
@@ -70,7 +70,7 @@ impl Workbook {
     }
 
     /// The rows of a sheet that are not blank. A formula gives the result that was saved with it.
-    pub(crate) fn read_sheet_rows(&mut self, name: &str) -> io::Result<Vec<Row>> {
+    pub(crate) fn read_sheet_rows(&mut self, name: &str) -> io::Result<Vec<InputRow>> {
         let mut collected = SheetRowsBuilder::default();
         // A `Range` allocates every cell up to the last one, which may be far from all others.
         if let Sheets::Xlsx(book) = &mut self.sheets {
@@ -92,7 +92,7 @@ impl Workbook {
                     if uncomputed.len() < 5
                         && (cell.value == DataRef::Empty || (is_zero && is_text))
                     {
-                        uncomputed.push(cell_name(row, column));
+                        uncomputed.push(a1_cell_reference(row, column));
                     }
                 }
                 collected.add_cell(row.into(), column as usize, &cell.value.into())?;
@@ -158,7 +158,7 @@ impl SheetRowsBuilder {
         let line = row + 1;
         if self.rows.last().is_none_or(|last| last.line != line) {
             let cells = Vec::new();
-            self.rows.push(Row { line, cells });
+            self.rows.push(InputRow { line, cells });
         }
         self.set_cell(self.rows.len() - 1, column, text)
     }
@@ -199,7 +199,7 @@ impl SheetRowsBuilder {
 }
 
 /// `D3` for row 2 and column 3.
-fn cell_name(row: u32, column: u32) -> String {
+fn a1_cell_reference(row: u32, column: u32) -> String {
     let columns = std::iter::successors(Some(column), |column| (column / 26).checked_sub(1));
     let letters: Vec<char> = columns
         .filter_map(|column| char::from_u32(u32::from('A') + column % 26))

@@ -26,11 +26,11 @@ const SKIP_REASON_MASK: &str = "a mask or a special address";
 const SKIP_REASON_UNUSED: &str = "listed as unused";
 const SKIP_REASON_NO_POOL: &str = "not in any pool";
 const SKIP_REASON_MENTIONED: &str = "only mentioned";
-const SKIP_REASON_BOUNDS: &str = "the bounds of a network";
+const SKIP_REASON_NETWORK_BOUNDS: &str = "the bounds of a network";
 
 /// The result for one item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ItemOutcome {
+enum AddressOutcome {
     Pool,
     Claim,
     Gateway,
@@ -46,7 +46,7 @@ enum ItemOutcome {
 
 /// The results for all items of an import.
 #[derive(Debug, Default)]
-pub(crate) struct ItemOutcomeReport {
+pub(crate) struct AddressOutcomeReport {
     pub(crate) summary: Vec<String>,
     pub(crate) skipped: Vec<(RowRef, &'static str)>,
     pub(crate) fatal_errors: Vec<String>,
@@ -57,19 +57,19 @@ pub(crate) struct ItemOutcomeReport {
 struct ImportedAddresses {
     /// The holder is an index into `fates`.
     assigned: AddressIntervalMap,
-    outcomes: Vec<ItemOutcome>,
+    outcomes: Vec<AddressOutcome>,
     pools: BTreeSet<Prefix>,
     broadcasts: HashSet<Address>,
 }
 
 impl ImportTables {
     /// Accounts for the items. `skipped` is filled only if `lists_skipped` is set.
-    pub(crate) fn account_for_items(
+    pub(crate) fn account_for_addresses(
         &self,
         scanned: &[ScannedAddresses],
         pools: &ImportPoolIndex,
         lists_skipped: bool,
-    ) -> ItemOutcomeReport {
+    ) -> AddressOutcomeReport {
         let ledger = self.imported_addresses(pools);
         let (mut items, mut seen) = (Vec::new(), HashSet::new());
         for (file, one) in scanned
@@ -86,8 +86,8 @@ impl ImportTables {
         let open = open.flat_map(|(_, _, item, _)| [item.span().first, item.span().last]);
         let explained = self.explain_unimported(&open.collect(), &ledger, pools);
 
-        let (mut account, mut networks) = (ItemOutcomeReport::default(), 0);
-        let mut groups: BTreeMap<ItemOutcome, (usize, Vec<RowRef>)> = BTreeMap::new();
+        let (mut account, mut networks) = (AddressOutcomeReport::default(), 0);
+        let mut groups: BTreeMap<AddressOutcome, (usize, Vec<RowRef>)> = BTreeMap::new();
         for (file, one, item, outcome) in items {
             let span = item.span();
             // A reader may have understood only the start of a range.
@@ -95,15 +95,15 @@ impl ImportTables {
                 !matches!(item, AddressItem::Range(..)) || explained.contains_key(&span.last);
             let outcome = outcome.or(explained.get(&span.first).copied().filter(|_| is_seen));
             let outcome = outcome.unwrap_or(if one.is_comment {
-                ItemOutcome::Skipped("in a comment")
+                AddressOutcome::Skipped("in a comment")
             } else {
-                ItemOutcome::Unread
+                AddressOutcome::Unread
             });
-            if outcome == ItemOutcome::Native {
+            if outcome == AddressOutcome::Native {
                 continue;
             }
             networks += usize::from(
-                outcome == ItemOutcome::Pool || matches!(item, AddressItem::Network(_)),
+                outcome == AddressOutcome::Pool || matches!(item, AddressItem::Network(_)),
             );
             let location = || RowRef {
                 cidr: span.to_string(),
@@ -114,7 +114,7 @@ impl ImportTables {
             if examples.len() < EXAMPLES_MAX {
                 examples.push(location());
             }
-            if let (ItemOutcome::Skipped(reason), true) = (outcome, lists_skipped) {
+            if let (AddressOutcome::Skipped(reason), true) = (outcome, lists_skipped) {
                 account.skipped.push((location(), reason));
             }
         }
@@ -140,20 +140,20 @@ impl ImportTables {
                 .and_then(|(_, pool)| pool.reservation_reason(first))
                 .filter(|_| !entry.role.is_claimed_around_allocations());
             let outcome = match (entry.role, entry.disposition) {
-                (AddressRole::Native, _) => ItemOutcome::Native,
+                (AddressRole::Native, _) => AddressOutcome::Native,
                 (AddressRole::Free, _) if self.locate_row(entry.row).0.native.is_none() => {
-                    ItemOutcome::Skipped(SKIP_REASON_UNUSED)
+                    AddressOutcome::Skipped(SKIP_REASON_UNUSED)
                 }
                 (AddressRole::Network | AddressRole::Free, _)
                 | (_, EntryDisposition::Outside | EntryDisposition::Dropped) => continue,
                 _ if pool.is_none() && !pools.has_forced_pool() => continue,
-                _ if reserved == Some("gateway") => ItemOutcome::Gateway,
-                _ if reserved.is_some() => ItemOutcome::Skipped(SKIP_REASON_BOUNDS),
-                (role, _) if role.is_implied_reservation() => ItemOutcome::Reservation,
-                _ => ItemOutcome::Claim,
+                _ if reserved == Some("gateway") => AddressOutcome::Gateway,
+                _ if reserved.is_some() => AddressOutcome::Skipped(SKIP_REASON_NETWORK_BOUNDS),
+                (role, _) if role.is_implied_reservation() => AddressOutcome::Reservation,
+                _ => AddressOutcome::Claim,
             };
             assigned.push((
-                outcome == ItemOutcome::Skipped(SKIP_REASON_UNUSED),
+                outcome == AddressOutcome::Skipped(SKIP_REASON_UNUSED),
                 entry.role,
                 entry.span,
                 outcome,
@@ -176,13 +176,13 @@ impl ImportTables {
         open: &HashSet<Address>,
         ledger: &ImportedAddresses,
         pools: &ImportPoolIndex,
-    ) -> HashMap<Address, ItemOutcome> {
+    ) -> HashMap<Address, AddressOutcome> {
         let mut explained = HashMap::new();
         if open.is_empty() {
             return explained;
         }
         let mut note =
-            |cell: &str, outcome_of: &dyn Fn(AddressItem, bool) -> Option<ItemOutcome>| {
+            |cell: &str, outcome_of: &dyn Fn(AddressItem, bool) -> Option<AddressOutcome>| {
                 let scan = address::scan_for_addresses(cell);
                 for item in &scan.items {
                     for end in [item.span().first, item.span().last]
@@ -199,7 +199,7 @@ impl ImportTables {
         for grid in &self.ignored {
             for cell in (0..grid.len()).flat_map(|row| grid.cells(row)) {
                 note(cell, &|_, _| {
-                    Some(ItemOutcome::Skipped(
+                    Some(AddressOutcome::Skipped(
                         "in a route, rule, option or replaced entry",
                     ))
                 });
@@ -209,7 +209,7 @@ impl ImportTables {
             for heading in &table.grid.headings {
                 note(heading, &|item, is_alone| {
                     (matches!(item, AddressItem::Network(_)) && !is_alone)
-                        .then_some(ItemOutcome::Skipped(SKIP_REASON_MENTIONED))
+                        .then_some(AddressOutcome::Skipped(SKIP_REASON_MENTIONED))
                 });
             }
             for row in 0..table.grid.len() {
@@ -225,12 +225,12 @@ impl ImportTables {
                         let is_pool = matches!(item, AddressItem::Network(block) if pools.find_exact(space, block).is_some());
                         let outcome = self
                             .outcome_by_column(table, row, column)
-                            .or(is_pool.then_some(ItemOutcome::Pool));
+                            .or(is_pool.then_some(AddressOutcome::Pool));
                         Some(outcome.unwrap_or_else(|| {
                             match self.skip_reason(table, row, item, ledger, pools) {
-                                Some(reason) => ItemOutcome::Skipped(reason),
-                                None if is_alone => ItemOutcome::Dropped(number, column),
-                                None => ItemOutcome::Skipped(SKIP_REASON_MENTIONED),
+                                Some(reason) => AddressOutcome::Skipped(reason),
+                                None if is_alone => AddressOutcome::Dropped(number, column),
+                                None => AddressOutcome::Skipped(SKIP_REASON_MENTIONED),
                             }
                         }))
                     });
@@ -246,7 +246,7 @@ impl ImportTables {
         table: &ClassifiedTable,
         row: usize,
         at: usize,
-    ) -> Option<ItemOutcome> {
+    ) -> Option<AddressOutcome> {
         let field = table
             .native
             .as_ref()
@@ -256,9 +256,9 @@ impl ImportTables {
             table.columns.columns.get(at),
         );
         if field.is_some_and(Option::is_some) {
-            return Some(ItemOutcome::Native);
+            return Some(AddressOutcome::Native);
         }
-        Some(ItemOutcome::Skipped(
+        Some(AddressOutcome::Skipped(
             match (unused, column.map(|one| (&one.meaning, one.basis))) {
                 (Some(RowSkipReason::Skipped(cause)), _)
                     if table.grid.origin == TableSource::FreeText =>
@@ -310,7 +310,7 @@ impl ImportTables {
             && own.is_none_or(|own| own.span.first < span.first);
         match item {
             AddressItem::Network(_) | AddressItem::Range(..) if is_around => {
-                Some(SKIP_REASON_BOUNDS)
+                Some(SKIP_REASON_NETWORK_BOUNDS)
             }
             _ if pools.pool_for_block(space, block).is_some() => Some(SKIP_REASON_MENTIONED),
             AddressItem::Network(_) => None,
@@ -321,9 +321,9 @@ impl ImportTables {
 
     fn summarize_outcomes(
         &self,
-        groups: &BTreeMap<ItemOutcome, (usize, Vec<RowRef>)>,
+        groups: &BTreeMap<AddressOutcome, (usize, Vec<RowRef>)>,
         networks: usize,
-        account: &mut ItemOutcomeReport,
+        account: &mut AddressOutcomeReport,
     ) {
         let (mut results, mut total) = (Vec::new(), 0);
         for (outcome, (count, examples)) in groups {
@@ -334,23 +334,23 @@ impl ImportTables {
                 names = format!("{names} and {} more", count - examples.len());
             }
             match *outcome {
-                ItemOutcome::Pool => results.push(counted(*count, "pool")),
-                ItemOutcome::Claim | ItemOutcome::Native => results.push(counted(*count, "claim")),
-                ItemOutcome::Gateway => results.push(counted(*count, "gateway")),
-                ItemOutcome::Reservation => results.push(counted(*count, "reservation")),
-                ItemOutcome::Skipped(reason) => {
+                AddressOutcome::Pool => results.push(counted(*count, "pool")),
+                AddressOutcome::Claim | AddressOutcome::Native => results.push(counted(*count, "claim")),
+                AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
+                AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
+                AddressOutcome::Skipped(reason) => {
                     results.push(format!("{count} skipped ({reason})"));
-                    if ![SKIP_REASON_MASK, SKIP_REASON_UNUSED, SKIP_REASON_BOUNDS].contains(&reason) && !SKIP_REASONS.contains(&reason) {
+                    if ![SKIP_REASON_MASK, SKIP_REASON_UNUSED, SKIP_REASON_NETWORK_BOUNDS].contains(&reason) && !SKIP_REASONS.contains(&reason) {
                         account.summary.push(format!("skipped ({reason}): {names}"));
                     }
                 }
-                ItemOutcome::Dropped(table, column) => {
+                AddressOutcome::Dropped(table, column) => {
                     let heading = self.tables[table].grid.heading(column);
                     account.fatal_errors.push(format!(
                         "{at}: column {heading:?} has {names}, which would not become a pool. Give each network a row of its own, or add --column '{heading}=ignore'"
                     ));
                 }
-                ItemOutcome::Unread => account.fatal_errors.push(format!(
+                AddressOutcome::Unread => account.fatal_errors.push(format!(
                     "{at}: {names} would be lost: the import found no row for it. Give it a row of its own"
                 )),
             }
@@ -392,13 +392,13 @@ impl ImportedAddresses {
         }
     }
 
-    fn item_outcome(&self, item: AddressItem) -> Option<ItemOutcome> {
+    fn item_outcome(&self, item: AddressItem) -> Option<AddressOutcome> {
         let (span, block) = (item.span(), item.span().enclosing());
         if !matches!(item, AddressItem::Host(..))
             && self.pools.contains(&block)
             && AddressSpan::from(block) == span
         {
-            return Some(ItemOutcome::Pool);
+            return Some(AddressOutcome::Pool);
         }
         if self.assigned.gaps(0, span).is_empty() {
             let fates = self
@@ -408,9 +408,9 @@ impl ImportedAddresses {
             return fates.max();
         }
         if address::is_special_use_address(span.first) {
-            return Some(ItemOutcome::Skipped(SKIP_REASON_MASK));
+            return Some(AddressOutcome::Skipped(SKIP_REASON_MASK));
         }
         (block.is_single() && self.broadcasts.contains(&span.first))
-            .then_some(ItemOutcome::Skipped(SKIP_REASON_BOUNDS))
+            .then_some(AddressOutcome::Skipped(SKIP_REASON_NETWORK_BOUNDS))
     }
 }

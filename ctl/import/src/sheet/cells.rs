@@ -3,7 +3,7 @@
 use allocator::prefix::{Family, Prefix, address_number, address_of_number};
 use ctl_core::output::joined;
 
-use super::classify::{ClassificationBasis, Column};
+use super::classify::{ClassificationBasis, ClassifiedColumn};
 use super::status_words::{is_free_status, is_no, is_status_word, is_yes};
 use super::table::{ClassifiedTable, RowCells};
 use crate::address::{self, AddressItem, AddressSpan};
@@ -115,7 +115,7 @@ impl ClassifiedTable {
         });
         self.read_primary_addresses(cells, mask, around, parts)?;
         if let (true, Some((column, cell))) = (parts.is_empty(), network) {
-            read_network(column, cell, mask, parts)?;
+            parse_network_cell(column, cell, mask, parts)?;
         }
         self.read_secondary_addresses(cells, parts);
         let is_network = parts
@@ -158,7 +158,7 @@ impl ClassifiedTable {
         self.read_reserved_ranges(cells, around, parts)?;
         match own {
             Some(own) if record.skip_reason.is_none() => {
-                self.read_mentions(cells, own, around, parts)
+                self.read_mentioned_addresses(cells, own, around, parts)
             }
             _ => Ok(()),
         }
@@ -438,7 +438,7 @@ fn range_from_count(item: AddressItem, count: u64) -> Option<AddressItem> {
     Some(AddressItem::Range(AddressSpan { first, last }, subnet))
 }
 
-fn item_to_row_span(item: AddressItem, index: usize, column: &Column) -> RowAddressSpan {
+fn item_to_row_span(item: AddressItem, index: usize, column: &ClassifiedColumn) -> RowAddressSpan {
     let (role, span, subnet) = match item {
         // Both addresses of a /31 are hosts (RFC 3021).
         AddressItem::Network(block)
@@ -462,7 +462,7 @@ fn item_to_row_span(item: AddressItem, index: usize, column: &Column) -> RowAddr
     }
 }
 
-fn is_host_column(column: &Column) -> bool {
+fn is_host_column(column: &ClassifiedColumn) -> bool {
     let content = &column.content;
     content.masked_hosts > 0
         || (content.networks == 0 && !normalize_heading(&column.heading).contains("cidr"))
@@ -475,7 +475,7 @@ fn push_unique_span(parts: &mut Vec<RowAddressSpan>, part: RowAddressSpan) {
 }
 
 /// The cell of a network in a row without other addresses.
-fn read_network(
+fn parse_network_cell(
     column: usize,
     cell: &str,
     mask: &str,

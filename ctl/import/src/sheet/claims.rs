@@ -10,7 +10,7 @@ use api::views::Allocation;
 use serde_json::{Map, Value};
 
 use super::assignment::subtract_spans;
-use super::coverage::column_flag_ignoring_addresses;
+use super::coverage::column_field_without_addresses;
 use super::{
     AddressEntry, AddressRole, EntryDisposition, ImportTables, RowSkipReason, to_u32_index,
 };
@@ -20,14 +20,14 @@ use crate::headings;
 use crate::parsed_row::ParsedRow;
 use crate::pools::ImportPoolIndex;
 use crate::sanitize_names::{ORIGINAL_NAME_ANNOTATION, add_annotation, sanitize_fields};
-use crate::step::{RowRef, Step};
+use crate::step::{ImportStep, RowRef};
 
 /// A request of a row, before validation.
 #[derive(Debug)]
 pub(crate) enum RowRequest {
     Pool(RowRef, Map<String, Value>),
     Row(RowRef, ParsedRow),
-    Step(Step),
+    Step(ImportStep),
 }
 
 impl ImportTables {
@@ -72,7 +72,10 @@ impl ImportTables {
             (None, Some(RowSkipReason::Free(cause) | RowSkipReason::Skipped(cause)))
                 if self.is_row_counted(row) =>
             {
-                queued.push(RowRequest::Step(Step::skipped(location.clone(), cause)));
+                queued.push(RowRequest::Step(ImportStep::skipped(
+                    location.clone(),
+                    cause,
+                )));
             }
             (None, _) => {}
         }
@@ -84,7 +87,8 @@ impl ImportTables {
                 is_implied: entry.role.is_implied_reservation(),
                 ..location.clone()
             };
-            let skipped = |reason: &str| RowRequest::Step(Step::skipped(location.clone(), reason));
+            let skipped =
+                |reason: &str| RowRequest::Step(ImportStep::skipped(location.clone(), reason));
             match (entry.role, entry.disposition) {
                 (AddressRole::Mentioned, EntryDisposition::Import) => {
                     self.queue_mention_reservation(at, &location, pools, held, &mut queued);
@@ -113,7 +117,7 @@ impl ImportTables {
                     AddressRole::Network | AddressRole::Host | AddressRole::Range,
                     EntryDisposition::SameAs(first),
                 ) => {
-                    queued.push(RowRequest::Step(Step::Skipped {
+                    queued.push(RowRequest::Step(ImportStep::Skipped {
                         location,
                         reason: "another row has the same addresses".to_owned(),
                         // A text often repeats an address.
@@ -190,9 +194,9 @@ impl ImportTables {
         let (table, column) = (self.locate_row(entry.row).0, entry.column as usize);
         let (heading, field) = (
             table.grid.heading(column),
-            column_flag_ignoring_addresses(table, column),
+            column_field_without_addresses(table, column),
         );
-        queued.push(RowRequest::Step(Step::Note(format!(
+        queued.push(RowRequest::Step(ImportStep::Note(format!(
             "{}: {address} is reserved because column {heading:?} mentions it; --column '{heading}={field}' leaves such addresses free",
             location.at()
         ))));
@@ -284,17 +288,17 @@ impl ImportTables {
                 entry.span,
                 counted(claims.len(), "other claim"),
             );
-            queued.push(RowRequest::Step(Step::Note(format!(
+            queued.push(RowRequest::Step(ImportStep::Note(format!(
                 "{at}: {span} is claimed around {count} in it, such as {example}"
             ))));
         }
         if wanted.is_empty() {
-            queued.push(RowRequest::Step(Step::skipped(
+            queued.push(RowRequest::Step(ImportStep::skipped(
                 location.clone(),
                 "other rows have all its addresses",
             )));
         } else if blocks.is_empty() {
-            queued.push(RowRequest::Step(Step::Exists(location.clone())));
+            queued.push(RowRequest::Step(ImportStep::Exists(location.clone())));
         }
         queued.extend(
             blocks

@@ -30,7 +30,7 @@ pub(super) enum ClassificationBasis {
 }
 
 #[derive(Debug)]
-pub(super) struct Column {
+pub(super) struct ClassifiedColumn {
     pub(super) meaning: ColumnMeaning,
     pub(super) basis: ClassificationBasis,
     pub(super) heading: String,
@@ -72,7 +72,7 @@ pub(super) struct ColumnStatistics {
 /// What the columns of a table mean.
 #[derive(Debug)]
 pub(super) struct ClassifiedColumns {
-    pub(super) columns: Vec<Column>,
+    pub(super) columns: Vec<ClassifiedColumn>,
     /// The columns with the first and the last address of each range.
     pub(super) pairs: Vec<(usize, usize)>,
     /// The column with the number of addresses, if the rows have only the start of a range.
@@ -90,7 +90,8 @@ impl ClassifiedColumns {
         let all = ColumnStatistics::sample_columns(grid)
             .into_iter()
             .enumerate();
-        let all = all.map(|(index, content)| Column::classify(grid, index, content, stated));
+        let all =
+            all.map(|(index, content)| ClassifiedColumn::classify(grid, index, content, stated));
         let mut columns = Self {
             columns: all.collect(),
             pairs: Vec::new(),
@@ -109,8 +110,10 @@ impl ClassifiedColumns {
         }
         columns.pair_range_columns();
         if grid.origin != TableSource::Title {
-            columns.has_unknown_headings =
-                !columns.columns.iter().any(Column::is_primary_by_heading);
+            columns.has_unknown_headings = !columns
+                .columns
+                .iter()
+                .any(ClassifiedColumn::is_primary_by_heading);
             columns.choose_address_columns(&grid.origin);
             columns.choose_name_column(&grid.origin);
             columns.choose_count_column();
@@ -137,7 +140,7 @@ impl ClassifiedColumns {
 
     /// Pairs the ends of ranges, in the order of their columns.
     fn pair_range_columns(&mut self) {
-        let with = |all: &[Column], meaning: ColumnMeaning| -> Vec<usize> {
+        let with = |all: &[ClassifiedColumn], meaning: ColumnMeaning| -> Vec<usize> {
             let indexes = 0..all.len();
             indexes.filter(|at| all[*at].meaning == meaning).collect()
         };
@@ -175,9 +178,10 @@ impl ClassifiedColumns {
             }
             return;
         }
-        let is_other = |column: &Column| column.meaning == ColumnMeaning::Other;
+        let is_other = |column: &ClassifiedColumn| column.meaning == ColumnMeaning::Other;
         if !self.has_column_meaning(&ColumnMeaning::Network) {
-            let is_of_networks = |one: &Column| is_other(one) && one.content.has_only_networks();
+            let is_of_networks =
+                |one: &ClassifiedColumn| is_other(one) && one.content.has_only_networks();
             self.assign_best_candidate(ColumnMeaning::Network, is_of_networks);
         }
         if self.has_column_meaning(&ColumnMeaning::Address) || !self.pairs.is_empty() {
@@ -218,7 +222,7 @@ impl ClassifiedColumns {
     fn assign_best_candidate(
         &mut self,
         meaning: ColumnMeaning,
-        is_candidate: impl Fn(&Column) -> bool,
+        is_candidate: impl Fn(&ClassifiedColumn) -> bool,
     ) {
         let columns = self.columns.iter_mut().rev();
         let candidates =
@@ -256,7 +260,7 @@ impl ClassifiedColumns {
         }
         let device = ColumnMeaning::Label("device".to_owned());
         let is_foreign = self.has_unknown_headings;
-        let is_name = |one: &&mut Column| match &one.meaning {
+        let is_name = |one: &&mut ClassifiedColumn| match &one.meaning {
             ColumnMeaning::Unknown => {
                 is_foreign && one.content.is_majority(one.content.domain_names)
             }
@@ -275,7 +279,7 @@ impl ClassifiedColumns {
     }
 }
 
-impl Column {
+impl ClassifiedColumn {
     fn classify(
         grid: &ImportTable,
         index: usize,
@@ -283,7 +287,8 @@ impl Column {
         stated: &[(String, String)],
     ) -> Self {
         let heading = grid.heading(index);
-        let flagged = headings::column_flag_override(&heading, stated).and_then(meaning_of_field);
+        let flagged =
+            headings::column_flag_override(&heading, stated).and_then(parse_column_meaning);
         let known = match (&grid.origin, headings::known_heading_meaning(&heading)) {
             (TableSource::Infoblox(_), _) if normalize_heading(&heading).starts_with("header") => {
                 Some(ColumnMeaning::Ignored)
@@ -483,7 +488,10 @@ impl ColumnStatistics {
             return;
         };
         self.addresses += 1;
-        add(&mut self.private, address::is_private(item.span().first));
+        add(
+            &mut self.private,
+            address::is_private_address(item.span().first),
+        );
         match *item {
             AddressItem::Host(_, None) => self.bare_hosts += 1,
             AddressItem::Host(host, Some(subnet)) => {
@@ -522,7 +530,7 @@ fn is_domain_name(cell: &str) -> bool {
 }
 
 /// The meaning of a field of `--column`.
-pub(super) fn meaning_of_field(field: &str) -> Option<ColumnMeaning> {
+pub(super) fn parse_column_meaning(field: &str) -> Option<ColumnMeaning> {
     Some(match field {
         "cidr" => ColumnMeaning::Address,
         "network" => ColumnMeaning::Network,

@@ -257,7 +257,7 @@ fn new_unclaimed_finding(
     } else if is_fatal {
         format!(
             "Add --column '{heading}=reserved' if such addresses are in use, or --column '{heading}={}' if they only refer to something else. Other possible fields are gateway, and first or last for the ends of a range",
-            column_flag_ignoring_addresses(table, column)
+            column_field_without_addresses(table, column)
         )
     } else {
         format!("--column '{heading}=reserved' reserves such addresses")
@@ -272,7 +272,7 @@ fn new_unclaimed_finding(
 }
 
 /// The field of `--column` that keeps a column as it is read, without its addresses.
-pub(super) fn column_flag_ignoring_addresses(table: &ClassifiedTable, column: usize) -> String {
+pub(super) fn column_field_without_addresses(table: &ClassifiedTable, column: usize) -> String {
     match table
         .columns
         .columns

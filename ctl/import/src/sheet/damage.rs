@@ -3,7 +3,7 @@
 
 use allocator::prefix::Address;
 
-use super::classify::{ClassificationBasis, Column};
+use super::classify::{ClassificationBasis, ClassifiedColumn};
 use super::table::{ClassifiedTable, RowCells};
 use crate::address::{self, AddressItem, AddressSpan};
 use crate::formula_escape::is_month;
@@ -73,7 +73,7 @@ const CONVERTED_TO_ERROR: &str = "an error";
 const CONVERTED_TO_NUMBER: &str = "a number";
 
 /// Whether a column is meant for addresses, even if most of its cells were converted.
-fn is_address_column(column: &Column) -> bool {
+fn is_address_column(column: &ClassifiedColumn) -> bool {
     match column.meaning {
         ColumnMeaning::Address
         | ColumnMeaning::Network

@@ -58,7 +58,7 @@ impl ClassifiedTable {
 
     /// Says how many rows have something else in place of a MAC address, if any have.
     pub(super) fn invalid_macs_remark(&self) -> Option<String> {
-        let meaning = label_meaning(MAC_LABEL);
+        let meaning = label_column_meaning(MAC_LABEL);
         if self.native.is_some() || !self.columns.has_column_meaning(&meaning) {
             return None;
         }
@@ -76,7 +76,7 @@ impl ClassifiedTable {
 
     /// The first qualified host name. A column that says that it has DNS names goes before other names.
     fn row_dns_name(&self, cells: &RowCells<'_>) -> Option<String> {
-        let stated = label_meaning(DNS_NAME_LABEL);
+        let stated = label_column_meaning(DNS_NAME_LABEL);
         let names = cells.with_meaning(&stated);
         let names = names.chain(cells.with_meaning(&ColumnMeaning::Name));
         let valid = names.filter_map(|(column, cell)| Some((column, parse_dns_name(cell).ok()?)));
@@ -92,7 +92,7 @@ impl ClassifiedTable {
 fn row_macs(cells: &RowCells<'_>) -> Option<String> {
     /// As many as fit into the value of a label.
     const MACS_MAX: usize = 13;
-    let meaning = label_meaning(MAC_LABEL);
+    let meaning = label_column_meaning(MAC_LABEL);
     let mut lists = cells
         .with_meaning(&meaning)
         .map(|(_, cell)| macs_in_label(cell));
@@ -101,6 +101,6 @@ fn row_macs(cells: &RowCells<'_>) -> Option<String> {
     Some(macs.join(", "))
 }
 
-fn label_meaning(key: &str) -> ColumnMeaning {
+fn label_column_meaning(key: &str) -> ColumnMeaning {
     ColumnMeaning::Label(key.to_owned())
 }

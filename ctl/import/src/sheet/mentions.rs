@@ -14,7 +14,7 @@ const RANGE_WORDS: &str = "between from range upwards onwards above below zwisch
 
 impl ClassifiedTable {
     /// Single addresses in comments and other text. The audit deals with ranges, and with text that may mean more.
-    pub(super) fn read_mentions(
+    pub(super) fn read_mentioned_addresses(
         &self,
         cells: &RowCells<'_>,
         own: RowAddressSpan,
@@ -38,7 +38,7 @@ impl ClassifiedTable {
                     | ColumnMeaning::Other
                     | ColumnMeaning::Unknown
             );
-            if may_have_addresses && address::is_mistyped_neighbor(cell, own.span.first) {
+            if may_have_addresses && address::is_mistyped_nearby_address(cell, own.span.first) {
                 let heading = &column.heading;
                 return Err(format!(
                     "{cell:?} is not an address; if column {heading:?} has none, add --column '{heading}=ignore'"

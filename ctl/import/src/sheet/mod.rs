@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use allocator::name::Name;
 use allocator::prefix::Prefix;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use assignment::AddressIntervalMap;
 use cells::{AddressRole, RowAddressSpan, RowSkipReason};
@@ -104,7 +104,7 @@ impl ImportTables {
         grids: Vec<ImportTable>,
         stated: &[(String, String)],
         space: &Name,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let mut sheets = Self {
             tables: Vec::new(),
             ignored: Vec::new(),
@@ -193,7 +193,7 @@ impl ImportTables {
             self.notes.extend(remarks);
         }
         self.choose_names();
-        let queued = self.lay_out_pools(pools);
+        let queued = self.build_pool_requests(pools);
         self.assign_addresses(pools);
         self.check_and_summarize_free_text(pools);
         queued
@@ -340,7 +340,7 @@ impl ImportTables {
         let first = entry.span.first;
         let is_public = || {
             self.locate_row(entry.row).0.grid.origin == TableSource::Objects
-                && !address::is_private(first)
+                && !address::is_private_address(first)
         };
         let is_text = self.locate_row(entry.row).0.grid.origin == TableSource::FreeText;
         match entry.role {

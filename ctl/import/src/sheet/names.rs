@@ -21,11 +21,11 @@ impl ImportTables {
         let hashes = self.entries.iter().map(|entry| {
             let (table, row) = self.locate_row(entry.row);
             let name = sanitize_name(table.row_name(row)).filter(|_| is_named(entry));
-            hash((entry.role == AddressRole::Network, name))
+            hash_to_u64((entry.role == AddressRole::Network, name))
         });
         let hashes: Vec<u64> = hashes.collect();
         let in_file = |sheets: &Self, at: usize| {
-            hash((
+            hash_to_u64((
                 &sheets.locate_row(sheets.entries[at].row).0.grid.file,
                 hashes[at],
             ))
@@ -57,7 +57,7 @@ impl ImportTables {
         }
         drop((firsts, owners));
         if self.spaces.len() > 1 {
-            let key = |entry: &AddressEntry, at: usize| hash((hashes[at], entry.span));
+            let key = |entry: &AddressEntry, at: usize| hash_to_u64((hashes[at], entry.span));
             let mut spaces: HashMap<u64, Option<u32>> = HashMap::new();
             for &at in &named {
                 let entry = &self.entries[at];
@@ -106,6 +106,6 @@ pub(super) fn dashed_cidr(block: Prefix) -> String {
     block.to_string().replace('/', "-")
 }
 
-fn hash(value: impl Hash) -> u64 {
+fn hash_to_u64(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }

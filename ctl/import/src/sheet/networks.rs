@@ -12,16 +12,16 @@ use crate::address::{self, AddressSpan};
 use crate::headings::ColumnMeaning;
 use crate::pools::{ImportPoolIndex, PoolBlock, enclosing_blocks};
 use crate::sanitize_names::{add_annotation, sanitize_name};
-use crate::step::Step;
+use crate::step::ImportStep;
 
 /// A shorter mask is a placeholder.
 const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
 
 /// A network of the files, by space and block.
-type Networks = BTreeMap<(u32, Prefix), Network>;
+type ImportedNetworks = BTreeMap<(u32, Prefix), ImportedNetwork>;
 
 #[derive(Debug)]
-struct Network {
+struct ImportedNetwork {
     /// The entry that names it first.
     entry: usize,
     /// It has no row of its own.
@@ -66,8 +66,9 @@ impl ImportTables {
                         .any(|block| declared.contains(&(entry.space, block))),
                 }
             };
-            let may_be =
-                native.may_be_networks() && !pools.has_forced_pool() && networks.peek().is_some();
+            let may_be = native.may_be_network_table()
+                && !pools.has_forced_pool()
+                && networks.peek().is_some();
             if may_be && networks.clone().all(is_new) {
                 declared.extend(networks.map(|entry| (entry.space, entry.span.enclosing())));
                 self.tables[at].native = None;
@@ -92,12 +93,12 @@ impl ImportTables {
         }
     }
 
-    pub(super) fn lay_out_pools(&mut self, pools: &mut ImportPoolIndex) -> Vec<RowRequest> {
-        let mut networks = Networks::new();
+    pub(super) fn build_pool_requests(&mut self, pools: &mut ImportPoolIndex) -> Vec<RowRequest> {
+        let mut networks = ImportedNetworks::new();
         for at in 0..self.entries.len() {
             let entry = &mut self.entries[at];
             if entry.role == AddressRole::Network {
-                let new = Network {
+                let new = ImportedNetwork {
                     entry: at,
                     is_implied: false,
                     gateway: None,
@@ -132,11 +133,11 @@ impl ImportTables {
     /// The subnets of hosts that no pool or row has yet.
     fn implied_subnets(
         &self,
-        declared: &Networks,
+        declared: &ImportedNetworks,
         divided: &HashSet<(u32, Prefix)>,
         pools: &ImportPoolIndex,
-    ) -> Networks {
-        let mut implied = Networks::new();
+    ) -> ImportedNetworks {
+        let mut implied = ImportedNetworks::new();
         // A title, or a /32 in a column of networks, gives a pool only to a host that has no other.
         for is_last_resort in [false, true] {
             for (at, entry) in self.entries.iter().enumerate() {
@@ -181,7 +182,7 @@ impl ImportTables {
                 if is_wanted && is_possible {
                     implied.insert(
                         (entry.space, subnet),
-                        Network {
+                        ImportedNetwork {
                             entry: at,
                             is_implied: true,
                             gateway: None,
@@ -194,7 +195,7 @@ impl ImportTables {
     }
 
     /// A new pool gets the first gateway in it. An existing pool is not changed; its gateway is reserved by a claim.
-    fn assign_gateways(&mut self, networks: &mut Networks, pools: &ImportPoolIndex) {
+    fn assign_gateways(&mut self, networks: &mut ImportedNetworks, pools: &ImportPoolIndex) {
         let gateways = self
             .entries
             .iter()
@@ -249,7 +250,7 @@ impl ImportTables {
     fn pool_request(
         &self,
         block: Prefix,
-        network: &Network,
+        network: &ImportedNetwork,
         is_leaf: bool,
         pools: &mut ImportPoolIndex,
     ) -> RowRequest {
@@ -258,7 +259,7 @@ impl ImportTables {
         let mut location = self.location(entry.row);
         location.is_implied = network.is_implied;
         if pools.mark_pool_declared(space, block) {
-            return RowRequest::Step(Step::Exists(location));
+            return RowRequest::Step(ImportStep::Exists(location));
         }
         let (table, row) = self.locate_row(entry.row);
         let (mut fields, name, written) = if network.is_implied {

@@ -9,7 +9,7 @@ const FREE_STATUS_WORDS: &str = "free available unused unassigned unallocated va
 const USED_STATUS_WORDS: &str = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
 
 /// Words in a comment that say that its address is a former one, or a server that the host only uses.
-const REFERENCE_WORDS: &str = "was formerly former previously old replaces replaced moved migrated fruher ehemals vorher dns ntp syslog resolver";
+const ADDRESS_REFERENCE_WORDS: &str = "was formerly former previously old replaces replaced moved migrated fruher ehemals vorher dns ntp syslog resolver";
 
 /// People also write a dash or "n/a" for nothing, and spreadsheets `#N/A`.
 pub(super) fn is_empty_or_placeholder(cell: &str) -> bool {
@@ -40,7 +40,7 @@ pub(super) fn is_reference_comment(comment: &str) -> bool {
         .map(normalize_heading);
     let word = words
         .find(|word| !word.is_empty() && !word_list_contains("from at is ip address server", word));
-    word.is_some_and(|word| word_list_contains(REFERENCE_WORDS, &word))
+    word.is_some_and(|word| word_list_contains(ADDRESS_REFERENCE_WORDS, &word))
         && address::scan_for_addresses(comment).items.len() == 1
 }
 

@@ -5,10 +5,10 @@
 
 use allocator::name::{DESCRIPTION_BYTES_MAX, LABEL_VALUE_BYTES_MAX};
 use allocator::prefix::Prefix;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use serde_json::{Map, Value};
 
-use super::classify::{ClassificationBasis, ClassifiedColumns, meaning_of_field};
+use super::classify::{ClassificationBasis, ClassifiedColumns, parse_column_meaning};
 use super::status_words::is_empty_or_placeholder;
 use crate::address::{self, AddressItem};
 use crate::columns::parse_integer_cell;
@@ -79,7 +79,7 @@ impl ClassifiedTable {
         grid: ImportTable,
         first_row: usize,
         stated: &[(String, String)],
-    ) -> Result<Self, Failure> {
+    ) -> Result<Self, CliError> {
         let fixed = free_text::FREE_TEXT_COLUMNS
             .map(|(heading, field)| (heading.to_owned(), field.to_owned()));
         let stated = if grid.origin == TableSource::FreeText {
@@ -104,7 +104,7 @@ impl ClassifiedTable {
             (may_be_own && has_blocks && native_format::has_native_headings(&grid.headings))
                 .then(|| native_format::NativeColumns::from_headings(&grid.headings, stated))
                 .transpose()
-                .map_err(|reason| Failure::File(format!("{}: {reason}", grid.file)))?;
+                .map_err(|reason| CliError::File(format!("{}: {reason}", grid.file)))?;
         let mut table = Self {
             range_start_columns: indexes
                 .filter(|at| field_of(*at) == Some("first"))
@@ -314,7 +314,7 @@ impl ClassifiedTable {
             if column.basis == ClassificationBasis::Content && !read_as.is_empty() {
                 guessed.push(format!("{heading} as {read_as}"));
             }
-            if let Some(field) = field.filter(|field| meaning_of_field(field).is_none()) {
+            if let Some(field) = field.filter(|field| parse_column_meaning(field).is_none()) {
                 remarks.push(format!(
                     "--column '{heading}={field}' has no effect: a sheet has no such field"
                 ));

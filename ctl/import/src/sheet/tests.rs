@@ -7,8 +7,8 @@ use expect_test::{Expect, expect};
 use serde_json::Value;
 
 use super::*;
-use crate::read::{FreeTextMode, ReadOptions, read_text};
-use crate::step::Step;
+use crate::read::{FreeTextMode, ReadOptions, read_text_file};
+use crate::step::ImportStep;
 
 pub(super) fn check_table_import(text: &str, expected: &Expect) {
     let stated = [("Switchport", "label:port"), ("Box", "label:device")]
@@ -23,7 +23,8 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
         sheets: Vec::new(),
         bytes: Arc::default(),
     };
-    let grids = read_text(Path::new("f"), text.as_bytes(), &options, &mut |_, _| true).unwrap();
+    let grids =
+        read_text_file(Path::new("f"), text.as_bytes(), &options, &mut |_, _| true).unwrap();
     let mut sheets = ImportTables::new(grids, &stated, &space).unwrap();
     let mut pools = ImportPoolIndex::default();
     let mut queued = sheets.resolve_rows(&mut pools, &stated);
@@ -53,8 +54,10 @@ pub(super) fn check_table_import(text: &str, expected: &Expect) {
             RowRequest::Row(location, ParsedRow::Invalid(cause)) => {
                 (location, format!("wrong: {cause}"))
             }
-            RowRequest::Step(Step::Skipped { location, .. }) if location.is_implied => return None,
-            RowRequest::Step(Step::Skipped {
+            RowRequest::Step(ImportStep::Skipped { location, .. }) if location.is_implied => {
+                return None;
+            }
+            RowRequest::Step(ImportStep::Skipped {
                 location,
                 reason,
                 detail,
@@ -97,7 +100,7 @@ fn vlan_numbers_and_gateways_are_normalized() {
 }
 
 #[test]
-fn two_columns_of_one_meaning_are_both_kept() {
+fn second_column_with_same_meaning_is_kept_as_label() {
     check_table_import(
         "IP,Hostname,DNS Name,Owner,Contact,MAC,MAC Address,VLAN,VLAN ID\n\
          10.1.0.1,web,web.example.org,Jo,Ann,02:00:00:00:aa:01,02:00:00:00:aa:02,7,7\n10.1.0.2,WEB2,web2,,Ann,,02:00:00:00:aa:03,,8\n",
@@ -210,7 +213,7 @@ fn device_column_is_the_name_if_there_is_no_name_column() {
 }
 
 #[test]
-fn a_sheet_with_several_tables_is_read_whole() {
+fn all_tables_in_one_sheet_are_imported() {
     check_table_import(
         "Servers\nIP,Host\n10.61.0.1,srv1\n\nClients\nIP Address,Hostname,Owner,Comment\n10.61.0.5,pc1,bob,x\n",
         &expect![[r#"
@@ -231,7 +234,7 @@ fn a_sheet_with_several_tables_is_read_whole() {
 }
 
 #[test]
-fn german_and_unknown_headings_are_handled() {
+fn tables_with_german_or_unknown_headings_are_imported() {
     check_table_import(
         "Subnetz,VLAN-Nr.,IP-Adresse,Ger\u{e4}t,Notizen\n10.6.0.0/24,7,,,B\u{fc}ro\n,,10.6.0.3,Drucker S\u{fc}d,2. OG\n,,10.6.0.4,,\n",
         &expect![[r#"
@@ -344,7 +347,7 @@ fn only_qualified_names_and_valid_macs_become_host_labels() {
 }
 
 #[test]
-fn ranges_and_further_interfaces_get_no_host_labels() {
+fn ranges_and_secondary_interfaces_get_no_dns_or_mac_label() {
     check_table_import(
         "IP,IPv6,BMC,Hostname,MAC\n10.1.0.1/24,2001:db8::1/64,10.1.0.101,web.example.org,02:00:5e:aa:00:01\n\
          10.1.0.8-10.1.0.9,,,dhcp.example.org,\n",

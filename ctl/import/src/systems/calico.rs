@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{build_claim_fields, join_owner_parts, skip_other_kind, string_at_path};
 use crate::parsed_row::ParsedRow;
 
-pub(super) fn parse_claims(item: &Value) -> Vec<ParsedRow> {
+pub(super) fn parse_calico_claims(item: &Value) -> Vec<ParsedRow> {
     if string_at_path(item, &["kind"]) != "IPAMBlock" {
         return vec![skip_other_kind(item)];
     }
@@ -43,7 +43,7 @@ pub(super) fn parse_claims(item: &Value) -> Vec<ParsedRow> {
                 .map(Prefix::single)
                 .filter(|single| block.contains(*single))
             {
-                Some(single) => address_claim(single, host, attribute),
+                Some(single) => calico_address_to_claim(single, host, attribute),
                 None => {
                     ParsedRow::Invalid(format!("allocations[{ordinal}] lies outside of {block}"))
                 }
@@ -52,7 +52,7 @@ pub(super) fn parse_claims(item: &Value) -> Vec<ParsedRow> {
         .collect()
 }
 
-fn address_claim(single: Prefix, host: &str, attribute: &Value) -> ParsedRow {
+fn calico_address_to_claim(single: Prefix, host: &str, attribute: &Value) -> ParsedRow {
     let of = |part: &str| string_at_path(attribute, &["secondary", part]);
     let handle = string_at_path(attribute, &["handle_id"]);
     // Calico keeps an address for a while after its holder has left (`releasedAt`), and then hands it out again.

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use allocator::prefix::{Address, Prefix};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::input::text::unreadable;
 use sha2::{Digest, Sha256};
 
@@ -27,11 +27,11 @@ struct ContainerInterface {
 }
 
 /// Reads the directory, and calls `each` with every file and its parsed row until it returns false.
-pub(crate) fn read_state_directory(
+pub(crate) fn read_host_local_directory(
     folder: &Path,
     node: &str,
     mut each: impl FnMut(Arc<str>, ParsedRow) -> bool,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     // "." takes the directory's name as the network name; a symlink keeps its own name.
     let folder = match folder.file_name() {
         Some(_) => folder,
@@ -39,7 +39,7 @@ pub(crate) fn read_state_directory(
     };
     if folder.file_name().is_none() {
         let reason = format!("{} does not have a valid network name", folder.display());
-        return Err(Failure::Usage(reason));
+        return Err(CliError::Usage(reason));
     }
     let mut networks = vec![folder.to_owned()];
     for path in list_directory_sorted(folder)? {
@@ -55,7 +55,7 @@ pub(crate) fn read_state_directory(
     Ok(())
 }
 
-fn list_directory_sorted(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn list_directory_sorted(folder: &Path) -> Result<Vec<PathBuf>, CliError> {
     let listed = fs::read_dir(folder).map_err(|source| unreadable(folder, source))?;
     let mut paths = Vec::new();
     for entry in listed {
@@ -69,7 +69,7 @@ fn read_network_directory(
     folder: &Path,
     node: &str,
     each: &mut impl FnMut(Arc<str>, ParsedRow) -> bool,
-) -> Result<bool, Failure> {
+) -> Result<bool, CliError> {
     let name_of = |path: &Path| {
         path.file_name()
             .map(|name| name.to_string_lossy().into_owned())
@@ -111,7 +111,7 @@ fn read_network_directory(
         addresses.sort();
         for (index, (address, file)) in addresses.into_iter().enumerate() {
             let parsed = ParsedRow::Claim(build_claim_fields(
-                &claim_name(&network, node, &container, &interface, index),
+                &container_claim_name(&network, node, &container, &interface, index),
                 &Prefix::single(address).to_string(),
                 &join_owner_parts(&[node, &network, &container, &interface]),
                 &[
@@ -129,7 +129,13 @@ fn read_network_directory(
     Ok(true)
 }
 
-fn claim_name(network: &str, node: &str, container: &str, interface: &str, index: usize) -> String {
+fn container_claim_name(
+    network: &str,
+    node: &str,
+    container: &str,
+    interface: &str,
+    index: usize,
+) -> String {
     let identity = [network, node, container, interface, &index.to_string()].join("\0");
     let mut name = "cni.".to_owned();
     for byte in &Sha256::digest(identity.as_bytes())[..20] {

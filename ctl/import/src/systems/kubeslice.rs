@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{build_claim_fields, skip_other_kind, string_at_path};
 use crate::parsed_row::ParsedRow;
 
-pub(super) fn parse_claims(item: &Value) -> Vec<ParsedRow> {
+pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
     if string_at_path(item, &["kind"]) != "SliceIpam" {
         return vec![skip_other_kind(item)];
     }

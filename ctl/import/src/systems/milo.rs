@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{skip_other_kind, string_at_path};
 use crate::parsed_row::ParsedRow;
 
-pub(super) fn parse_claims(item: &Value) -> Vec<ParsedRow> {
+pub(super) fn parse_milo_claims(item: &Value) -> Vec<ParsedRow> {
     let cidr = string_at_path(item, &["status", "allocatedCIDR"]);
     match (
         string_at_path(item, &["kind"]),

@@ -33,17 +33,17 @@ pub(super) enum SourceSystem {
 }
 
 /// The claims of one object.
-pub(super) fn parse_claims(from: &SourceSystem, item: &Value) -> Vec<ParsedRow> {
+pub(super) fn parse_source_claims(from: &SourceSystem, item: &Value) -> Vec<ParsedRow> {
     // Several systems have an IPPool or an IPClaim.
     let version = string_at_path(item, &["apiVersion"]);
     if !version.is_empty() && !version.contains(from.api_group()) {
         return vec![skip_other_kind(item)];
     }
     match from {
-        SourceSystem::Milo => milo::parse_claims(item),
-        SourceSystem::Kubeslice => kubeslice::parse_claims(item),
-        SourceSystem::Calico => calico::parse_claims(item),
-        SourceSystem::Whereabouts => whereabouts::parse_claims(item),
+        SourceSystem::Milo => milo::parse_milo_claims(item),
+        SourceSystem::Kubeslice => kubeslice::parse_kubeslice_claims(item),
+        SourceSystem::Calico => calico::parse_calico_claims(item),
+        SourceSystem::Whereabouts => whereabouts::parse_whereabouts_claims(item),
         // A directory has no objects.
         SourceSystem::HostLocal { .. } => Vec::new(),
     }

@@ -10,7 +10,7 @@ fn check_imported_claims(from: &SourceSystem, printed: &str, expected: &Expect) 
     let items = printed["items"].as_array().unwrap();
     let messages: Vec<String> = items
         .iter()
-        .flat_map(|item| parse_claims(from, item))
+        .flat_map(|item| parse_source_claims(from, item))
         .map(describe_parsed_row)
         .collect();
     expected.assert_eq(&messages.join("\n"));
@@ -148,7 +148,7 @@ fn whereabouts_reservations_become_claims() {
 }
 
 #[test]
-fn host_local_reads_top_directory_or_one_network() {
+fn host_local_import_accepts_state_or_network_directory() {
     let folder = tempfile::tempdir().unwrap();
     let network = folder.path().join("podnet");
     fs::create_dir(&network).unwrap();
@@ -164,7 +164,7 @@ fn host_local_reads_top_directory_or_one_network() {
     }
     let read = |path: &std::path::Path| {
         let mut lines = Vec::new();
-        host_local::read_state_directory(path, "node-7", |file, parsed| {
+        host_local::read_host_local_directory(path, "node-7", |file, parsed| {
             let file = file.rsplit('/').next().unwrap_or_default().to_owned();
             lines.push(format!("{file} {}", describe_parsed_row(parsed)));
             true
@@ -182,10 +182,11 @@ fn host_local_reads_top_directory_or_one_network() {
     // A path that ends in "." still yields the network's name.
     fs::create_dir(network.join("sub")).unwrap();
     assert_eq!(read(&network.join("sub").join("..")), whole);
-    let root =
-        host_local::read_state_directory(std::path::Path::new("/"), "n", |_, _| true).unwrap_err();
+    let root = host_local::read_host_local_directory(std::path::Path::new("/"), "n", |_, _| true)
+        .unwrap_err();
     assert_eq!(root.exit_code(), 2, "{root}");
     assert!(
-        host_local::read_state_directory(&folder.path().join("none"), "n", |_, _| true).is_err()
+        host_local::read_host_local_directory(&folder.path().join("none"), "n", |_, _| true)
+            .is_err()
     );
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use api::scalar::Time;
 use ctl_core::clock;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::progress::Progress;
 use tokio::signal::unix::{SignalKind, signal};
@@ -19,18 +19,18 @@ const CHECKSUM_BYTES: usize = 4;
 /// The prefix and suffix of backup file names. The time is between them, so names sort chronologically.
 const BACKUP_NAME_AFFIXES: (&str, &str) = ("ipamd-", ".backup");
 
-pub(super) async fn backup(
+pub(super) async fn run_backup_command(
     context: &Context,
     target: &Path,
     keep: Option<u16>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if !target.is_dir() {
         if keep.is_some() {
             let reason = format!(
                 "--keep needs a directory, and {} is not one",
                 target.display()
             );
-            return Err(Failure::Usage(reason));
+            return Err(CliError::Usage(reason));
         }
         return save_backup(context, target).await;
     }
@@ -44,7 +44,7 @@ pub(super) async fn backup(
     );
     save_backup(context, &target.join(name)).await?;
     let Some(keep) = keep else { return Ok(()) };
-    delete_old_backups(target, keep.into()).map_err(|source| Failure::Local {
+    delete_old_backups(target, keep.into()).map_err(|source| CliError::Local {
         what: format!("cannot delete old backups in {}", target.display()),
         source,
     })
@@ -67,8 +67,8 @@ fn delete_old_backups(folder: &Path, keep: usize) -> io::Result<()> {
     Ok(())
 }
 
-async fn save_backup(context: &Context, path: &Path) -> Result<(), Failure> {
-    let failed = |source| Failure::Local {
+async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
+    let failed = |source| CliError::Local {
         what: format!("cannot write {}", path.display()),
         source,
     };
@@ -89,7 +89,7 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), Failure> {
     let unfinished = FileRemovedOnDrop(unfinished);
     let size = tokio::select! {
         size = stream_backup(context, &mut file, failed) => size?,
-        _ = terminated.recv() => return Err(Failure::Aborted),
+        _ = terminated.recv() => return Err(CliError::Aborted),
     };
     let kept = file
         .sync_all()
@@ -113,8 +113,8 @@ impl Drop for FileRemovedOnDrop {
 async fn stream_backup(
     context: &Context,
     to: &mut impl Write,
-    failed: impl Fn(io::Error) -> Failure,
-) -> Result<u64, Failure> {
+    failed: impl Fn(io::Error) -> CliError,
+) -> Result<u64, CliError> {
     let progress = Progress::spinner();
     progress.set_status("the node is copying its state".to_owned());
     let mut backup = context.client.backup_show().await?;
@@ -134,7 +134,7 @@ async fn stream_backup(
     }
     progress.end();
     if held != sum.to_le_bytes() {
-        return Err(Failure::File(
+        return Err(CliError::File(
             "the backup was damaged in transit: its checksum does not match; try again".to_owned(),
         ));
     }

@@ -2,11 +2,14 @@
 
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 
 use crate::confirm::confirm;
 
-pub(super) async fn run(context: &Context, destroy: ConfirmFlags) -> Result<(), Failure> {
+pub(super) async fn correct_cluster_time(
+    context: &Context,
+    destroy: ConfirmFlags,
+) -> Result<(), CliError> {
     let mut result = context.client.with_dry_run().time_correct().await?.body;
     if result.step_seconds > 0 && !destroy.dry_run.dry_run {
         let what = format!(

@@ -3,7 +3,7 @@
 use api::scalar::Hex128;
 use api::views::{Cluster, Digest};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, Column, Row, columns};
 use serde::Serialize;
 
@@ -43,7 +43,7 @@ impl Row for NodeDigest {
 pub(super) async fn compare_node_digests(
     context: &Context,
     revision: Option<u64>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     // The node's error is reported when it is asked for its digest.
     let cluster = context.client.cluster_show().await.ok();
     let endpoints = node_endpoints(context, cluster.map(|answer| answer.body).as_ref());
@@ -74,11 +74,11 @@ pub(super) async fn compare_node_digests(
         output::note("only one node answered: nothing was compared");
     }
     if digests.windows(2).any(|pair| pair[0] != pair[1]) {
-        return Err(Failure::DigestsDiffer);
+        return Err(CliError::DigestsDiffer);
     }
     match failures.first() {
         None => Ok(()),
-        Some(first) => Err(Failure::Several {
+        Some(first) => Err(CliError::Several {
             failed: failures.len(),
             total: rows.len(),
             code: first.exit_code(),
@@ -104,7 +104,7 @@ async fn fetch_node_digest(
     context: &Context,
     endpoint: &str,
     revision: Option<u64>,
-) -> Result<Digest, Failure> {
+) -> Result<Digest, CliError> {
     let client = context.settings.client_of(&[endpoint.to_owned()])?;
     let revision = match revision {
         Some(revision) => revision,

@@ -9,7 +9,7 @@ use api::views::{Cluster, Member, MemberRole};
 use client::{Answer, Error};
 use ctl_core::args::DryRun;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 use tokio::time::{Instant, sleep};
 
@@ -21,7 +21,7 @@ use super::{print_cluster_status, print_membership_change};
 /// Pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-pub(super) async fn member_add(context: &Context, add: MemberAdd) -> Result<(), Failure> {
+pub(super) async fn member_add(context: &Context, add: MemberAdd) -> Result<(), CliError> {
     let MemberAdd {
         id,
         address,
@@ -47,7 +47,7 @@ pub(super) async fn member_add(context: &Context, add: MemberAdd) -> Result<(), 
 pub(super) async fn member_replace(
     context: &Context,
     replace: MemberReplace,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let MemberReplace {
         id,
         address,
@@ -58,7 +58,7 @@ pub(super) async fn member_replace(
     let cluster = context.client.cluster_show().await?.body;
     let old = cluster.members.into_iter().find(|member| member.id == id);
     let old = old.ok_or_else(|| {
-        Failure::NotFound(format!(
+        CliError::NotFound(format!(
             "node {id} is not a member; 'ipamctl cluster add {id} --address HOST:PORT --voter' adds it"
         ))
     })?;
@@ -87,7 +87,7 @@ async fn add_and_promote_member(
     id: u64,
     member: &requests::MemberAdd,
     patience: WaitFlags,
-) -> Result<Cluster, Failure> {
+) -> Result<Cluster, CliError> {
     let started = Instant::now();
     let until = started + Duration::from_secs(patience.wait);
     let client = &context.client;
@@ -125,7 +125,7 @@ async fn retry_until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>
     waiting: &str,
     rest: &str,
     mut ask: impl FnMut() -> F,
-) -> Result<Answer<Cluster>, Failure> {
+) -> Result<Answer<Cluster>, CliError> {
     let mut told = String::new();
     loop {
         let error = match ask().await {
@@ -169,7 +169,7 @@ pub(super) async fn transfer_leadership(
     context: &Context,
     id: Option<u64>,
     dry_run: DryRun,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let id = match id {
         Some(id) => id,
         None => most_advanced_voter(&context.client.cluster_show().await?.body)?,
@@ -184,7 +184,7 @@ pub(super) async fn transfer_leadership(
 }
 
 /// The voter, other than the leader, with the most complete log.
-fn most_advanced_voter(cluster: &Cluster) -> Result<u64, Failure> {
+fn most_advanced_voter(cluster: &Cluster) -> Result<u64, CliError> {
     let others = cluster
         .members
         .iter()
@@ -192,5 +192,5 @@ fn most_advanced_voter(cluster: &Cluster) -> Result<u64, Failure> {
     let most_advanced_voter = others.max_by_key(|member| member.matched_index);
     most_advanced_voter
         .map(|member| member.id)
-        .ok_or_else(|| Failure::NotFound("there is no other voter".to_owned()))
+        .ok_or_else(|| CliError::NotFound("there is no other voter".to_owned()))
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use api::views::Cluster;
 use ctl_core::args::{ConfirmFlags, DryRun};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
 
 use crate::args::ClusterCommand;
@@ -23,7 +23,10 @@ use crate::confirm::confirm;
 use self::digest::compare_node_digests;
 use self::status::print_cluster_status;
 
-pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<(), Failure> {
+pub(super) async fn run_cluster_command(
+    context: &Context,
+    command: ClusterCommand,
+) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status => {
             let cluster = context.client.cluster_show().await?.body;
@@ -35,7 +38,9 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
         ClusterCommand::Transfer { id, dry_run } => {
             members::transfer_leadership(context, id, dry_run).await
         }
-        ClusterCommand::Backup { file, keep } => backup::backup(context, &file, keep).await,
+        ClusterCommand::Backup { file, keep } => {
+            backup::run_backup_command(context, &file, keep).await
+        }
         ClusterCommand::Recover { status: true, .. } => {
             recover::status::show_recovery_status(context).await
         }
@@ -56,7 +61,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
                 release_unlisted,
                 keep_closed,
             };
-            recover::run(context, &options).await
+            recover::run_recover_command(context, &options).await
         }
         ClusterCommand::Promote { id, dry_run } => {
             let cluster = context.writer(dry_run).member_promote(id).await?.body;
@@ -72,9 +77,13 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<()
             print_cluster_status(context, &cluster)
         }
         ClusterCommand::Upgrade { destroy } => upgrade_state_version(context, destroy).await,
-        ClusterCommand::CorrectTime { destroy } => correct_time::run(context, destroy).await,
+        ClusterCommand::CorrectTime { destroy } => {
+            correct_time::correct_cluster_time(context, destroy).await
+        }
         ClusterCommand::Rebuild { id, dry_run } => rebuild_member_state(context, id, dry_run).await,
-        ClusterCommand::Settings(command) => super::settings::run(context, command).await,
+        ClusterCommand::Settings(command) => {
+            super::settings::run_settings_command(context, command).await
+        }
         ClusterCommand::Digest { revision } => compare_node_digests(context, revision).await,
     }
 }
@@ -88,7 +97,7 @@ fn print_membership_change(id: u64, done: &str, hint: &str, dry_run: DryRun) {
     });
 }
 
-async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Result<(), Failure> {
+async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Result<(), CliError> {
     let dry_run = destroy.dry_run;
     let before = context.client.cluster_show().await?.body.state_version;
     // Scripts written for 0.2.0 run this command without --yes.
@@ -122,7 +131,7 @@ fn newest_known_state_version(cluster: &Cluster) -> u32 {
 /// The polling interval while a state is being rebuilt.
 const REBUILD_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-async fn rebuild_member_state(context: &Context, id: u64, dry_run: DryRun) -> Result<(), Failure> {
+async fn rebuild_member_state(context: &Context, id: u64, dry_run: DryRun) -> Result<(), CliError> {
     let writer = context.writer(dry_run);
     let mut rebuild = writer.member_rebuild(id).await?.body;
     if dry_run.dry_run {

@@ -2,10 +2,10 @@
 
 use api::views::{Cluster, Member, MemberRole};
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{Column, age, columns, shown, table};
 
-pub(super) fn print_cluster_status(context: &Context, cluster: &Cluster) -> Result<(), Failure> {
+pub(super) fn print_cluster_status(context: &Context, cluster: &Cluster) -> Result<(), CliError> {
     print_status_with_readiness(context, cluster, &[])
 }
 
@@ -14,7 +14,7 @@ pub(super) fn print_status_with_readiness(
     context: &Context,
     cluster: &Cluster,
     readiness_lines: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let ids: Vec<String> = cluster
         .members
         .iter()

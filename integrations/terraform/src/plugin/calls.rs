@@ -12,13 +12,13 @@ use super::encode::{
     encode_attribute_path, encode_diagnostics, encode_dynamic_value, encode_schema,
 };
 use super::messages::{
-    ApplyResponse, Capabilities, ConfigRequest, DiagnosticsResponse, DynamicValue, Empty,
-    ImportRequest, ImportResponse, ImportedResource, PlanOrApplyRequest, PlanResponse, ReadRequest,
-    SchemaResponse, StateResponse, UpgradeStateRequest,
+    ApplyResponse, ConfigRequest, DiagnosticsResponse, DynamicValue, Empty, ImportRequest,
+    ImportResponse, ImportedResource, PlanOrApplyRequest, PlanResponse, ReadResourceRequest,
+    SchemaResponse, ServerCapabilities, StateResponse, UpgradeStateRequest,
 };
 use crate::attributes::ResourceKind;
 use crate::data_sources::DataSource;
-use crate::diagnostic::Failure;
+use crate::diagnostic::ProviderError;
 use crate::private::ResourcePrivateState;
 use crate::provider::{Provider, ProviderCallOutcome};
 use crate::schema::AttributeType;
@@ -93,7 +93,7 @@ where
 
 fn get_provider_schema() -> SchemaResponse {
     SchemaResponse {
-        capabilities: Some(Capabilities { plan_destroy: true }),
+        capabilities: Some(ServerCapabilities { plan_destroy: true }),
         provider: Some(encode_schema(&session::provider_attributes())),
         resource_schemas: ResourceKind::ALL
             .map(|kind| (kind.type_name(), encode_schema(kind.attributes())))
@@ -106,7 +106,7 @@ fn get_provider_schema() -> SchemaResponse {
 
 fn validate_resource_config(call: &ConfigRequest) -> Result<DiagnosticsResponse, Status> {
     let config = decode_dynamic_value(call.config.as_ref())?;
-    let result = plan::validate(parse_resource_kind(&call.type_name)?, &config);
+    let result = plan::validate_config_offline(parse_resource_kind(&call.type_name)?, &config);
     Ok(DiagnosticsResponse {
         diagnostics: encode_diagnostics(Vec::new(), result, &config),
     })
@@ -138,7 +138,10 @@ fn configure_provider(
     })
 }
 
-async fn read_resource(provider: &Provider, call: ReadRequest) -> Result<StateResponse, Status> {
+async fn read_resource(
+    provider: &Provider,
+    call: ReadResourceRequest,
+) -> Result<StateResponse, Status> {
     let (kind, state) = (
         parse_resource_kind(&call.type_name)?,
         decode_dynamic_value(call.current_state.as_ref())?,
@@ -217,9 +220,9 @@ async fn import_resource_state(
 ) -> Result<ImportResponse, Status> {
     let kind = parse_resource_kind(&call.type_name)?;
     let (mut imported_resources, mut warnings) = (Vec::new(), Vec::new());
-    let result: Result<(), Failure> = async {
+    let result: Result<(), ProviderError> = async {
         let session = provider.session()?;
-        let state = refresh::import(&session, kind, &call.id, &mut warnings).await?;
+        let state = refresh::import_resource(&session, kind, &call.id, &mut warnings).await?;
         imported_resources.push(ImportedResource {
             type_name: kind.type_name(),
             state: Some(encode_dynamic_value(&state)),
@@ -243,7 +246,7 @@ async fn read_data_source(
     let source = source.ok_or_else(|| Status::not_found(call.type_name.as_str()))?;
     let config = decode_dynamic_value(call.config.as_ref())?;
     let mut state = Value::Null;
-    let result: Result<(), Failure> = async {
+    let result: Result<(), ProviderError> = async {
         let session = provider.session()?;
         state = source.read(&session, &config).await?;
         Ok(())
@@ -267,5 +270,5 @@ fn decode_dynamic_value(encoded: Option<&DynamicValue>) -> Result<Value, Status>
     let bytes = encoded
         .map(|one| one.msgpack.as_slice())
         .unwrap_or_default();
-    value::decode(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
+    value::decode_msgpack(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::messages::{
     self, AttributePath, AttributePathStep, DynamicValue, NestedType, Schema, SchemaBlock,
 };
-use crate::diagnostic::{Diagnostic, Failure};
+use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::value;
 
@@ -25,7 +25,7 @@ fn encode_attribute(attribute: &Attribute) -> messages::Attribute {
         name: attribute.name.clone(),
         json_type: match nested_type {
             Some(_) => Vec::new(),
-            None => json_type(&attribute.kind).to_string().into_bytes(),
+            None => cty_type_json(&attribute.kind).to_string().into_bytes(),
         },
         description: attribute.description.clone(),
         required: attribute.required,
@@ -51,17 +51,17 @@ fn encode_nested_type(kind: &AttributeType) -> Option<NestedType> {
     })
 }
 
-fn json_type(kind: &AttributeType) -> Value {
+fn cty_type_json(kind: &AttributeType) -> Value {
     match kind {
         AttributeType::String => json!("string"),
         AttributeType::Number => json!("number"),
         AttributeType::Bool => json!("bool"),
-        AttributeType::List(item) => json!(["list", json_type(item)]),
-        AttributeType::Map(item) => json!(["map", json_type(item)]),
+        AttributeType::List(item) => json!(["list", cty_type_json(item)]),
+        AttributeType::Map(item) => json!(["map", cty_type_json(item)]),
         AttributeType::Object(attributes) => {
             let types: Value = attributes
                 .iter()
-                .map(|one| (one.name.clone(), json_type(&one.kind)))
+                .map(|one| (one.name.clone(), cty_type_json(&one.kind)))
                 .collect();
             json!(["object", types])
         }
@@ -70,7 +70,7 @@ fn json_type(kind: &AttributeType) -> Value {
 
 pub(super) fn encode_dynamic_value(value: &Value) -> DynamicValue {
     DynamicValue {
-        msgpack: value::encode(value),
+        msgpack: value::encode_msgpack(value),
     }
 }
 
@@ -85,7 +85,7 @@ pub(super) fn encode_attribute_path(attribute: &str) -> AttributePath {
 /// The warnings and errors of a call for a block with this configuration.
 pub(super) fn encode_diagnostics(
     warnings: Vec<Diagnostic>,
-    result: Result<(), Failure>,
+    result: Result<(), ProviderError>,
     config: &Value,
 ) -> Vec<messages::Diagnostic> {
     let errors = result

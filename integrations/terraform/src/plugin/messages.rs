@@ -93,11 +93,11 @@ pub(super) struct SchemaResponse {
     #[prost(btree_map = "string, message", tag = "3")]
     pub(super) data_source_schemas: BTreeMap<String, Schema>,
     #[prost(message, optional, tag = "6")]
-    pub(super) capabilities: Option<Capabilities>,
+    pub(super) capabilities: Option<ServerCapabilities>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Capabilities {
+pub(super) struct ServerCapabilities {
     /// Terraform 1.3 and later then also let the provider plan a destroy.
     #[prost(bool, tag = "1")]
     pub(super) plan_destroy: bool,
@@ -144,7 +144,7 @@ pub(super) struct StateResponse {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct ReadRequest {
+pub(super) struct ReadResourceRequest {
     #[prost(string, tag = "1")]
     pub(super) type_name: String,
     #[prost(message, optional, tag = "2")]

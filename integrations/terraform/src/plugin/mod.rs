@@ -39,13 +39,13 @@ const MAGIC_COOKIE: &str = "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d
 const SOCKET_DIRECTORY_BYTES_MAX: usize = 70;
 
 #[derive(Default)]
-struct Server {
+struct PluginServer {
     provider: Provider,
     shutdown: Notify,
 }
 
 /// Serves Terraform until it asks the plugin to stop, or exits.
-pub(crate) async fn serve() -> anyhow::Result<()> {
+pub(crate) async fn serve_plugin() -> anyhow::Result<()> {
     ensure!(
         env::var("TF_PLUGIN_MAGIC_COOKIE").is_ok_and(|cookie| cookie == MAGIC_COOKIE),
         "this is version {} of a plugin that OpenTofu or Terraform starts; docs/guides/terraform.md shows how to install it",
@@ -78,7 +78,7 @@ pub(crate) async fn serve() -> anyhow::Result<()> {
         certificate.unwrap_or_default()
     )?;
 
-    let server = Arc::new(Server::default());
+    let server = Arc::new(PluginServer::default());
     let mut parent_check = tokio::time::interval(Duration::from_secs(1));
     loop {
         tokio::select! {
@@ -115,7 +115,7 @@ fn self_signed_tls_acceptor() -> anyhow::Result<(TlsAcceptor, String)> {
 }
 
 async fn handshake_and_serve(
-    server: Arc<Server>,
+    server: Arc<PluginServer>,
     acceptor: Option<TlsAcceptor>,
     stream: UnixStream,
 ) -> anyhow::Result<()> {
@@ -126,7 +126,7 @@ async fn handshake_and_serve(
 }
 
 async fn serve_connection(
-    server: Arc<Server>,
+    server: Arc<PluginServer>,
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
 ) -> anyhow::Result<()> {
     let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {

@@ -10,7 +10,9 @@ use hyper::HeaderMap;
 use super::authenticate::bearer_token;
 use super::authorization::hidden_tenant_problem;
 use super::first_token::UPGRADE_NEEDED_MESSAGE;
-use super::{AccessControl, AccessRequest, ConnectionCredentials, Identity, RequestAuthorization};
+use super::{
+    AccessControl, AccessRequest, CallerIdentity, ConnectionCredentials, RequestAuthorization,
+};
 use crate::metrics::http::count_anonymous_request;
 
 /// How stale the state may be for a read of tokens, bindings, the audit log or a backup. A node that
@@ -68,7 +70,7 @@ impl AccessControl {
     async fn authenticate_bootstrap_token_only(
         &self,
         headers: &HeaderMap,
-    ) -> Result<Identity, Problem> {
+    ) -> Result<CallerIdentity, Problem> {
         let waiting = || {
             let detail =
                 "This node cannot authenticate requests yet: it is waiting for the cluster.";
@@ -87,7 +89,7 @@ impl AccessControl {
                 "Refused: {UPGRADE_NEEDED_MESSAGE}."
             )));
         }
-        Ok(Identity {
+        Ok(CallerIdentity {
             actor: "token:bootstrap".into(),
             credentials: Vec::new(),
             node: None,
@@ -98,7 +100,7 @@ impl AccessControl {
     /// The credential that permits the request.
     fn find_permitting_credential(
         &self,
-        identity: &Identity,
+        identity: &CallerIdentity,
         permission: Permission,
         access_request: &AccessRequest<'_>,
     ) -> Result<PresentedCredential, Problem> {

@@ -12,15 +12,15 @@ use hyper::header::AUTHORIZATION;
 
 use super::first_token::{hash_token, is_well_formed_token};
 use super::token_cache::CachedIdentity;
-use super::{AccessControl, Identity, ProxiedUser, TokenCache};
+use super::{AccessControl, CallerIdentity, ProxiedUser, TokenCache};
 use crate::replica::Consistency;
 
 /// How long a request with an unknown credential waits for this node to catch up.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
+const CREDENTIAL_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The maximum size of a token.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
 /// How long a connection's identity is cached. Newly granted roles take effect on it after at most this long.
-const IDENTITY_TTL_MS: u64 = 5_000;
+const IDENTITY_CACHE_TTL_MS: u64 = 5_000;
 
 impl AccessControl {
     /// The caller's identity, cached for a connection that repeats the same token.
@@ -28,7 +28,7 @@ impl AccessControl {
         &self,
         headers: &HeaderMap,
         shown: ConnectionCredentials<'_>,
-    ) -> Result<Arc<Identity>, Problem> {
+    ) -> Result<Arc<CallerIdentity>, Problem> {
         if let Some(user) = shown.proxied {
             return Ok(Arc::new(self.identify_proxied_user(user, shown).await?));
         }
@@ -39,7 +39,8 @@ impl AccessControl {
         let last = shown.last_token.zip(token);
         if let Some(before) = last.and_then(|(last, token)| last.get(token)) {
             let ends_at_ms = before.identity.ends_at_ms;
-            let is_fresh = before.epoch == epoch && before.at_ms.abs_diff(now_ms) < IDENTITY_TTL_MS;
+            let is_fresh =
+                before.epoch == epoch && before.at_ms.abs_diff(now_ms) < IDENTITY_CACHE_TTL_MS;
             if is_fresh && ends_at_ms.is_none_or(|end| end > now_ms) {
                 return Ok(before.identity);
             }
@@ -61,7 +62,7 @@ impl AccessControl {
         &self,
         headers: &HeaderMap,
         shown: ConnectionCredentials<'_>,
-    ) -> Result<Identity, Problem> {
+    ) -> Result<CallerIdentity, Problem> {
         let identity = match bearer_token(headers)? {
             None => self.identify_by_certificate(shown).await?,
             Some(token) if token.matches('.').count() == 2 => self.identify_by_jwt(token).await?,
@@ -75,7 +76,7 @@ impl AccessControl {
     async fn identify_by_certificate(
         &self,
         shown: ConnectionCredentials<'_>,
-    ) -> Result<Identity, Problem> {
+    ) -> Result<CallerIdentity, Problem> {
         let name = shown.certificate_name.ok_or_else(|| {
             Problem::unauthenticated("Send a token: `Authorization: Bearer TOKEN`.")
         })?;
@@ -89,7 +90,7 @@ impl AccessControl {
             .credentials_of(&[Bearer::Certificate(name.into())])
             .await?;
         let unknown = || Problem::unauthenticated("No role binding matches your certificate.");
-        Ok(Identity {
+        Ok(CallerIdentity {
             actor: format!("certificate:{name}").into(),
             credentials: vec![credentials.pop().ok_or_else(unknown)?],
             node: None,
@@ -97,7 +98,7 @@ impl AccessControl {
         })
     }
 
-    async fn identify_by_token(&self, token: &str) -> Result<Identity, Problem> {
+    async fn identify_by_token(&self, token: &str) -> Result<CallerIdentity, Problem> {
         // Unknown and expired tokens get the same message.
         let refused = || Problem::unauthenticated("The token is unknown, revoked or expired.");
         let bearer = [Bearer::Token(hash_token(token))];
@@ -112,7 +113,7 @@ impl AccessControl {
         if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
             return Err(refused());
         }
-        Ok(Identity {
+        Ok(CallerIdentity {
             actor: format!("token:{}", credential.spec.name).into(),
             credentials: vec![credential],
             node: None,
@@ -120,14 +121,14 @@ impl AccessControl {
         })
     }
 
-    async fn identify_by_jwt(&self, token: &str) -> Result<Identity, Problem> {
+    async fn identify_by_jwt(&self, token: &str) -> Result<CallerIdentity, Problem> {
         let claims = self.issuers.verify_token(token).await?;
         let bearers: Vec<Bearer> = claims.subject_and_groups().collect();
         let credentials = self.credentials_of(&bearers).await?;
         if credentials.is_empty() {
             return Err(claims.no_binding_problem());
         }
-        Ok(Identity {
+        Ok(CallerIdentity {
             actor: format!("subject:{}", claims.subject).into(),
             credentials,
             node: claims.node,
@@ -152,7 +153,7 @@ impl AccessControl {
         let _waiting = waiting.map_err(|_| Problem::too_busy())?;
         let ready = self
             .replica
-            .read_ready(Consistency::Linearizable, CATCH_UP_TIMEOUT);
+            .read_ready(Consistency::Linearizable, CREDENTIAL_CATCH_UP_TIMEOUT);
         ready.await?;
         Ok(())
     }

@@ -10,7 +10,7 @@ use allocator::view::AllocationView;
 use api::problem::{Problem, Viewer};
 use raft_store::AppliedState;
 
-use super::Identity;
+use super::CallerIdentity;
 
 /// A revision that never comes.
 const UNREACHABLE_REVISION: u64 = u64::MAX;
@@ -18,7 +18,7 @@ const UNREACHABLE_REVISION: u64 = u64::MAX;
 /// The authorization of a request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RequestAuthorization {
-    pub(crate) identity: Option<Arc<Identity>>,
+    pub(crate) identity: Option<Arc<CallerIdentity>>,
     /// For the state machine; `None` while access control is off.
     pub(crate) credential: Option<PresentedCredential>,
     /// The tenant for which the credential was presented.

@@ -15,13 +15,13 @@ use crate::replica::Replica;
 use crate::text_file;
 
 /// The state version that has access control.
-const ACCESS_CONTROL_VERSION: u32 = 3;
+const ACCESS_CONTROL_STATE_VERSION: u32 = 3;
 /// A marker file in the data directory, written once access control is enabled. A starting node has an older state at first, and
 /// must not conclude from it that access control is off.
 const SECURED_MARKER_FILE: &str = "access-control";
 /// The message in the log, `/readyz` and refusals while the state is too old for access control.
 pub(super) const UPGRADE_NEEDED_MESSAGE: &str = "access control needs a newer state version, and until then this node accepts only the bootstrap token; run `ipamctl cluster upgrade` with it";
-const BOOTSTRAP_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const BOOTSTRAP_TOKEN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RAFT_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum length of a token that an operator chooses.
 const TOKEN_LENGTH_MIN: usize = 32;
@@ -126,7 +126,7 @@ impl BootstrapToken {
         let applied = replica.applied();
         self.is_configured()
             && !self.was_secured
-            && applied.version() < ACCESS_CONTROL_VERSION
+            && applied.version() < ACCESS_CONTROL_STATE_VERSION
             && applied.read(|state| state.cluster_id().is_some())
     }
 
@@ -142,7 +142,7 @@ impl BootstrapToken {
         };
         let mark = async {
             loop {
-                sleep(BOOTSTRAP_POLL_INTERVAL).await;
+                sleep(BOOTSTRAP_TOKEN_POLL_INTERVAL).await;
                 if replica.applied().is_closed()
                     && !has_secured_marker(dir)
                     && let Err(error) = fs::write(dir.join(SECURED_MARKER_FILE), "on\n")
@@ -164,7 +164,7 @@ impl BootstrapToken {
         }
         let mut is_reported = false;
         while !has_begun() {
-            if applied.version() >= ACCESS_CONTROL_VERSION {
+            if applied.version() >= ACCESS_CONTROL_STATE_VERSION {
                 let begin = Envelope::of_node(Command::AccessBegin { hash });
                 match replica.propose(begin, RAFT_REQUEST_TIMEOUT).await {
                     Ok(_) => tracing::info!("access control is on"),
@@ -176,7 +176,7 @@ impl BootstrapToken {
                 is_reported = true;
                 tracing::warn!("{UPGRADE_NEEDED_MESSAGE}");
             }
-            sleep(BOOTSTRAP_POLL_INTERVAL).await;
+            sleep(BOOTSTRAP_TOKEN_POLL_INTERVAL).await;
         }
     }
 }

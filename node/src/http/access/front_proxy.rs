@@ -4,14 +4,14 @@ use allocator::access::{self, Bearer};
 use api::kube::FRONT_PROXY_ISSUER;
 use api::problem::{Code, Problem};
 
-use super::{AccessControl, ConnectionCredentials, Identity, ProxiedUser};
+use super::{AccessControl, CallerIdentity, ConnectionCredentials, ProxiedUser};
 
 impl AccessControl {
     pub(super) async fn identify_proxied_user(
         &self,
         user: &ProxiedUser,
         shown: ConnectionCredentials<'_>,
-    ) -> Result<Identity, Problem> {
+    ) -> Result<CallerIdentity, Problem> {
         let named = |name: &str| access::Identity {
             issuer: FRONT_PROXY_ISSUER.into(),
             name: name.into(),
@@ -26,7 +26,7 @@ impl AccessControl {
             return Err(Problem::new(Code::Forbidden, detail));
         }
         self.uses.note_uses(&credentials, self.env.wall_ms());
-        Ok(Identity {
+        Ok(CallerIdentity {
             actor: format!("kubernetes:{}", user.name).into(),
             credentials,
             node: None,

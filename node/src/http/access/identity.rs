@@ -10,7 +10,7 @@ use crate::replica::active_tenants::Requester;
 
 /// An authenticated caller.
 #[derive(Debug, Clone)]
-pub(crate) struct Identity {
+pub(crate) struct CallerIdentity {
     /// The caller's name in the history and the audit log.
     pub(in crate::http) actor: Box<str>,
     pub(super) credentials: Vec<Held>,
@@ -20,7 +20,7 @@ pub(crate) struct Identity {
     pub(in crate::http) ends_at_ms: Option<u64>,
 }
 
-impl Identity {
+impl CallerIdentity {
     /// All of the caller's roles.
     pub(crate) fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.credentials

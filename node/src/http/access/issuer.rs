@@ -15,7 +15,7 @@ pub struct Issuer {
     pub(super) name: String,
     /// The accepted audiences.
     pub(super) audiences: Vec<String>,
-    pub(super) keys: KeySource,
+    pub(super) keys: JwksSource,
     /// The CA for its URL. Defaults to the system's root certificates.
     pub(super) authority: Option<PathBuf>,
     /// A file with the bearer token that its URL requires.
@@ -34,7 +34,7 @@ pub struct Issuer {
 
 /// Where an issuer's keys come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum KeySource {
+pub(super) enum JwksSource {
     /// The `jwks_uri` of its discovery document.
     Discovery,
     File(PathBuf),
@@ -76,7 +76,7 @@ impl FromStr for Issuer {
         let mut issuer = Self {
             name: parts.next().unwrap_or_default().to_owned(),
             audiences: Vec::new(),
-            keys: KeySource::Discovery,
+            keys: JwksSource::Discovery,
             authority: None,
             token: None,
             groups: "groups".to_owned(),
@@ -90,12 +90,12 @@ impl FromStr for Issuer {
             match (key, value.is_empty()) {
                 ("audience", false) => issuer.audiences.push(value.to_owned()),
                 ("keys", false) if is_https_or_loopback(value) => {
-                    issuer.keys = KeySource::Url(value.into());
+                    issuer.keys = JwksSource::Url(value.into());
                 }
                 ("keys", false) if value.contains("://") => {
                     return Err(InvalidIssuer::NoKeys(value.to_owned()));
                 }
-                ("keys", false) => issuer.keys = KeySource::File(value.into()),
+                ("keys", false) => issuer.keys = JwksSource::File(value.into()),
                 ("ca", false) => issuer.authority = Some(value.into()),
                 ("token", false) => issuer.token = Some(value.into()),
                 ("groups", false) => value.clone_into(&mut issuer.groups),
@@ -124,7 +124,7 @@ impl FromStr for Issuer {
         if issuer.audiences.is_empty() {
             return Err(InvalidIssuer::NoAudience(issuer.name));
         }
-        if issuer.keys == KeySource::Discovery && !is_https_or_loopback(&issuer.name) {
+        if issuer.keys == JwksSource::Discovery && !is_https_or_loopback(&issuer.name) {
             return Err(InvalidIssuer::NoKeys(issuer.name));
         }
         Ok(issuer)
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(issuer.audiences, ["ipamd", "b"]);
         assert_eq!(
             (issuer.authority, issuer.keys),
-            (Some("/ca.pem".into()), KeySource::Discovery)
+            (Some("/ca.pem".into()), JwksSource::Discovery)
         );
         assert_eq!(issuer.groups, "roles");
         let signing_in: Issuer = "https://a,client=c,scope=groups".parse().unwrap();

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::issuer::Issuer;
-use super::keys::{IssuerSigningKeys, KeysUnavailable};
+use super::keys::{IssuerSigningKeys, SigningKeysUnavailable};
 use super::signature;
 
 /// The clock skew allowed between issuer and node, in seconds.
@@ -133,7 +133,7 @@ impl JwtIssuers {
         let (issuer, keys) =
             known.ok_or_else(|| invalid("its issuer is not configured on this node"))?;
         let header = decode_header(token).map_err(|_| invalid(MALFORMED_TOKEN_REASON))?;
-        if !signature::ALGORITHMS.contains(&header.alg) {
+        if !signature::JWT_ALGORITHMS.contains(&header.alg) {
             return Err(invalid("its algorithm is not supported"));
         }
         let mut validation = Validation::new(header.alg);
@@ -203,11 +203,11 @@ fn jwt_claim_at_path<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&
 }
 
 /// `stale` is the 503 on which every released client tries the next node.
-fn keys_unavailable_problem(issuer: &Issuer, why: KeysUnavailable) -> Problem {
+fn keys_unavailable_problem(issuer: &Issuer, why: SigningKeysUnavailable) -> Problem {
     let name = &issuer.name;
     let cause = match why {
-        KeysUnavailable::NoKeys => format!("no key of the issuer {name} has been fetched"),
-        KeysUnavailable::Outdated => {
+        SigningKeysUnavailable::NoKeys => format!("no key of the issuer {name} has been fetched"),
+        SigningKeysUnavailable::Outdated => {
             format!("its key is unknown, and the keys of {name} cannot be fetched")
         }
     };

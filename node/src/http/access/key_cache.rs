@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use tokio::task::spawn_blocking;
 use twox_hash::XxHash64;
 
-use super::issuer::{Issuer, KeySource};
+use super::issuer::{Issuer, JwksSource};
 
-const KEY_CACHE_DIRECTORY: &str = "issuer-keys";
+const JWKS_CACHE_DIRECTORY: &str = "issuer-keys";
 
 /// The file of one issuer.
 #[derive(Debug)]
@@ -20,13 +20,13 @@ impl JwksFileCache {
     pub(super) fn for_issuer(issuer: &Issuer, data_dir: &Path) -> Option<Self> {
         // The source is part of the name: keys from a source that was replaced are not used.
         let source = match &issuer.keys {
-            KeySource::File(_) => return None,
-            KeySource::Url(url) => url.as_str(),
-            KeySource::Discovery => "",
+            JwksSource::File(_) => return None,
+            JwksSource::Url(url) => url.as_str(),
+            JwksSource::Discovery => "",
         };
         let hash = XxHash64::oneshot(0, format!("{},{source}", issuer.name).as_bytes());
         let file = format!("{hash:016x}.json");
-        Some(Self(data_dir.join(KEY_CACHE_DIRECTORY).join(file)))
+        Some(Self(data_dir.join(JWKS_CACHE_DIRECTORY).join(file)))
     }
 
     /// The stored key set, if there is one.

@@ -10,8 +10,8 @@ use hyper::StatusCode;
 use serde::Deserialize;
 use tokio::task::spawn_blocking;
 
-use super::issuer::{Issuer, KeySource, is_https_or_loopback};
-use crate::fetch::{FetchError, Fetcher, UrlOrigin};
+use super::issuer::{Issuer, JwksSource, is_https_or_loopback};
+use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
 use crate::text_file;
 
 /// Every Kubernetes API server serves its keys at this path, under each of its names.
@@ -56,25 +56,25 @@ pub(super) struct OidcDiscoveryDocument {
 /// The issuer's key set, unparsed.
 pub(super) async fn load_jwks(issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError> {
     let fetcher = || {
-        Fetcher::new(issuer.authority.as_deref(), issuer.token.as_deref())
+        HttpFetcher::new(issuer.authority.as_deref(), issuer.token.as_deref())
             .map_err(JwksLoadError::Setup)
     };
     match &issuer.keys {
-        KeySource::File(path) => {
+        JwksSource::File(path) => {
             let file = path.clone();
             let read = spawn_blocking(move || text_file::read_text(&file)).await;
             let text = read.map_err(io::Error::other).flatten();
             text.map(String::into_bytes)
                 .map_err(|error| JwksLoadError::File(path.clone(), error))
         }
-        KeySource::Url(url) => fetch_url(&fetcher()?, url, url).await,
-        KeySource::Discovery => discover_jwks(&fetcher()?, issuer).await,
+        JwksSource::Url(url) => fetch_url(&fetcher()?, url, url).await,
+        JwksSource::Discovery => discover_jwks(&fetcher()?, issuer).await,
     }
 }
 
 /// The discovery document of the issuer with that name.
-pub(super) async fn discover(
-    fetcher: &Fetcher,
+pub(super) async fn fetch_oidc_discovery(
+    fetcher: &HttpFetcher,
     name: &str,
 ) -> Result<OidcDiscoveryDocument, JwksLoadError> {
     let url = format!(
@@ -91,9 +91,9 @@ pub(super) async fn discover(
     Ok(found)
 }
 
-async fn discover_jwks(fetcher: &Fetcher, issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError> {
+async fn discover_jwks(fetcher: &HttpFetcher, issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError> {
     let name = &issuer.name;
-    let found = discover(fetcher, name).await?;
+    let found = fetch_oidc_discovery(fetcher, name).await?;
     if !is_https_or_loopback(&found.jwks_uri) {
         return Err(JwksLoadError::Insecure(found.jwks_uri));
     }
@@ -110,7 +110,11 @@ async fn discover_jwks(fetcher: &Fetcher, issuer: &Issuer) -> Result<Vec<u8>, Jw
 }
 
 /// Fetches `url`. The token goes only to the origin of `trusted`.
-async fn fetch_url(fetcher: &Fetcher, url: &str, trusted: &str) -> Result<Vec<u8>, JwksLoadError> {
+async fn fetch_url(
+    fetcher: &HttpFetcher,
+    url: &str,
+    trusted: &str,
+) -> Result<Vec<u8>, JwksLoadError> {
     let answer = fetcher
         .get(url, UrlOrigin::from_url(trusted).as_ref())
         .await;

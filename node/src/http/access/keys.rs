@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::issuer::{Issuer, KeySource};
+use super::issuer::{Issuer, JwksSource};
 use super::key_cache::JwksFileCache;
 use super::key_source::{self, JwksLoadError};
 use crate::error_chain::format_error_chain;
@@ -22,13 +22,13 @@ const JWKS_FETCH_INTERVAL: Duration = Duration::from_mins(5);
 /// The minimum time between two attempts, whichever keys the tokens name.
 const JWKS_RELOAD_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How long a request waits for a key that is not known yet.
-const UNKNOWN_KEY_TIMEOUT: Duration = Duration::from_secs(3);
+const JWKS_RELOAD_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many requests may wait. They do not count as requests in flight.
-const KEY_WAITERS_MAX: usize = 256;
+const JWKS_RELOAD_WAITERS_MAX: usize = 256;
 
 /// Why this node cannot tell whether a token is valid. Another node may be able to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum KeysUnavailable {
+pub(super) enum SigningKeysUnavailable {
     /// It has no key of the issuer.
     NoKeys,
     /// It lacks the token's key, and cannot ask the issuer.
@@ -74,7 +74,7 @@ impl IssuerSigningKeys {
                 ..SigningKeysState::default()
             }),
             wanted: Notify::new(),
-            waiting: Semaphore::new(KEY_WAITERS_MAX),
+            waiting: Semaphore::new(JWKS_RELOAD_WAITERS_MAX),
         }
     }
 
@@ -83,7 +83,7 @@ impl IssuerSigningKeys {
     pub(super) async fn find_or_await_reload(
         &self,
         id: Option<&str>,
-    ) -> Result<Vec<DecodingKey>, KeysUnavailable> {
+    ) -> Result<Vec<DecodingKey>, SigningKeysUnavailable> {
         let found = self.find(id);
         if !found.is_empty() {
             return Ok(found);
@@ -94,7 +94,7 @@ impl IssuerSigningKeys {
             self.request_reload();
             drop(
                 timeout(
-                    UNKNOWN_KEY_TIMEOUT,
+                    JWKS_RELOAD_WAIT_TIMEOUT,
                     changes.wait_for(|known| known.attempted >= asked),
                 )
                 .await,
@@ -106,9 +106,9 @@ impl IssuerSigningKeys {
         drop(known);
         match self.find(id) {
             found if !found.is_empty() => Ok(found),
-            _ if has_none => Err(KeysUnavailable::NoKeys),
+            _ if has_none => Err(SigningKeysUnavailable::NoKeys),
             none if is_current => Ok(none),
-            _ => Err(KeysUnavailable::Outdated),
+            _ => Err(SigningKeysUnavailable::Outdated),
         }
     }
 
@@ -143,7 +143,7 @@ impl IssuerSigningKeys {
     pub(super) async fn refresh_loop(&self) {
         loop {
             let succeeded = self.try_reload().await;
-            let is_file = matches!(self.issuer.keys, KeySource::File(_));
+            let is_file = matches!(self.issuer.keys, JwksSource::File(_));
             let every = if succeeded && !is_file {
                 JWKS_FETCH_INTERVAL
             } else {

@@ -13,8 +13,8 @@ use crate::replica::Replica;
 /// A use is recorded if the previous one is older than this.
 const LAST_USED_RESOLUTION_MS: u64 = 3_600_000;
 /// How often uses are written to the log, and how many at most.
-const USAGE_FLUSH_INTERVAL: Duration = Duration::from_mins(1);
-const USES_PER_FLUSH_MAX: usize = 1_000;
+const CREDENTIAL_USE_FLUSH_INTERVAL: Duration = Duration::from_mins(1);
+const CREDENTIAL_USES_PER_FLUSH_MAX: usize = 1_000;
 
 /// Uses that are not yet recorded in the state, by credential id.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl PendingCredentialUses {
                 .is_none_or(|used| used + LAST_USED_RESOLUTION_MS <= now_ms)
             {
                 let mut uses = self.0.lock();
-                if uses.len() < USES_PER_FLUSH_MAX {
+                if uses.len() < CREDENTIAL_USES_PER_FLUSH_MAX {
                     uses.entry(credential.id).or_insert(now_ms);
                 }
             }
@@ -38,13 +38,16 @@ impl PendingCredentialUses {
     /// Writes them to the log periodically, for as long as it is polled.
     pub(super) async fn flush_loop(&self, replica: &Replica) {
         loop {
-            sleep(USAGE_FLUSH_INTERVAL).await;
+            sleep(CREDENTIAL_USE_FLUSH_INTERVAL).await;
             let uses: Vec<(u64, u64)> = std::mem::take(&mut *self.0.lock()).into_iter().collect();
             if uses.is_empty() {
                 continue;
             }
             let envelope = Envelope::of_node(Command::CredentialsUsed { uses });
-            if let Err(error) = replica.propose(envelope, USAGE_FLUSH_INTERVAL).await {
+            if let Err(error) = replica
+                .propose(envelope, CREDENTIAL_USE_FLUSH_INTERVAL)
+                .await
+            {
                 tracing::debug!(%error, "the last-used times of tokens could not be recorded");
             }
         }

@@ -38,7 +38,7 @@ pub(super) use self::authenticate::ConnectionCredentials;
 pub(crate) use self::authorization::RequestAuthorization;
 use self::first_token::{BootstrapToken, UPGRADE_NEEDED_MESSAGE, hash_token};
 pub use self::first_token::{BootstrapTokenError, bootstrap_token_if_needed};
-pub(crate) use self::identity::{Identity, ProxiedUser};
+pub(crate) use self::identity::{CallerIdentity, ProxiedUser};
 pub use self::issuer::{InvalidIssuer, Issuer};
 use self::jwt::JwtIssuers;
 pub(super) use self::last_admin::last_admin_warning;

@@ -19,38 +19,38 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
 use super::issuer::{Issuer, is_https_or_loopback};
-use super::key_source::{JwksLoadError, discover};
+use super::key_source::{JwksLoadError, fetch_oidc_discovery};
 use crate::error_chain::format_error_chain;
-use crate::fetch::{FetchError, Fetcher, read_secret_file};
+use crate::fetch::{FetchError, HttpFetcher, read_secret_file};
 
-const DISCOVERY_INTERVAL: Duration = Duration::from_mins(5);
-const DISCOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const OIDC_DISCOVERY_INTERVAL: Duration = Duration::from_mins(5);
+const OIDC_DISCOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Anyone may ask for an exchange, and each holds a request slot while the provider responds.
-const EXCHANGES_MAX: usize = 16;
+const OIDC_CODE_EXCHANGES_MAX: usize = 16;
 /// How much of a provider's error is shown.
-const REFUSAL_CHARS_MAX: usize = 400;
+const OIDC_ERROR_CHARS_MAX: usize = 400;
 
 /// The issuers that have a client ID.
 #[derive(Debug)]
 pub(crate) struct SignInProviders {
-    providers: Vec<Provider>,
+    providers: Vec<OidcProvider>,
     exchanges: Semaphore,
 }
 
 #[derive(Debug)]
-struct Provider {
+struct OidcProvider {
     issuer: Issuer,
     client_id: String,
     /// From the last discovery that succeeded.
-    endpoints: Mutex<Option<Arc<Endpoints>>>,
+    endpoints: Mutex<Option<Arc<OidcEndpoints>>>,
     /// Why the last discovery failed.
     failure: Mutex<Option<String>>,
     reload: Notify,
 }
 
 #[derive(Debug)]
-struct Endpoints {
-    fetcher: Fetcher,
+struct OidcEndpoints {
+    fetcher: HttpFetcher,
     authorization: String,
     token: String,
     /// Otherwise the client secret goes into the body.
@@ -60,7 +60,7 @@ struct Endpoints {
 impl SignInProviders {
     pub(super) fn new(issuers: &[Issuer]) -> Self {
         let providers = issuers.iter().filter_map(|issuer| {
-            Some(Provider {
+            Some(OidcProvider {
                 client_id: issuer.client.clone()?,
                 issuer: issuer.clone(),
                 endpoints: Mutex::default(),
@@ -70,13 +70,13 @@ impl SignInProviders {
         });
         Self {
             providers: providers.collect(),
-            exchanges: Semaphore::new(EXCHANGES_MAX),
+            exchanges: Semaphore::new(OIDC_CODE_EXCHANGES_MAX),
         }
     }
 
     /// Keeps the endpoints up to date for as long as it is polled.
     pub(super) async fn refresh_loop(&self) {
-        join_all(self.providers.iter().map(Provider::refresh_loop)).await;
+        join_all(self.providers.iter().map(OidcProvider::refresh_loop)).await;
     }
 
     pub(super) fn request_reload(&self) {
@@ -87,7 +87,7 @@ impl SignInProviders {
 
     /// Warnings for `/readyz`.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.providers.iter().filter_map(Provider::warning)
+        self.providers.iter().filter_map(OidcProvider::warning)
     }
 
     pub(crate) fn options(&self) -> SignInOptions {
@@ -133,7 +133,7 @@ impl SignInProviders {
     }
 }
 
-impl Provider {
+impl OidcProvider {
     async fn refresh_loop(&self) {
         loop {
             let failure = match self.discover_endpoints().await {
@@ -147,7 +147,7 @@ impl Provider {
             if let Some(warning) = self.warning().filter(|_| before != failure) {
                 tracing::warn!("{warning}");
             }
-            let pause = failure.map_or(DISCOVERY_INTERVAL, |_| DISCOVERY_RETRY_INTERVAL);
+            let pause = failure.map_or(OIDC_DISCOVERY_INTERVAL, |_| OIDC_DISCOVERY_RETRY_INTERVAL);
             timeout(pause, self.reload.notified()).await.ok();
         }
     }
@@ -172,7 +172,7 @@ impl Provider {
                 let description = body["error_description"].as_str().unwrap_or_default();
                 // Some providers repeat the code, which must not reach the log.
                 let reason = format!("{error} {}", description.replace(&request.code, "…"));
-                let reason: String = reason.trim().chars().take(REFUSAL_CHARS_MAX).collect();
+                let reason: String = reason.trim().chars().take(OIDC_ERROR_CHARS_MAX).collect();
                 let advice = match error {
                     "invalid_client" | "unauthorized_client" => {
                         " Ask an administrator to check ipamd's client ID and secret."
@@ -190,13 +190,13 @@ impl Provider {
         }
     }
 
-    async fn discover_endpoints(&self) -> Result<Endpoints, String> {
-        let fetcher = Fetcher::new(
+    async fn discover_endpoints(&self) -> Result<OidcEndpoints, String> {
+        let fetcher = HttpFetcher::new(
             self.issuer.authority.as_deref(),
             self.issuer.token.as_deref(),
         );
         let fetcher = fetcher.map_err(|error| format_error_chain(&error))?;
-        let found = discover(&fetcher, &self.issuer.name).await;
+        let found = fetch_oidc_discovery(&fetcher, &self.issuer.name).await;
         let found = found.map_err(|error| match error {
             JwksLoadError::OtherIssuer(name) => format!("its exact name is {name:?}"),
             error => format_error_chain(&error),
@@ -206,7 +206,7 @@ impl Provider {
                 .ok_or_else(|| format!("its discovery document has no https URL in {name}"))
         };
         let methods = found.token_endpoint_auth_methods_supported;
-        Ok(Endpoints {
+        Ok(OidcEndpoints {
             fetcher,
             authorization: secure("authorization_endpoint", found.authorization_endpoint)?,
             token: secure("token_endpoint", found.token_endpoint)?,
@@ -234,7 +234,7 @@ impl Provider {
     /// RFC 6749 §4.1.3. Okta refuses a request that identifies the client in both the header and the body.
     async fn request_tokens(
         &self,
-        endpoints: &Endpoints,
+        endpoints: &OidcEndpoints,
         secret: Option<String>,
         request: &SignInExchange,
     ) -> Result<(StatusCode, Value), FetchError> {

@@ -7,7 +7,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature as ring;
 
 /// The accepted algorithms. None is symmetric.
-pub(super) const ALGORITHMS: [Algorithm; 9] = [
+pub(super) const JWT_ALGORITHMS: [Algorithm; 9] = [
     Algorithm::RS256,
     Algorithm::RS384,
     Algorithm::RS512,
@@ -21,7 +21,7 @@ pub(super) const ALGORITHMS: [Algorithm; 9] = [
 
 static JWT_CRYPTO_PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::InvalidAlgorithm.into()),
-    verifier_factory: |algorithm, key| Ok(Box::new(KeyVerifier::new(*algorithm, key)?)),
+    verifier_factory: |algorithm, key| Ok(Box::new(JwtSignatureVerifier::new(*algorithm, key)?)),
     key_utils: KeyUtils::new_unimplemented(),
 };
 
@@ -30,12 +30,12 @@ pub(super) fn install_jwt_verifier() {
     JWT_CRYPTO_PROVIDER.install_default().ok();
 }
 
-struct KeyVerifier {
+struct JwtSignatureVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
 
-impl KeyVerifier {
+impl JwtSignatureVerifier {
     fn new(algorithm: Algorithm, key: &DecodingKey) -> Result<Self, Error> {
         if key.family() != algorithm.family() {
             return Err(ErrorKind::InvalidAlgorithm.into());
@@ -68,7 +68,7 @@ impl KeyVerifier {
     }
 }
 
-impl Verifier<Vec<u8>> for KeyVerifier {
+impl Verifier<Vec<u8>> for JwtSignatureVerifier {
     fn verify(&self, message: &[u8], given: &Vec<u8>) -> Result<(), signature::Error> {
         let verified = match (
             self.key.kind(),
@@ -87,7 +87,7 @@ impl Verifier<Vec<u8>> for KeyVerifier {
     }
 }
 
-impl JwtVerifier for KeyVerifier {
+impl JwtVerifier for JwtSignatureVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }

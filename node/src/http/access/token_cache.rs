@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hyper::header::HeaderValue;
 use parking_lot::Mutex;
 
-use super::Identity;
+use super::CallerIdentity;
 
 /// The identity behind a connection's last token.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct CachedIdentity {
     pub(super) epoch: (u64, u64),
     /// Wall time.
     pub(super) at_ms: u64,
-    pub(super) identity: Arc<Identity>,
+    pub(super) identity: Arc<CallerIdentity>,
 }
 
 impl fmt::Debug for TokenCache {

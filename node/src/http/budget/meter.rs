@@ -28,7 +28,7 @@ use crate::metrics;
 /// one at a time.
 const SMALL_RESPONSE_BYTES_MAX: usize = 8 << 10;
 /// The connection's overhead for each response or chunk.
-const FRAMING_BYTES: usize = 2 << 10;
+const RESPONSE_OVERHEAD_BYTES: usize = 2 << 10;
 
 /// One request's part of the budget. Clones share it.
 #[derive(Debug, Clone)]
@@ -78,7 +78,7 @@ impl RequestMemoryMeter {
         // Boxed, to keep the future of other requests small.
         let reserved = Box::pin(timeout(
             MEMORY_WAIT_TIMEOUT,
-            self.flag_wait_to_release_slot(reserving()),
+            self.mark_as_waiting(reserving()),
         ))
         .await;
         reserved.map_err(|_| {
@@ -91,10 +91,10 @@ impl RequestMemoryMeter {
     /// Waits for something that other readers hold, without the request's reservation and its concurrency slot.
     pub(crate) async fn release_while_waiting<T>(&self, turn: impl Future<Output = T>) -> T {
         self.0.charge.lock().force_resize(0);
-        self.flag_wait_to_release_slot(turn).await
+        self.mark_as_waiting(turn).await
     }
 
-    fn flag_wait_to_release_slot<F>(&self, future: F) -> F {
+    fn mark_as_waiting<F>(&self, future: F) -> F {
         self.0.has_waited.store(true, Ordering::Relaxed);
         future
     }
@@ -163,7 +163,7 @@ impl MemoryCharge {
             Ok(unique) => (unique.capacity(), unique.freeze()),
             Err(shared) => (shared.len(), shared),
         };
-        self.force_resize(size + FRAMING_BYTES);
+        self.force_resize(size + RESPONSE_OVERHEAD_BYTES);
         Bytes::from_owner(BudgetedBytes {
             bytes,
             _charge: self,

@@ -122,7 +122,7 @@ mod tests {
     }
 
     /// Acquires as many of the requested slots as possible.
-    async fn acquire_up_to<'a>(
+    async fn acquire_available_slots<'a>(
         fairness: &'a FairShareLimiter,
         (tenant, token): (&str, Option<&str>),
         count: usize,
@@ -141,21 +141,23 @@ mod tests {
             (("a", Some("one")), ("b", Some("one"))),
         ] {
             let fairness = test_limiter();
-            let mut held = acquire_up_to(&fairness, loud, 20).await;
+            let mut held = acquire_available_slots(&fairness, loud, 20).await;
             assert_eq!(held.len(), 20, "{loud:?}");
             assert!(!held.iter().any(FairSharePermit::may_exceed_node_limit));
             // A refusal never frees a slot.
             for _ in 0..20 {
-                assert!(acquire_up_to(&fairness, quiet, 1).await[0].may_exceed_node_limit());
                 assert!(
-                    acquire_up_to(&fairness, loud, 1).await.is_empty(),
+                    acquire_available_slots(&fairness, quiet, 1).await[0].may_exceed_node_limit()
+                );
+                assert!(
+                    acquire_available_slots(&fairness, loud, 1).await.is_empty(),
                     "{loud:?}"
                 );
             }
             held.truncate(5);
-            assert!(!acquire_up_to(&fairness, quiet, 1).await[0].may_exceed_node_limit());
+            assert!(!acquire_available_slots(&fairness, quiet, 1).await[0].may_exceed_node_limit());
             assert_eq!(
-                acquire_up_to(&fairness, loud, 20).await.len(),
+                acquire_available_slots(&fairness, loud, 20).await.len(),
                 3,
                 "{loud:?}"
             );
@@ -165,10 +167,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn token_that_fills_its_tenant_share_does_not_starve_other_tokens() {
         let fairness = test_limiter();
-        let _other = acquire_up_to(&fairness, ("b", None), 1).await;
-        let mut held = acquire_up_to(&fairness, ("a", Some("loud")), FAIR_SHARE_SLOTS_MIN).await;
+        let _other = acquire_available_slots(&fairness, ("b", None), 1).await;
+        let mut held =
+            acquire_available_slots(&fairness, ("a", Some("loud")), FAIR_SHARE_SLOTS_MIN).await;
         for token in ["one", "two", "three"] {
-            held.extend(acquire_up_to(&fairness, ("a", Some(token)), 1).await);
+            held.extend(acquire_available_slots(&fairness, ("a", Some(token)), 1).await);
         }
         assert_eq!(held.len(), FAIR_SHARE_SLOTS_MIN + SPARE_SLOTS_PER_TENANT);
     }
@@ -186,7 +189,9 @@ mod tests {
                     .unwrap(),
             );
             assert_eq!(
-                acquire_up_to(&fairness, ("a", Some("one")), 20).await.len(),
+                acquire_available_slots(&fairness, ("a", Some("one")), 20)
+                    .await
+                    .len(),
                 20
             );
         }
@@ -206,8 +211,8 @@ mod tests {
             ..Limits::default()
         };
         let fairness = FairShareLimiter::new(&limits, Arc::default());
-        let _other = acquire_up_to(&fairness, ("b", None), 1).await;
-        let reads = acquire_up_to(&fairness, ("a", None), FAIR_SHARE_SLOTS_MIN).await;
+        let _other = acquire_available_slots(&fairness, ("b", None), 1).await;
+        let reads = acquire_available_slots(&fairness, ("a", None), FAIR_SHARE_SLOTS_MIN).await;
         assert_eq!(reads.len(), FAIR_SHARE_SLOTS_MIN);
         let write = || fairness.acquire(Some("a"), None, ReadWriteLane::Writes);
         assert!(write().await.is_ok());
@@ -223,7 +228,9 @@ mod tests {
         let fairness = FairShareLimiter::new(&limits, Arc::default());
         let mut taken = 0;
         for _ in 0..300 {
-            taken += acquire_up_to(&fairness, ("a", None), 1).await.len();
+            taken += acquire_available_slots(&fairness, ("a", None), 1)
+                .await
+                .len();
             sleep(Duration::from_millis(10)).await;
         }
         // Three seconds' worth, plus the initial burst.

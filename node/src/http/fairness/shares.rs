@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_tenant_names_do_not_grow_the_account_table() {
+    fn unknown_tenant_names_do_not_grow_the_rate_limiter_table() {
         let shares = RequesterLimiter::new(8, Some(10));
         let mut now = Instant::now();
         for number in 0..2_000 {

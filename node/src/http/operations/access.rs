@@ -33,14 +33,14 @@ pub(super) async fn whoami_show(server: &Server, call: ApiRequest) -> HandlerRes
     Ok(answer::json_response(
         StatusCode::OK,
         &document,
-        server.state_headers(),
+        server.revision_headers(),
     ))
 }
 
 pub(super) async fn sign_in_show(server: &Server, call: ApiRequest) -> HandlerResult {
     query::none(call.query())?;
     let options = server.access().sign_in.options();
-    let headers = server.state_headers();
+    let headers = server.revision_headers();
     Ok(answer::json_response(StatusCode::OK, &options, headers))
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn sign_in_exchange(server: &Server, mut call: ApiRequest) -> H
     };
     let request = SignInExchange::parse(&body, site)?;
     let signed_in = server.access().sign_in.exchange(&request).await?;
-    let headers = server.state_headers();
+    let headers = server.revision_headers();
     Ok(answer::json_response(StatusCode::OK, &signed_in, headers))
 }
 
@@ -71,7 +71,7 @@ pub(super) async fn token_create(server: &Server, mut call: ApiRequest) -> Handl
             Ok(answer::json_response(
                 StatusCode::CREATED,
                 &document,
-                written.state_headers(),
+                written.revision_headers(),
             ))
         }
         _ => written.to_response(Viewer::Admin),

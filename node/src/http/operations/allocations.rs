@@ -82,7 +82,7 @@ pub(super) async fn allocation_delete(server: &Server, call: ApiRequest) -> Hand
         state.allocation(&tenant, &space, cidr)
     })
     .await?;
-    Err(HandlerError::with_state_headers(
+    Err(HandlerError::with_revision_headers(
         Problem::delete_the_claim(&Allocation::of(&view, viewer)),
         stamp,
     ))

@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 
 use crate::error_chain::format_error_chain;
-use crate::http::answer::{self, HandlerResult, StateHeaders};
+use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
 use crate::http::read::wait_until_fresh;
 use crate::http::server::Server;
@@ -44,13 +44,13 @@ pub(super) async fn backup_show(server: &Server, call: ApiRequest) -> HandlerRes
     let sized = spawn_blocking(move || backup.size().map(|size| ((backup, slots), size))).await;
     let sized = sized.map_err(|error| backup_failed_problem(&error))?;
     let (backup, size) = sized.map_err(|error| backup_failed_problem(&error))?;
-    let chunks = futures::stream::unfold(backup, next_chunk);
+    let chunks = futures::stream::unfold(backup, encode_next_backup_chunk);
     let kind = HeaderValue::from_static("application/octet-stream");
     let mut response = answer::raw_response(StatusCode::OK, kind, Body::from_stream(chunks));
     let headers = response.headers_mut();
-    let stamp = StateHeaders {
+    let stamp = RevisionHeaders {
         staleness_ms: granted.staleness_ms,
-        ..server.state_headers()
+        ..server.revision_headers()
     };
     stamp.add_to_headers(headers);
     let name = HeaderValue::from_static("attachment; filename=\"ipamd.backup\"");
@@ -67,7 +67,9 @@ fn backup_failed_problem(error: &dyn std::error::Error) -> Problem {
 }
 
 /// Encodes the next chunk, off the threads that serve requests.
-async fn next_chunk(mut backup: RunningBackup) -> Option<(io::Result<Vec<u8>>, RunningBackup)> {
+async fn encode_next_backup_chunk(
+    mut backup: RunningBackup,
+) -> Option<(io::Result<Vec<u8>>, RunningBackup)> {
     let encoding = spawn_blocking(move || Some((backup.0.next()?, backup)));
     encoding.await.ok()?
 }

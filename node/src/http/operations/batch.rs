@@ -20,7 +20,7 @@ pub(super) async fn batch_apply(server: &Server, mut call: ApiRequest) -> Handle
     let Mutation { dry_run } = Mutation::parse(call.query())?;
     let body = call.read_json_body(server.limits()).await?;
     let read = Batch::parse(&body, &tenant, server.random_u128())?;
-    let (command, refused) = read.split(server.state_headers().revision)?;
+    let (command, refused) = read.split(server.revision_headers().revision)?;
     drop(body);
     if dry_run {
         let written = propose_command(server, &call, command, dry_run).await?;

@@ -9,7 +9,7 @@ use axum::response::Response;
 use hyper::StatusCode;
 use raft_store::DigestAnswer;
 
-use crate::http::answer::{self, HandlerResult, StateHeaders};
+use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
 use crate::http::read::wait_until_fresh;
 use crate::http::server::Server;
@@ -33,9 +33,9 @@ pub(super) async fn digest_show(server: &Server, call: ApiRequest) -> HandlerRes
         let reached = server.replica().applied().at().revision;
         return Err(Problem::min_revision_not_reached(revision.unwrap_or(0), reached).into());
     };
-    let stamp = StateHeaders {
+    let stamp = RevisionHeaders {
         staleness_ms: granted.staleness_ms,
-        ..server.state_headers()
+        ..server.revision_headers()
     };
     Ok(answer::json_response(StatusCode::OK, &found?, stamp))
 }
@@ -75,9 +75,9 @@ pub(super) async fn member_add(server: &Server, mut call: ApiRequest) -> Handler
         http_url,
     };
     let status = apply_member_change(server, change, dry_run).await?;
-    let stamp = server.state_headers();
+    let stamp = server.revision_headers();
     let document = Cluster {
-        note: second_member_advice(&status.members),
+        note: advice_after_adding_second_member(&status.members),
         ..cluster_document(server, &status, stamp.revision)
     };
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
@@ -101,7 +101,7 @@ async fn apply_member_change(
 
 /// The operator's next step when a single-node cluster grows: a node that lists only itself would form a new cluster if it lost its
 /// data directory.
-fn second_member_advice(members: &[MemberStatus]) -> Option<String> {
+fn advice_after_adding_second_member(members: &[MemberStatus]) -> Option<String> {
     let [first, second] = members else {
         return None;
     };
@@ -153,7 +153,7 @@ pub(super) async fn member_rebuild(server: &Server, call: ApiRequest) -> Handler
     Ok(answer::json_response(
         StatusCode::OK,
         &document,
-        server.state_headers(),
+        server.revision_headers(),
     ))
 }
 
@@ -178,9 +178,9 @@ fn cluster_response(
     status: &ClusterStatus,
     staleness_ms: Option<u64>,
 ) -> Response {
-    let stamp = StateHeaders {
+    let stamp = RevisionHeaders {
         staleness_ms,
-        ..server.state_headers()
+        ..server.revision_headers()
     };
     answer::json_response(
         StatusCode::OK,

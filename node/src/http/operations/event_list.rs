@@ -65,7 +65,7 @@ pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResu
         page = next;
     }
     let objects = document.items.len();
-    Ok(answer::sized_json_response(
+    Ok(answer::json_response_with_capacity(
         StatusCode::OK,
         &document,
         objects,

@@ -11,7 +11,7 @@ use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 
 use crate::http::access::WatchAuth;
-use crate::http::answer::{self, HandlerResult, StateHeaders};
+use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
 use crate::http::read::wait_until_fresh;
 use crate::http::server::Server;
@@ -78,9 +78,9 @@ async fn open_event_watch(
         events.ok_or_else(Problem::too_many_watches)?,
     );
     let headers = response.headers_mut();
-    let stamp = StateHeaders {
+    let stamp = RevisionHeaders {
         staleness_ms: granted.staleness_ms,
-        ..server.state_headers()
+        ..server.revision_headers()
     };
     stamp.add_to_headers(headers);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

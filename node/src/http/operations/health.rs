@@ -48,5 +48,5 @@ fn health_response(server: &Server, health: &Health) -> axum::response::Response
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    answer::json_response(status, health, server.state_headers())
+    answer::json_response(status, health, server.revision_headers())
 }

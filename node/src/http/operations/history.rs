@@ -11,7 +11,7 @@ use axum::response::Response;
 use hyper::StatusCode;
 use serde::Serialize;
 
-use crate::http::answer::{self, HandlerResult, StateHeaders};
+use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
 use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page};
 use crate::http::server::Server;
@@ -89,7 +89,7 @@ fn history_page_response<V, T: Serialize>(
     items: &[V],
     shown: impl Fn(&V) -> T,
     next_page_token: Option<String>,
-    stamp: StateHeaders,
+    stamp: RevisionHeaders,
 ) -> Response {
     let reach = server.replica().applied().read(State::history_reach);
     let document = HistoryPage {
@@ -100,5 +100,5 @@ fn history_page_response<V, T: Serialize>(
         },
         history_since: Some(Time(reach.since_ms)),
     };
-    answer::sized_json_response(StatusCode::OK, &document, items.len(), stamp)
+    answer::json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
 }

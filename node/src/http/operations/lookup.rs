@@ -19,7 +19,7 @@ use hyper::StatusCode;
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::budget::OBJECT_RESERVATION_BYTES;
 use crate::http::call::ApiRequest;
-use crate::http::page_size::view_bytes;
+use crate::http::page_size::total_view_bytes;
 use crate::http::read::{read_state, read_state_min_revision};
 use crate::http::server::Server;
 use crate::replica::time_ahead_warning;
@@ -58,7 +58,7 @@ fn lookup_in_other_spaces(
     asked: &Name,
     cidr: Prefix,
 ) -> Result<Vec<(Name, LookupView)>, Rejection> {
-    let spaces = spaces_containing(state, tenant, cidr)?;
+    let spaces = spaces_containing_address(state, tenant, cidr)?;
     let others = spaces.into_iter().filter(|space| space != asked);
     let mut found = Vec::new();
     for space in others.take(OTHER_SPACES_SEARCH_LIMITS.1) {
@@ -71,7 +71,7 @@ fn lookup_in_other_spaces(
 }
 
 /// The spaces in which a pool of the tenant contains the address.
-fn spaces_containing(
+fn spaces_containing_address(
     state: &State,
     tenant: &Name,
     cidr: Prefix,
@@ -88,7 +88,7 @@ fn spaces_containing(
             after.as_ref(),
             OTHER_SPACES_SEARCH_LIMITS.0 - spaces.len(),
         )?;
-        let has_large_pools = view_bytes(&page.items) >= PAGE_VIEW_BYTES;
+        let has_large_pools = total_view_bytes(&page.items) >= PAGE_VIEW_BYTES;
         spaces.extend(page.items.into_iter().map(|pool| pool.space));
         after = page.next;
         if after.is_none() || !has_large_pools || spaces.len() >= OTHER_SPACES_SEARCH_LIMITS.0 {
@@ -155,7 +155,7 @@ async fn lookup_in_history(
                 Problem::from_rejection(&rejection, stamp.revision, viewer)
             }
         };
-        HandlerError::with_state_headers(problem, stamp)
+        HandlerError::with_revision_headers(problem, stamp)
     })?;
     let shown = |view, space| Lookup::of(view, space, viewer, past.revision);
     let document = Lookup {
@@ -187,7 +187,7 @@ fn historical_lookup_views(
         past.lookup = state.lookup_at(tenant, asked, cidr, at)?.lookup;
     }
     // The pools may be gone, and the tenant as well.
-    let mut spaces = spaces_containing(state, tenant, cidr).unwrap_or_default();
+    let mut spaces = spaces_containing_address(state, tenant, cidr).unwrap_or_default();
     spaces.extend(state.former_spaces(tenant, cidr, OTHER_SPACES_SEARCH_LIMITS.0));
     let others = spaces.into_iter().filter(|space| space != asked);
     let found = others.filter_map(|space| {

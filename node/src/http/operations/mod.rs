@@ -28,16 +28,16 @@ use std::future::ready;
 
 use futures::FutureExt;
 
-use super::middleware::{Handler, OperationKind};
+use super::middleware::{OperationHandler, OperationKind};
 
-/// Generates `handler` from a table of operations, kinds and functions.
+/// Generates `handler_for_operation` from a table of operations, kinds and functions.
 macro_rules! handlers {
     ($($operation:literal $kind:ident $function:path;)*) => {
         /// The handler of an operation.
-        pub(super) fn handler(operation: &str) -> Option<(OperationKind, Handler)> {
+        pub(super) fn handler_for_operation(operation: &str) -> Option<(OperationKind, OperationHandler)> {
             Some(match operation {
                 $($operation => (OperationKind::$kind, |server, call| Box::pin($function(server, call))),)*
-                _ => return sync_handler(operation),
+                _ => return sync_handler_for_operation(operation),
             })
         }
     };
@@ -130,7 +130,7 @@ handlers! {
 }
 
 /// The same for a synchronous function.
-fn sync_handler(operation: &str) -> Option<(OperationKind, Handler)> {
+fn sync_handler_for_operation(operation: &str) -> Option<(OperationKind, OperationHandler)> {
     Some(match operation {
         "livez_show" => (OperationKind::Probe, |server, call| {
             ready(health::livez_show(server, &call)).boxed()
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn every_operation_has_a_handler_of_the_right_kind() {
         for operation in operations() {
-            let (kind, _) =
-                handler(operation.id).unwrap_or_else(|| panic!("{} is not served", operation.id));
+            let (kind, _) = handler_for_operation(operation.id)
+                .unwrap_or_else(|| panic!("{} is not served", operation.id));
             assert_eq!(
                 kind.is_mutation(),
                 operation.is_mutation(),
@@ -176,6 +176,6 @@ mod tests {
                 operation.id
             );
         }
-        assert!(handler("tenant_crate").is_none());
+        assert!(handler_for_operation("tenant_crate").is_none());
     }
 }

@@ -131,7 +131,7 @@ pub(super) async fn pool_free(server: &Server, call: ApiRequest) -> HandlerResul
     )
     .await?;
     free.require_length_of(family)
-        .map_err(|problem| HandlerError::with_state_headers(problem, stamp))?;
+        .map_err(|problem| HandlerError::with_revision_headers(problem, stamp))?;
     let document = Free {
         items: blocks.into_iter().map(Cidr).collect(),
         count: count.map(Decimal),
@@ -159,7 +159,7 @@ pub(super) async fn pool_map(server: &Server, call: ApiRequest) -> HandlerResult
         }
     })
     .await?;
-    let map = map.map_err(|problem| HandlerError::with_state_headers(problem, stamp))?;
+    let map = map.map_err(|problem| HandlerError::with_revision_headers(problem, stamp))?;
     let document = PoolMap::of(&map, viewer, stamp.revision);
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }
@@ -185,7 +185,7 @@ pub(super) async fn pool_cells(server: &Server, call: ApiRequest) -> HandlerResu
         }
     })
     .await?;
-    let grid = grid.map_err(|problem| HandlerError::with_state_headers(problem, stamp))?;
+    let grid = grid.map_err(|problem| HandlerError::with_revision_headers(problem, stamp))?;
     let document = PoolCells::of(grid, stamp.revision);
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }

@@ -8,7 +8,7 @@ use api::requests::{TenantCreate, TenantPatch};
 use api::views::Tenant;
 use hyper::StatusCode;
 
-use crate::http::access::Identity;
+use crate::http::access::CallerIdentity;
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
 use crate::http::read::{POOLS_PER_LOCK, PageRequest, read_page, read_state};
@@ -29,7 +29,7 @@ pub(super) async fn tenant_list(server: &Server, call: ApiRequest) -> HandlerRes
     let identity = call.authorization.identity.as_deref();
     let seen = identity
         .filter(|_| !server.access().allows_anonymous())
-        .and_then(Identity::tenants);
+        .and_then(CallerIdentity::tenants);
     let page_request = PageRequest {
         after: list.after.clone(),
         limit: list.limit,

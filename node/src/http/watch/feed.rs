@@ -22,9 +22,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::page::{EventFeedPage, EventScope};
+use super::page::{EventFeedPage, WatchEventFilter};
 use crate::http::budget::{BudgetAccount, MemoryCharge, ResponseMemoryBudget};
-use crate::http::page_size::view_bytes;
+use crate::http::page_size::total_view_bytes;
 
 /// The minimum time between two reads of the state.
 const FEED_READ_INTERVAL_MIN: Duration = Duration::from_millis(4);
@@ -36,7 +36,7 @@ pub(crate) const EVENTS_PER_LOCK: usize = 128;
 /// A page of the window is full with this many events.
 const EVENTS_PER_PAGE: usize = 256;
 /// Pages in the window. A watcher that is further behind reads the history itself.
-const WINDOW_PAGES_MAX: usize = 32;
+const EVENT_WINDOW_PAGES_MAX: usize = 32;
 
 /// The window of recent events, and the positions of the watchers.
 #[derive(Debug)]
@@ -168,7 +168,7 @@ impl EventFeed {
     }
 
     /// The events after a position, filtered by `scope`.
-    pub(super) fn events_after(&self, after: EventId, scope: &EventScope) -> NextEvents {
+    pub(super) fn events_after(&self, after: EventId, scope: &WatchEventFilter) -> NextEvents {
         let page = {
             let window = self.window.lock();
             if after >= window.end {
@@ -225,7 +225,9 @@ impl EventFeed {
         while !is_end {
             let after = self.window.lock().end;
             let (mut reached, mut events) = (after, Vec::new());
-            while !is_end && events.len() < EVENTS_PER_PAGE && view_bytes(&events) < PAGE_VIEW_BYTES
+            while !is_end
+                && events.len() < EVENTS_PER_PAGE
+                && total_view_bytes(&events) < PAGE_VIEW_BYTES
             {
                 let read = applied.read(|state| state.watch(reached, &everything, EVENTS_PER_LOCK));
                 let Ok(read) = read else {
@@ -256,7 +258,7 @@ impl RecentEventWindow {
         self.end = page.end_position();
         self.pages.push_back(Arc::new(page));
         let mut bytes: usize = self.pages.iter().map(|page| page.bytes_max()).sum();
-        while (self.pages.len() > WINDOW_PAGES_MAX || bytes > self.bytes_max)
+        while (self.pages.len() > EVENT_WINDOW_PAGES_MAX || bytes > self.bytes_max)
             && let Some(page) = self.pages.pop_front()
         {
             self.start = page.end_position();

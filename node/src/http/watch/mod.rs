@@ -15,7 +15,7 @@ use allocator::view::EventId;
 use allocator::watch::EventFilter;
 use axum::body::Body;
 
-use self::page::EventScope;
+use self::page::WatchEventFilter;
 use self::stream::Watcher;
 use super::access::WatchAuth;
 use super::server::Server;
@@ -31,7 +31,7 @@ pub(super) fn open_watch_stream(
     auth: WatchAuth,
 ) -> Option<Body> {
     let slot = server.event_feed().try_add_watcher(after)?;
-    let scope = EventScope {
+    let scope = WatchEventFilter {
         filter,
         identity: Arc::from(identity),
     };

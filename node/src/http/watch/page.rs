@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 use crate::http::page_size::page_memory_bytes;
 
 /// Maximum cached encodings of one page. Beyond that, or beyond its size, it is encoded for each watcher.
-const CACHED_ENCODINGS_MAX: usize = 64;
+const PAGE_ENCODINGS_CACHED_MAX: usize = 64;
 
 /// Which events a watcher gets, and how they are shown.
 #[derive(Debug, Clone)]
-pub(super) struct EventScope {
+pub(super) struct WatchEventFilter {
     pub(super) filter: EventFilter,
     /// Equal for watchers that get the same bytes.
     pub(super) identity: Arc<str>,
@@ -33,7 +33,7 @@ pub(super) struct EventFeedPage {
     rendered: Mutex<Vec<(Arc<str>, Bytes)>>,
 }
 
-impl EventScope {
+impl WatchEventFilter {
     /// Events as the bytes of the stream.
     pub(super) fn encode<'a>(&self, events: impl Iterator<Item = &'a WatchedEvent>) -> Bytes {
         let viewer = match &self.filter.tenant {
@@ -71,7 +71,7 @@ impl EventFeedPage {
     }
 
     /// The page's events after a position, encoded for one watcher; empty if none matches.
-    pub(super) fn encode_events_after(&self, scope: &EventScope, after: EventId) -> Bytes {
+    pub(super) fn encode_events_after(&self, scope: &WatchEventFilter, after: EventId) -> Bytes {
         if after > self.after {
             let first = self.events.partition_point(|event| event.id <= after);
             return scope.encode(self.events.iter().skip(first));
@@ -89,7 +89,7 @@ impl EventFeedPage {
         let mut rendered = self.rendered.lock();
         let cached: usize = rendered.iter().map(|(_, bytes)| bytes.len()).sum();
         let has_room = cached + bytes.len() <= self.rendered_bytes_max;
-        if has_room && rendered.len() < CACHED_ENCODINGS_MAX && known(&rendered).is_none() {
+        if has_room && rendered.len() < PAGE_ENCODINGS_CACHED_MAX && known(&rendered).is_none() {
             rendered.push((Arc::clone(&scope.identity), bytes.clone()));
         }
         bytes

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::feed::{EVENTS_PER_LOCK, NextEvents, WatchPermit};
-use super::page::EventScope;
+use super::page::WatchEventFilter;
 use crate::http::access::WatchAuth;
 use crate::replica::Replica;
 
@@ -27,7 +27,7 @@ pub(super) struct Watcher {
     replica: Replica,
     slot: WatchPermit,
     latest_event: watch::Receiver<EventId>,
-    scope: EventScope,
+    scope: WatchEventFilter,
     /// Everything up to here has been sent.
     sent_up_to: EventId,
     /// Events of the next page that it reads by itself.
@@ -46,7 +46,7 @@ impl Watcher {
     pub(super) fn new(
         replica: Replica,
         slot: WatchPermit,
-        scope: EventScope,
+        scope: WatchEventFilter,
         sent_up_to: EventId,
         begins_now: bool,
         bookmark_every: Duration,

@@ -12,9 +12,9 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 
 use super::message::{
-    JSON_MEDIA_TYPE, name_of, require_media_type, validate_object, written_object_response,
+    JSON_MEDIA_TYPE, kube_object_name, require_media_type, validate_object, written_object_response,
 };
-use super::propose::propose_and_record;
+use super::propose::propose_and_log_outcome;
 use crate::kube::commands;
 use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
@@ -56,7 +56,7 @@ pub(super) async fn create_object(
     object: &Value,
     saved: Option<&Saved>,
 ) -> Result<KubeObjectRecord, Status> {
-    let subject = request.error_subject(name_of(object));
+    let subject = request.error_subject(kube_object_name(object));
     if !metadata::is_object_name(subject.name) {
         let allowed = "a name of at most 253 characters of a-z 0-9 - . that begins and ends with a letter or digit, or generateName";
         let subject = request.error_subject(subject.name.get(..253).unwrap_or(subject.name));
@@ -71,11 +71,11 @@ pub(super) async fn create_object(
     )?;
     let (mut claim, mut is_of_class) = (None, false);
     if let Command::ClaimCreate(spec) = &mut command {
-        require_not_retained(request, subject, spec).await?;
+        require_no_retained_conflict(request, subject, spec).await?;
         claim = Some(spec.name.clone());
         is_of_class = spec.class().is_some();
     }
-    let outcome = propose_and_record(request, command, request.query.is_dry_run()?).await;
+    let outcome = propose_and_log_outcome(request, command, request.query.is_dry_run()?).await;
     let outcome = outcome.map_err(|problem| match problem.known_code() {
         Some(Code::BlockRetained) => retained_block_error(request, subject, &problem.detail),
         _ => subject.creation_refused(problem, &paths, request.tenant.as_str()),
@@ -112,7 +112,7 @@ fn retained_block_error(request: &KubeRequest<'_>, subject: Subject<'_>, detail:
 }
 
 /// A retained `IPAllocation` has the name that a new claim's would have. So the claim must get that block back.
-async fn require_not_retained(
+async fn require_no_retained_conflict(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,
     spec: &mut ClaimSpec,
@@ -128,7 +128,8 @@ async fn require_not_retained(
         let mut owned = spec.clone();
         owned.owner.clone_from(&retained.spec.owner);
         let tried =
-            propose_and_record(request, Command::ClaimCreate(Box::new(owned.clone())), true).await;
+            propose_and_log_outcome(request, Command::ClaimCreate(Box::new(owned.clone())), true)
+                .await;
         if matches!(tried, Ok(Outcome::ClaimCreated(view)) if view.block == retained.block) {
             *spec = owned;
             return Ok(());
@@ -138,7 +139,8 @@ async fn require_not_retained(
     if retained.reclaim_at_ms.is_some() {
         return Ok(());
     }
-    match propose_and_record(request, Command::ClaimCreate(Box::new(spec.clone())), true).await {
+    match propose_and_log_outcome(request, Command::ClaimCreate(Box::new(spec.clone())), true).await
+    {
         Ok(Outcome::ClaimCreated(view)) if !view.returned => {
             let name = ip_allocation::name(ClaimIdentity::of(spec).namespace, subject.name);
             let message = format!(

@@ -11,9 +11,9 @@ use futures::future::join_all;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use super::message::name_of;
+use super::message::kube_object_name;
 use super::propose::{
-    ATTEMPTS_MAX, is_revision_conflict, propose_and_record, read_latest_object,
+    WRITE_ATTEMPTS_MAX, is_revision_conflict, propose_and_log_outcome, read_latest_object,
     require_preconditions,
 };
 use crate::kube::commands;
@@ -27,7 +27,7 @@ pub(in crate::kube) async fn handle_delete(
 ) -> Result<Response, Status> {
     let deletion = request.query.deletion(body)?;
     let subject = request.error_subject(&request.target.name);
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let (record, object) = read_latest_object(request)
             .await?
             .ok_or_else(|| subject.not_found())?;
@@ -61,8 +61,9 @@ pub(in crate::kube) async fn handle_delete_collection(
             match result {
                 Ok(true) | Err(Status { code: 404, .. }) => {}
                 Ok(false) => {
-                    refusal =
-                        refusal.or_else(|| Some(request.error_subject(name_of(object)).modified()));
+                    refusal = refusal.or_else(|| {
+                        Some(request.error_subject(kube_object_name(object)).modified())
+                    });
                 }
                 Err(status) if status.code >= 500 => return Err(status),
                 Err(status) => refusal = refusal.or(Some(status)),
@@ -85,14 +86,14 @@ async fn try_delete_object(
     object: &Value,
     deletion: &Deletion,
 ) -> Result<bool, Status> {
-    let subject = request.error_subject(name_of(object));
+    let subject = request.error_subject(kube_object_name(object));
     require_preconditions(request, record, object, &deletion.preconditions)?;
     let command = request
         .server
         .replica()
         .applied()
         .read(|state| commands::build_delete_command(subject, record, state))?;
-    match propose_and_record(request, command, deletion.is_dry_run).await {
+    match propose_and_log_outcome(request, command, deletion.is_dry_run).await {
         Ok(Outcome::ClaimAlreadyReleased(_)) => Err(subject.not_found()),
         Ok(_) => Ok(true),
         // A retained block is taken if its claim has come back.

@@ -11,7 +11,7 @@ use super::message::{
     JSON_MEDIA_TYPE, require_media_type, validate_object, written_object_response,
 };
 use super::propose::{
-    ATTEMPTS_MAX, is_revision_conflict, propose_and_record, read_latest_object,
+    WRITE_ATTEMPTS_MAX, is_revision_conflict, propose_and_log_outcome, read_latest_object,
     require_preconditions,
 };
 use crate::kube::commands;
@@ -82,7 +82,7 @@ async fn server_side_apply(
     let warnings = validate_object(request, &mut configuration)?;
     let applied =
         |current: &Value| managed_fields::apply(subject, current, &configuration, manager, force);
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         if let Some((record, current)) = read_latest_object(request).await? {
             if let Some(record) =
                 try_update_object(request, &record, &current, &applied(&current)?).await?
@@ -122,7 +122,7 @@ async fn modify_object(
 ) -> Result<Response, Status> {
     let subject = request.error_subject(&request.target.name);
     let manager = request.query.manager()?.unwrap_or("unknown");
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..WRITE_ATTEMPTS_MAX {
         let (record, current) = read_latest_object(request)
             .await?
             .ok_or_else(|| subject.not_found())?;
@@ -154,7 +154,7 @@ async fn try_update_object(
     require_preconditions(request, record, current, &updated["metadata"])?;
     let (command, paths) =
         commands::build_update_command(request.target.resource, subject, record, current, updated)?;
-    match propose_and_record(request, command, request.query.is_dry_run()?).await {
+    match propose_and_log_outcome(request, command, request.query.is_dry_run()?).await {
         Ok(outcome) => Ok(KubeObjectRecord::from_outcome(outcome)),
         Err(problem) if is_revision_conflict(&problem) => Ok(None),
         Err(problem) => Err(subject.refused(problem, &paths)),

@@ -22,7 +22,7 @@ pub(super) fn validate_object(
     // They could not be stored anyway, and their parsed form can be thousands of times larger.
     if object["metadata"]["managedFields"].to_string().len() > 2 * LONG_ANNOTATION_BYTES_MAX {
         let allowed = format!("at most {LONG_ANNOTATION_BYTES_MAX} bytes");
-        let subject = request.error_subject(name_of(object));
+        let subject = request.error_subject(kube_object_name(object));
         return Err(subject.invalid_field("metadata.managedFields", "is too large", &allowed));
     }
     if request.query.is_strict()? && !unknown.is_empty() {
@@ -31,7 +31,7 @@ pub(super) fn validate_object(
             unknown.join(", ")
         )));
     }
-    if !target.name.is_empty() && name_of(object) != target.name {
+    if !target.name.is_empty() && kube_object_name(object) != target.name {
         return Err(Status::bad_request(format!(
             "metadata.name must be the name in the URL, {:?}; an object cannot be renamed",
             target.name
@@ -76,7 +76,7 @@ pub(super) fn require_media_type(
     })
 }
 
-pub(super) fn name_of(object: &Value) -> &str {
+pub(super) fn kube_object_name(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
@@ -100,8 +100,10 @@ pub(super) fn written_object_response(
     if request.query.is_dry_run() == Ok(true) {
         // The revision of a dry run never comes to exist, and `kubectl diff` would show it as a change.
         let stored = request.server.replica().applied().read(|state| {
-            let selection =
-                options::Selection::one(request.target.namespace.as_deref(), name_of(&object));
+            let selection = options::Selection::one(
+                request.target.namespace.as_deref(),
+                kube_object_name(&object),
+            );
             request
                 .target
                 .resource

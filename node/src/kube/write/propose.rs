@@ -7,7 +7,7 @@ use api::problem::{Code, Problem, Viewer};
 use api::requests::query::Consistency;
 use serde_json::Value;
 
-use super::message::name_of;
+use super::message::kube_object_name;
 use crate::http::observe::{count_refused_claim, record_claim_outcome, requested_pool};
 use crate::kube::list;
 use crate::kube::request::KubeRequest;
@@ -15,7 +15,7 @@ use crate::kube::resource::KubeObjectRecord;
 use crate::logging::events;
 
 /// How often a write starts over. In each round, one of the competing writes succeeds.
-pub(super) const ATTEMPTS_MAX: usize = 32;
+pub(super) const WRITE_ATTEMPTS_MAX: usize = 32;
 
 pub(super) fn is_revision_conflict(problem: &Problem) -> bool {
     matches!(
@@ -31,7 +31,7 @@ pub(super) fn require_preconditions(
     current: &Value,
     stated: &Value,
 ) -> Result<(), Status> {
-    let subject = request.error_subject(name_of(current));
+    let subject = request.error_subject(kube_object_name(current));
     let text = |field: &str| stated[field].as_str().filter(|text| !text.is_empty());
     if text("uid").is_some_and(|uid| current["metadata"]["uid"] != uid) {
         return Err(subject.conflict("the UID in the precondition is not that of the object, which was deleted and created again; get it again"));
@@ -63,7 +63,7 @@ pub(super) async fn read_latest_object(
 }
 
 /// Proposes a command, and counts and logs its result as `/v1` does.
-pub(super) async fn propose_and_record(
+pub(super) async fn propose_and_log_outcome(
     request: &KubeRequest<'_>,
     command: Command,
     is_dry_run: bool,

@@ -7,31 +7,31 @@ use super::*;
 use crate::peers::wire::Proposal;
 
 /// The first message to the server of a pair.
-fn hello(client: &FakeLocal) -> Message {
+fn hello_message(client: &FakeLocalIdentity) -> PeerMessage {
     let hello = crate::peers::handshake::Hello {
-        info: client.info(),
+        info: client.node_info(),
         link: LinkKind::Raft,
         to_node: 1,
         to_instance: Some(11),
     };
     let payload = codec::encode(&hello).expect("it is small");
-    Message::without_id(FrameKind::Hello, payload.into())
+    PeerMessage::without_id(FrameKind::Hello, payload.into())
 }
 
 #[tokio::test(start_paused = true)]
 async fn garbage_closes_only_its_own_connection() {
     let pair = start_client_and_server();
-    let hello = || hello(&pair.client);
-    let request = |payload: &'static [u8]| Message {
+    let hello = || hello_message(&pair.client);
+    let request = |payload: &'static [u8]| PeerMessage {
         kind: FrameKind::Request,
         id: 1,
         payload: payload.into(),
     };
-    let cases: [(&str, Vec<Message>); 5] = [
+    let cases: [(&str, Vec<PeerMessage>); 5] = [
         ("no hello", vec![request(b"?")]),
         (
             "a hello of nonsense",
-            vec![Message::without_id(
+            vec![PeerMessage::without_id(
                 FrameKind::Hello,
                 (&b"nonsense"[..]).into(),
             )],
@@ -43,7 +43,7 @@ async fn garbage_closes_only_its_own_connection() {
     for (name, messages) in cases {
         let stream = pair.net.connect("server").await.expect("it listens");
         let mut raw = framed_connection(stream);
-        for frame in messages.into_iter().flat_map(Message::into_frames) {
+        for frame in messages.into_iter().flat_map(PeerMessage::into_frames) {
             raw.send(frame).await.expect("it is read");
         }
         let mut replies = 0;
@@ -62,7 +62,9 @@ async fn garbage_closes_only_its_own_connection() {
         .await
         .expect("the connection ends");
     assert!(rest.is_empty(), "nothing is answered");
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     link.call(&append_request(1), short_deadline())
         .await
         .expect("the next one is served");
@@ -90,13 +92,13 @@ async fn undecodable_command_closes_the_connection_and_is_not_proposed() {
         let pair = start_client_and_server();
         let stream = pair.net.connect("server").await.expect("it listens");
         let mut raw = framed_connection(stream);
-        let request = Message {
+        let request = PeerMessage {
             kind: FrameKind::Request,
             id: 1,
             payload: payload.into(),
         };
-        let messages = [hello(&pair.client), request];
-        for frame in messages.into_iter().flat_map(Message::into_frames) {
+        let messages = [hello_message(&pair.client), request];
+        for frame in messages.into_iter().flat_map(PeerMessage::into_frames) {
             raw.send(frame).await.expect("it is read");
         }
         let welcome = raw.next().await.expect("a frame").expect("whole");

@@ -10,7 +10,9 @@ use super::*;
 async fn recently_requested_link_survives_a_stale_member_list() {
     let pair = start_client_and_server();
     // A member was added, but the cleanup still uses the old member list.
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Raft);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Raft);
     pair.links.close_links_to_non_members(|_| false);
     link.call(&append_request(1), short_deadline())
         .await

@@ -9,7 +9,7 @@ use super::super::frame::MessageAssembler;
 use super::super::{connection, snapshot};
 use super::*;
 
-fn meta() -> SnapshotMetaRecord {
+fn sample_snapshot_meta() -> SnapshotMetaRecord {
     SnapshotMetaRecord {
         last: Some(LogIdRecord {
             term: 1,
@@ -32,21 +32,34 @@ async fn snapshot_is_installed_completely_or_not_at_all() {
     let pair = start_client_and_server();
     let bytes: Vec<u8> = (0..=240)
         .cycle()
-        .take(2 * snapshot::CHUNK_BYTES + 77)
+        .take(2 * snapshot::SNAPSHOT_CHUNK_BYTES + 77)
         .collect();
-    let link = pair.links.get_or_create_link(&target(), LinkKind::Snapshot);
+    let link = pair
+        .links
+        .get_or_create_link(&server_peer_target(), LinkKind::Snapshot);
     let read = |offset: u64, size: usize| {
         let start = usize::try_from(offset).expect("it is small");
         Ok(bytes[start..start + size].to_vec().into())
     };
-    let accepted = snapshot::send_snapshot(&link, vote(), meta(), bytes.len() as u64, read).await;
-    assert_eq!(accepted.expect("it arrives"), vote());
+    let accepted = snapshot::send_snapshot(
+        &link,
+        sample_vote(),
+        sample_snapshot_meta(),
+        bytes.len() as u64,
+        read,
+    )
+    .await;
+    assert_eq!(accepted.expect("it arrives"), sample_vote());
     assert!(*pair.answers.snapshots.lock() == bytes);
 
     pair.answers.snapshots.lock().clear();
-    let short = snapshot::send_snapshot(&link, vote(), meta(), bytes.len() as u64, |_, _| {
-        Ok(Bytes::new())
-    })
+    let short = snapshot::send_snapshot(
+        &link,
+        sample_vote(),
+        sample_snapshot_meta(),
+        bytes.len() as u64,
+        |_, _| Ok(Bytes::new()),
+    )
     .await;
     assert!(short.is_err());
     assert_eq!(*pair.answers.snapshots.lock(), Vec::<u8>::new());
@@ -59,8 +72,8 @@ async fn snapshot_is_installed_completely_or_not_at_all() {
     ] {
         link.call(
             &Request::SnapshotBegin {
-                vote: vote(),
-                meta: meta(),
+                vote: sample_vote(),
+                meta: sample_snapshot_meta(),
                 bytes: 3,
             },
             short_deadline(),
@@ -87,7 +100,7 @@ async fn snapshot_is_installed_completely_or_not_at_all() {
 }
 
 /// Sends a snapshot to a receiver whose final reply is lost, and that gives this reply when polled.
-async fn send_with_lost_reply(again: Reply) -> (Result<VoteRecord, String>, Duration) {
+async fn send_snapshot_with_lost_reply(again: Reply) -> (Result<VoteRecord, String>, Duration) {
     let (links, mut arriving, _stop) = start_client_only();
     let receiver: JoinHandle<()> = tokio::spawn(async move {
         let mut peer = accept_and_handshake(&mut arriving).await;
@@ -99,12 +112,12 @@ async fn send_with_lost_reply(again: Reply) -> (Result<VoteRecord, String>, Dura
             if message.kind == FrameKind::Ping {
                 send_message(
                     &mut peer,
-                    Message::without_id(FrameKind::Pong, Bytes::new()),
+                    PeerMessage::without_id(FrameKind::Pong, Bytes::new()),
                 )
                 .await;
                 continue;
             }
-            let reply = match connection::decode(&message).expect("a request") {
+            let reply = match connection::decode_peer_message(&message).expect("a request") {
                 Request::SnapshotEnd { .. } => {
                     ended = true;
                     continue;
@@ -114,25 +127,27 @@ async fn send_with_lost_reply(again: Reply) -> (Result<VoteRecord, String>, Dura
             };
             let payload = codec::encode(&reply).expect("it is small").into();
             let (kind, id) = (FrameKind::Reply, message.id);
-            send_message(&mut peer, Message { kind, id, payload }).await;
+            send_message(&mut peer, PeerMessage { kind, id, payload }).await;
         }
     });
-    let link = links.get_or_create_link(&target(), LinkKind::Snapshot);
+    let link = links.get_or_create_link(&server_peer_target(), LinkKind::Snapshot);
     let began = Instant::now();
     let read = |_, size| Ok(vec![7; size].into());
-    let sent = snapshot::send_snapshot(&link, vote(), meta(), 3, read).await;
+    let sent = snapshot::send_snapshot(&link, sample_vote(), sample_snapshot_meta(), 3, read).await;
     receiver.abort();
     (sent.map_err(|error| error.to_string()), began.elapsed())
 }
 
 #[tokio::test(start_paused = true)]
 async fn sender_polls_again_if_the_final_snapshot_reply_is_lost() {
-    let there = Reply::SnapshotDone { vote: vote() };
-    let (sent, took) = send_with_lost_reply(there).await;
-    assert_eq!(sent, Ok(vote()));
+    let there = Reply::SnapshotDone {
+        vote: sample_vote(),
+    };
+    let (sent, took) = send_snapshot_with_lost_reply(there).await;
+    assert_eq!(sent, Ok(sample_vote()));
     assert!(took < Duration::from_secs(30), "{took:?}");
 
-    let (sent, took) = send_with_lost_reply(Reply::SnapshotGoOn).await;
+    let (sent, took) = send_snapshot_with_lost_reply(Reply::SnapshotGoOn).await;
     sent.expect_err("it is not there, and has to be sent again");
     assert!(took < Duration::from_secs(30), "{took:?}");
 }

@@ -14,7 +14,7 @@ fn log_id(index: u64) -> LogIdRecord {
     }
 }
 
-fn vote() -> VoteRecord {
+fn sample_vote() -> VoteRecord {
     VoteRecord {
         term: 3,
         node: 2,
@@ -22,7 +22,7 @@ fn vote() -> VoteRecord {
     }
 }
 
-fn envelope() -> Envelope {
+fn sample_envelope() -> Envelope {
     Envelope {
         credential: None,
         actor: "".into(),
@@ -68,13 +68,13 @@ fn sample_requests() -> Vec<Request> {
     };
     vec![
         Request::Append(AppendRequest {
-            vote: vote(),
+            vote: sample_vote(),
             previous: Some(log_id(3)),
             entries,
             committed: None,
         }),
         Request::Vote(PeerVoteRequest {
-            vote: vote(),
+            vote: sample_vote(),
             last: Some(log_id(8)),
         }),
         Request::WouldVote {
@@ -82,19 +82,19 @@ fn sample_requests() -> Vec<Request> {
         },
         Request::Propose(vec![
             Proposal {
-                command: EncodedCommand::encode(&envelope()).unwrap(),
+                command: EncodedCommand::encode(&sample_envelope()).unwrap(),
                 remaining_ms: 5_000,
             };
             2
         ]),
         Request::DryRun(DryRunRequest {
-            envelope: envelope(),
+            envelope: sample_envelope(),
             remaining_ms: 1,
         }),
         Request::ReadIndex {
             follower: FollowerVote {
                 instance: 9,
-                vote: vote(),
+                vote: sample_vote(),
             },
             remaining_ms: 9,
         },
@@ -110,7 +110,7 @@ fn sample_requests() -> Vec<Request> {
         },
         Request::TakeOver,
         Request::SnapshotBegin {
-            vote: vote(),
+            vote: sample_vote(),
             meta,
             bytes: 10,
         },
@@ -133,7 +133,7 @@ fn sample_requests() -> Vec<Request> {
 }
 
 #[test]
-fn every_request_round_trips() {
+fn every_peer_request_survives_encoding_and_decoding() {
     for request in sample_requests() {
         let bytes = codec::encode(&request).unwrap();
         assert_eq!(codec::decode::<Request>(&bytes).unwrap(), request);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::cluster::{Cluster, DEADLINE};
+use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
 use crate::replica::{MemberChange, MemberRole};
 
 /// When the caller is cancelled: at once, and at several points of a leadership transfer.
@@ -13,27 +13,29 @@ const CANCEL_DELAYS_MS: [u64; 7] = [0, 0, 0, 1, 3, 10, 30];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_leader_removal_leaves_the_cluster_writable() {
     for point in CANCEL_DELAYS_MS {
-        let cluster = Cluster::start_new(3).await;
+        let cluster = TestCluster::start_new(3).await;
         cluster.create_tenant_and_pool().await;
         // Once for each node, or one that is healthy could cover for the others.
         for _ in 1..=3 {
             let leader = cluster.leader().await;
             let removal = cluster
                 .replica(leader)
-                .member_change(MemberChange::remove(leader), DEADLINE);
+                .member_change(MemberChange::remove(leader), TEST_REQUEST_TIMEOUT);
             let given_up = timeout(Duration::from_millis(point), removal).await;
             if given_up.is_ok() {
                 break;
             }
             let writes = cluster.claim_block(leader, "a");
-            timeout(DEADLINE, writes).await.expect("a write succeeds");
+            timeout(TEST_REQUEST_TIMEOUT, writes)
+                .await
+                .expect("a write succeeds");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_leadership_transfer_is_undone() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     for point in CANCEL_DELAYS_MS {
         let leader = cluster.leader().await;
@@ -51,26 +53,26 @@ async fn cancelled_leadership_transfer_is_undone() {
         let rest = cluster.leader().await;
         cluster.claim_block(rest, "a").await;
         cluster.start(leader).await;
-        cluster.all_ready().await;
+        cluster.wait_until_all_ready().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_change_completes_after_its_caller_is_cancelled() {
-    let mut cluster = Cluster::start_new(1).await;
+    let mut cluster = TestCluster::start_new(1).await;
     cluster.create_tenant_and_pool().await;
     cluster.add_node(2);
     cluster.start(2).await;
     cluster
         .wait_for_unready_reason(2, "ipamctl cluster add 2")
         .await;
-    let role = |cluster: &Cluster| {
+    let role = |cluster: &TestCluster| {
         let members = cluster.replica(1).status().members;
         let found = members.into_iter().find(|member| member.id == 2);
         found.map(|member| member.role)
     };
     let replica = cluster.replica(1);
-    let adding = replica.member_change(cluster.add_member_change(2, 2), DEADLINE);
+    let adding = replica.member_change(cluster.member_add_request(2, 2), TEST_REQUEST_TIMEOUT);
     drop(timeout(Duration::ZERO, adding).await);
     cluster
         .wait_until("the learner is there", |cluster| {
@@ -80,7 +82,7 @@ async fn membership_change_completes_after_its_caller_is_cancelled() {
     drop(
         timeout(
             Duration::ZERO,
-            replica.member_change(MemberChange::Promote { id: 2 }, DEADLINE),
+            replica.member_change(MemberChange::Promote { id: 2 }, TEST_REQUEST_TIMEOUT),
         )
         .await,
     );
@@ -93,7 +95,7 @@ async fn membership_change_completes_after_its_caller_is_cancelled() {
     let leader = cluster.leader().await;
     let removing = cluster
         .replica(leader)
-        .member_change(MemberChange::remove(follower), DEADLINE);
+        .member_change(MemberChange::remove(follower), TEST_REQUEST_TIMEOUT);
     drop(timeout(Duration::ZERO, removing).await);
     cluster
         .wait_until("it has left", |cluster| {

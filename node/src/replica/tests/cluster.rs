@@ -28,10 +28,10 @@ use crate::replica::{
 /// Longest wait for a state; reached only by a test that fails.
 pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The deadline that requests have.
-pub(super) const DEADLINE: Duration = Duration::from_secs(10);
+pub(super) const TEST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node's directory and address, and its replica while it runs.
-pub(super) struct Node {
+pub(super) struct TestClusterNode {
     pub(super) id: u64,
     dir: PathBuf,
     backend: MemoryBackend,
@@ -45,19 +45,19 @@ pub(super) struct Node {
 }
 
 /// A test cluster, and the parent of its data directories.
-pub(super) struct Cluster {
+pub(super) struct TestCluster {
     dir: TempDir,
-    pub(super) nodes: BTreeMap<u64, Node>,
+    pub(super) nodes: BTreeMap<u64, TestClusterNode>,
     initial_members: BTreeMap<u64, String>,
     net: Arc<dyn Net>,
     background: BackgroundOptions,
 }
 
-impl Cluster {
+impl TestCluster {
     /// A cluster of this many nodes, configured but not started.
-    pub(super) fn new(count: u64) -> Cluster {
+    pub(super) fn new(count: u64) -> TestCluster {
         let dir = TempDir::new().expect("a temporary directory");
-        let mut cluster = Cluster {
+        let mut cluster = TestCluster {
             dir,
             nodes: BTreeMap::new(),
             initial_members: BTreeMap::new(),
@@ -72,29 +72,32 @@ impl Cluster {
     }
 
     /// A running cluster of this many nodes.
-    pub(super) async fn start_new(count: u64) -> Cluster {
+    pub(super) async fn start_new(count: u64) -> TestCluster {
         Self::start_with_options(count, BackgroundOptions::default()).await
     }
 
     /// A running cluster of this many nodes on the given network.
-    pub(super) async fn start_on_network(count: u64, net: Arc<dyn Net>) -> Cluster {
-        let mut cluster = Cluster::new(count);
+    pub(super) async fn start_on_network(count: u64, net: Arc<dyn Net>) -> TestCluster {
+        let mut cluster = TestCluster::new(count);
         cluster.net = net;
         for id in 1..=count {
             cluster.start(id).await;
         }
-        cluster.all_ready().await;
+        cluster.wait_until_all_ready().await;
         cluster
     }
 
     /// A running cluster with the given checkpoint and snapshot options.
-    pub(super) async fn start_with_options(count: u64, background: BackgroundOptions) -> Cluster {
-        let mut cluster = Cluster::new(count);
+    pub(super) async fn start_with_options(
+        count: u64,
+        background: BackgroundOptions,
+    ) -> TestCluster {
+        let mut cluster = TestCluster::new(count);
         cluster.background = background;
         for id in 1..=count {
             cluster.start(id).await;
         }
-        cluster.all_ready().await;
+        cluster.wait_until_all_ready().await;
         cluster
     }
 
@@ -117,7 +120,7 @@ impl Cluster {
     pub(super) fn add_node(&mut self, id: u64) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
         let address = listener.local_addr().expect("it is bound").to_string();
-        let node = Node {
+        let node = TestClusterNode {
             id,
             dir: self.dir.path().join(format!("node-{id}")),
             backend: MemoryBackend::new(id),
@@ -235,7 +238,7 @@ impl Cluster {
     }
 
     /// The change that adds a node under an id, at its own address or another node's.
-    pub(super) fn add_member_change(&self, id: u64, at: u64) -> MemberChange {
+    pub(super) fn member_add_request(&self, id: u64, at: u64) -> MemberChange {
         MemberChange::Add {
             id,
             peer_address: self.nodes[&at].address.clone(),
@@ -259,7 +262,7 @@ impl Cluster {
     pub(super) async fn wait_until<T>(
         &self,
         what: &str,
-        read_fn: impl Fn(&Cluster) -> Option<T>,
+        read_fn: impl Fn(&TestCluster) -> Option<T>,
     ) -> T {
         let limit = Instant::now() + WAIT_TIMEOUT;
         loop {
@@ -277,14 +280,14 @@ impl Cluster {
         }
     }
 
-    pub(super) async fn ready(&self, id: u64) {
+    pub(super) async fn wait_until_ready(&self, id: u64) {
         self.wait_until(&format!("node {id} is ready"), |cluster| {
             cluster.replica(id).health().is_ready().then_some(())
         })
         .await;
     }
 
-    pub(super) async fn all_ready(&self) {
+    pub(super) async fn wait_until_all_ready(&self) {
         self.wait_until("all are ready", |cluster| {
             cluster
                 .running()
@@ -348,7 +351,9 @@ impl Cluster {
         id: u64,
         command: Command,
     ) -> Result<Proposed, ProposeError> {
-        self.replica(id).propose(envelope(command), DEADLINE).await
+        self.replica(id)
+            .propose(test_envelope(command), TEST_REQUEST_TIMEOUT)
+            .await
     }
 
     /// Proposes a command that must succeed. It retries unknown outcomes, since the leader may change at any time on a
@@ -371,13 +376,18 @@ impl Cluster {
 
     /// The tenant `t` with the pool `p` of 256 addresses.
     pub(super) async fn create_tenant_and_pool(&self) {
-        self.propose_ok(1, tenant("t")).await;
-        self.propose_ok(1, pool("t", "p", "10.0.0.0/24")).await;
+        self.propose_ok(1, create_tenant_command("t")).await;
+        self.propose_ok(1, create_pool_command("t", "p", "10.0.0.0/24"))
+            .await;
     }
 
     /// The block that a claim has.
     pub(super) async fn claim_block(&self, id: u64, claim_name: &str) -> String {
-        match self.propose_ok(id, claim("t", "p", claim_name)).await.0 {
+        match self
+            .propose_ok(id, create_claim_command("t", "p", claim_name))
+            .await
+            .0
+        {
             Outcome::ClaimCreated(view) | Outcome::ClaimRepeated(view) => view.block.to_string(),
             other => panic!("a claim answers with a claim, not with {other:?}"),
         }
@@ -450,7 +460,7 @@ fn is_dir_or_port_in_use(error: &StartError) -> bool {
     }
 }
 
-pub(super) fn envelope(command: Command) -> Envelope {
+pub(super) fn test_envelope(command: Command) -> Envelope {
     Envelope {
         credential: None,
         actor: "".into(),
@@ -459,13 +469,13 @@ pub(super) fn envelope(command: Command) -> Envelope {
     }
 }
 
-pub(super) fn name(text: &str) -> Name {
+pub(super) fn parse_name(text: &str) -> Name {
     Name::new(text).expect("a name")
 }
 
-pub(super) fn tenant(tenant: &str) -> Command {
+pub(super) fn create_tenant_command(tenant: &str) -> Command {
     Command::TenantCreate(Box::new(TenantSpec {
-        name: name(tenant),
+        name: parse_name(tenant),
         labels: Labels::default(),
         annotations: Labels::default(),
         description: "".into(),
@@ -473,7 +483,7 @@ pub(super) fn tenant(tenant: &str) -> Command {
     }))
 }
 
-pub(super) fn pool(tenant: &str, pool: &str, cidr: &str) -> Command {
+pub(super) fn create_pool_command(tenant: &str, pool: &str, cidr: &str) -> Command {
     let cidr = PoolCidr {
         cidr: cidr.parse().expect("a prefix"),
         subnet: None,
@@ -482,8 +492,8 @@ pub(super) fn pool(tenant: &str, pool: &str, cidr: &str) -> Command {
     Command::PoolCreate(Box::new(PoolSpec {
         default_prefix_length: Some(32),
         ..PoolSpec::new(
-            name(tenant),
-            name(pool),
+            parse_name(tenant),
+            parse_name(pool),
             PoolSource::Root {
                 space: None,
                 cidrs: vec![cidr],
@@ -492,13 +502,13 @@ pub(super) fn pool(tenant: &str, pool: &str, cidr: &str) -> Command {
     }))
 }
 
-pub(super) fn claim(tenant: &str, pool: &str, claim: &str) -> Command {
+pub(super) fn create_claim_command(tenant: &str, pool: &str, claim: &str) -> Command {
     Command::ClaimCreate(Box::new(ClaimSpec::new(
-        name(tenant),
-        name(claim),
+        parse_name(tenant),
+        parse_name(claim),
         PoolRef {
             tenant: None,
-            name: name(pool),
+            name: parse_name(pool),
         },
     )))
 }

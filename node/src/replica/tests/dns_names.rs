@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::cluster::Cluster;
+use super::cluster::TestCluster;
 use crate::peers::{BoxStream, Listener, Net, NetFuture, TokioNet};
 
 /// A network that resolves names from a table, and treats anything else as an address.
@@ -36,7 +36,7 @@ fn node_dns_name(id: u64) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_resolved_again_after_their_address_changes() {
     let names = Arc::new(FakeDns::default());
-    let mut cluster = Cluster::new(3);
+    let mut cluster = TestCluster::new(3);
     for node in cluster.nodes.values() {
         names.set(node.id, node.address.clone());
     }
@@ -45,7 +45,7 @@ async fn members_are_resolved_again_after_their_address_changes() {
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
     cluster.create_tenant_and_pool().await;
     let block = cluster.claim_block(1, "a").await;
     // All of them move in turn, including the current leader.
@@ -53,7 +53,7 @@ async fn members_are_resolved_again_after_their_address_changes() {
         cluster.stop(id).await;
         names.set(id, cluster.change_node_address(id));
         cluster.start(id).await;
-        cluster.all_ready().await;
+        cluster.wait_until_all_ready().await;
         assert_eq!(cluster.claim_block(id, "a").await, block);
     }
     let known = cluster.replica(1).status().members;

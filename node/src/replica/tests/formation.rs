@@ -1,17 +1,17 @@
 //! Tests of cluster bootstrap: when empty nodes form a new cluster, and when they must not.
 
-use super::cluster::{Cluster, tenant};
+use super::cluster::{TestCluster, create_tenant_command};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_empty_nodes_form_one_cluster() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.leader().await;
     let ids: Vec<_> = (1..=3)
         .map(|id| cluster.replica(id).status().cluster_id)
         .collect();
     assert!(ids[0].is_some());
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    let in_state = cluster.propose_ok(2, tenant("t")).await.1;
+    let in_state = cluster.propose_ok(2, create_tenant_command("t")).await.1;
     assert!(in_state.index > 0);
     let known = cluster
         .replica(in_state.leader)
@@ -25,13 +25,13 @@ async fn three_empty_nodes_form_one_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_node_forms_a_cluster_and_keeps_it_after_restart() {
-    let mut cluster = Cluster::start_new(1).await;
+    let mut cluster = TestCluster::start_new(1).await;
     cluster.create_tenant_and_pool().await;
     let block = cluster.claim_block(1, "a").await;
     let before = cluster.replica(1).status();
     cluster.stop(1).await;
     cluster.start(1).await;
-    cluster.ready(1).await;
+    cluster.wait_until_ready(1).await;
     let after = cluster.replica(1).status();
     assert_eq!(after.cluster_id, before.cluster_id);
     assert!(
@@ -43,7 +43,7 @@ async fn single_node_forms_a_cluster_and_keeps_it_after_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_does_not_form_while_an_initial_member_is_missing() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = TestCluster::new(3);
     cluster.start(1).await;
     cluster.start(3).await;
     cluster
@@ -54,12 +54,12 @@ async fn cluster_does_not_form_while_an_initial_member_is_missing() {
         .await;
     assert_eq!(cluster.replica(1).status().cluster_id, None);
     cluster.start(2).await;
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_wiped_nodes_of_three_do_not_form_a_new_cluster() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     for id in [1, 2] {
         cluster.stop(id).await;
         cluster.wipe(id);
@@ -88,7 +88,7 @@ async fn two_wiped_nodes_of_three_do_not_form_a_new_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn formation_resumes_once_the_data_directory_is_writable() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = TestCluster::new(2);
     cluster.start(1).await;
     cluster.wait_for_unready_reason(1, "node 2").await;
     // Writing the identity begins with a file of this name.
@@ -100,12 +100,12 @@ async fn formation_resumes_once_the_data_directory_is_writable() {
         .await;
     assert_eq!(cluster.replica(1).status().cluster_id, None);
     std::fs::remove_dir(&in_the_way).expect("it is there");
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_joined_a_cluster_does_not_form_another_with_its_id() {
-    let mut cluster = Cluster::new(1);
+async fn node_with_a_cluster_id_but_no_log_does_not_form_a_cluster() {
+    let mut cluster = TestCluster::new(1);
     cluster.write_cluster_id(1, 7);
     cluster.start(1).await;
     cluster

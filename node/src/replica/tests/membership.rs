@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::cluster::{Cluster, DEADLINE};
+use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
 use crate::replica::{MemberChange, MemberError, MemberRole};
 
-fn roles(cluster: &Cluster, seen_by: u64) -> Vec<(u64, MemberRole)> {
+fn member_roles_seen_by(cluster: &TestCluster, seen_by: u64) -> Vec<(u64, MemberRole)> {
     cluster
         .replica(seen_by)
         .status()
@@ -17,7 +17,7 @@ fn roles(cluster: &Cluster, seen_by: u64) -> Vec<(u64, MemberRole)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wiped_member_is_refused_and_rejoins_with_the_documented_commands() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let block = cluster.claim_block(1, "a").await;
     let wiped = cluster.follower().await;
@@ -37,29 +37,35 @@ async fn wiped_member_is_refused_and_rejoins_with_the_documented_commands() {
 
     let replica = cluster.replica(other);
     let again = replica
-        .member_change(cluster.add_member_change(wiped, wiped), DEADLINE)
+        .member_change(
+            cluster.member_add_request(wiped, wiped),
+            TEST_REQUEST_TIMEOUT,
+        )
         .await;
     assert_eq!(again, Err(MemberError::AlreadyMember { id: wiped }));
     replica
-        .member_change(MemberChange::remove(wiped), DEADLINE)
+        .member_change(MemberChange::remove(wiped), TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is removed");
     replica
-        .member_change(cluster.add_member_change(wiped, wiped), DEADLINE)
+        .member_change(
+            cluster.member_add_request(wiped, wiped),
+            TEST_REQUEST_TIMEOUT,
+        )
         .await
         .expect("it is added");
     cluster.claim_block(other, "b").await;
     replica
-        .member_change(MemberChange::Promote { id: wiped }, DEADLINE)
+        .member_change(MemberChange::Promote { id: wiped }, TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is promoted");
     let of_old = MemberChange::Remove {
         id: wiped,
         instance: Some(old),
     };
-    let spared = replica.member_change(of_old, DEADLINE).await;
+    let spared = replica.member_change(of_old, TEST_REQUEST_TIMEOUT).await;
     assert_eq!(spared, Err(MemberError::AlreadyMember { id: wiped }));
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
     assert_ne!(cluster.replica(wiped).status().instance, old);
     assert_eq!(cluster.claim_block(wiped, "a").await, block);
     // It votes again: with another one down there is still a quorum.
@@ -72,7 +78,7 @@ async fn wiped_member_is_refused_and_rejoins_with_the_documented_commands() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fourth_node_joins_as_a_learner_and_is_promoted_through_any_node() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     cluster.add_node(4);
     cluster.start(4).await;
@@ -82,13 +88,13 @@ async fn fourth_node_joins_as_a_learner_and_is_promoted_through_any_node() {
     let follower = cluster.follower().await;
     cluster
         .replica(follower)
-        .member_change(cluster.add_member_change(4, 4), DEADLINE)
+        .member_change(cluster.member_add_request(4, 4), TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is added");
-    cluster.ready(4).await;
+    cluster.wait_until_ready(4).await;
     cluster
         .wait_until("the learner is seen", |cluster| {
-            roles(cluster, follower)
+            member_roles_seen_by(cluster, follower)
                 .contains(&(4, MemberRole::Learner))
                 .then_some(())
         })
@@ -96,12 +102,12 @@ async fn fourth_node_joins_as_a_learner_and_is_promoted_through_any_node() {
     let block = cluster.claim_block(4, "from-a-learner").await;
     cluster
         .replica(4)
-        .member_change(MemberChange::Promote { id: 4 }, DEADLINE)
+        .member_change(MemberChange::Promote { id: 4 }, TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is promoted");
     cluster
         .wait_until("the voter is seen", |cluster| {
-            roles(cluster, follower)
+            member_roles_seen_by(cluster, follower)
                 .contains(&(4, MemberRole::Voter))
                 .then_some(())
         })
@@ -111,16 +117,20 @@ async fn fourth_node_joins_as_a_learner_and_is_promoted_through_any_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_leader_transfers_leadership_first() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     cluster
         .replica(leader)
-        .member_change(MemberChange::remove(leader), DEADLINE)
+        .member_change(MemberChange::remove(leader), TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is removed");
     let rest = (1..=3).find(|id| *id != leader).expect("there are three");
-    assert!(roles(&cluster, rest).iter().all(|(id, _)| *id != leader));
+    assert!(
+        member_roles_seen_by(&cluster, rest)
+            .iter()
+            .all(|(id, _)| *id != leader)
+    );
     cluster.claim_block(rest, "a").await;
     cluster
         .wait_until("the removed node says so", |cluster| {
@@ -130,48 +140,49 @@ async fn removed_leader_transfers_leadership_first() {
 }
 
 /// Asks a follower for a change, and kills the leader while the change is in its log alone.
-async fn change_whose_leader_dies(
-    cluster: &mut Cluster,
+async fn kill_leader_during_change(
+    cluster: &mut TestCluster,
     change: MemberChange,
     is_begun: impl Fn(&[(u64, MemberRole)]) -> bool,
 ) -> Result<(), MemberError> {
     let leader = cluster.leader().await;
     let follower = cluster.replica(cluster.follower().await).clone();
     (1..=3).for_each(|id| cluster.set_log_latency(id, Duration::from_millis(300)));
-    let change = tokio::spawn(async move { follower.member_change(change, DEADLINE).await });
+    let change =
+        tokio::spawn(async move { follower.member_change(change, TEST_REQUEST_TIMEOUT).await });
     cluster
         .wait_until("the leader has begun with it", |cluster| {
-            is_begun(&roles(cluster, leader)).then_some(())
+            is_begun(&member_roles_seen_by(cluster, leader)).then_some(())
         })
         .await;
     cluster.kill(leader);
     (1..=3).for_each(|id| cluster.set_log_latency(id, Duration::ZERO));
     let changed = change.await.expect("it does not panic");
     cluster.start(leader).await;
-    cluster.ready(leader).await;
+    cluster.wait_until_ready(leader).await;
     changed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_change_is_retried_on_the_next_leader() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.add_node(4);
     cluster.start(4).await;
     let is_member = |roles: &[(u64, MemberRole)]| roles.iter().any(|(id, _)| *id == 4);
 
-    let add = cluster.add_member_change(4, 4);
-    let added = change_whose_leader_dies(&mut cluster, add, is_member).await;
+    let add = cluster.member_add_request(4, 4);
+    let added = kill_leader_during_change(&mut cluster, add, is_member).await;
     assert_eq!(added, Ok(()));
     let remove = MemberChange::remove(4);
-    let removed = change_whose_leader_dies(&mut cluster, remove, |roles| !is_member(roles)).await;
+    let removed = kill_leader_during_change(&mut cluster, remove, |roles| !is_member(roles)).await;
     assert_eq!(removed, Ok(()));
-    let left = roles(&cluster, cluster.leader().await);
+    let left = member_roles_seen_by(&cluster, cluster.leader().await);
     assert!(!is_member(&left), "{left:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn retried_removal_names_the_instance_id() {
-    let cluster = Cluster::start_new(1).await;
+async fn retried_member_removal_includes_the_instance_id() {
+    let cluster = TestCluster::start_new(1).await;
     let replica = cluster.replica(1);
     let named = MemberChange::Remove {
         id: 1,
@@ -191,28 +202,28 @@ async fn retried_removal_names_the_instance_id() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_membership_changes_are_rejected() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     let short = Duration::from_secs(1);
-    let before = roles(&cluster, 1);
+    let before = member_roles_seen_by(&cluster, 1);
     let unknown = MemberError::Unknown { id: 9 };
     assert_eq!(
         cluster
             .replica(1)
-            .member_change(MemberChange::remove(9), DEADLINE)
+            .member_change(MemberChange::remove(9), TEST_REQUEST_TIMEOUT)
             .await,
         Err(unknown.clone())
     );
     assert_eq!(
         cluster
             .replica(2)
-            .member_change(MemberChange::Promote { id: 9 }, DEADLINE)
+            .member_change(MemberChange::Promote { id: 9 }, TEST_REQUEST_TIMEOUT)
             .await,
         Err(unknown)
     );
     assert_eq!(
         cluster
             .replica(3)
-            .member_change(MemberChange::Promote { id: 1 }, DEADLINE)
+            .member_change(MemberChange::Promote { id: 1 }, TEST_REQUEST_TIMEOUT)
             .await,
         Ok(()),
         "it is a voter already"
@@ -222,20 +233,23 @@ async fn invalid_membership_changes_are_rejected() {
         peer_address: "127.0.0.1:1".to_owned(),
         http_url: None,
     };
-    let refused = cluster.replica(1).member_change(nobody, DEADLINE).await;
+    let refused = cluster
+        .replica(1)
+        .member_change(nobody, TEST_REQUEST_TIMEOUT)
+        .await;
     assert!(
         matches!(refused, Err(MemberError::NotReachable { .. })),
         "{refused:?}"
     );
     let wrong_id = cluster
         .replica(1)
-        .member_change(cluster.add_member_change(9, 2), DEADLINE)
+        .member_change(cluster.member_add_request(9, 2), TEST_REQUEST_TIMEOUT)
         .await;
     assert!(
         matches!(wrong_id, Err(MemberError::NotReachable { .. })),
         "{wrong_id:?}"
     );
-    assert_eq!(roles(&cluster, 1), before);
+    assert_eq!(member_roles_seen_by(&cluster, 1), before);
 
     let leader = cluster.leader().await;
     let down = cluster.follower().await;
@@ -263,17 +277,17 @@ async fn invalid_membership_changes_are_rejected() {
     );
     cluster
         .replica(leader)
-        .member_change(MemberChange::remove(down), DEADLINE)
+        .member_change(MemberChange::remove(down), TEST_REQUEST_TIMEOUT)
         .await
         .expect("the silent one can go");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_voter_cannot_be_removed() {
-    let cluster = Cluster::start_new(1).await;
+    let cluster = TestCluster::start_new(1).await;
     let refused = cluster
         .replica(1)
-        .member_change(MemberChange::remove(1), DEADLINE)
+        .member_change(MemberChange::remove(1), TEST_REQUEST_TIMEOUT)
         .await;
     assert!(
         matches!(refused, Err(MemberError::WouldLoseQuorum { .. })),
@@ -283,7 +297,7 @@ async fn last_voter_cannot_be_removed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_learner_is_not_promoted_and_writes_continue() {
-    let mut cluster = Cluster::start_new(1).await;
+    let mut cluster = TestCluster::start_new(1).await;
     cluster.create_tenant_and_pool().await;
     cluster.add_node(2);
     cluster.start(2).await;
@@ -292,7 +306,7 @@ async fn unreachable_learner_is_not_promoted_and_writes_continue() {
         .await;
     cluster
         .replica(1)
-        .member_change(cluster.add_member_change(2, 2), DEADLINE)
+        .member_change(cluster.member_add_request(2, 2), TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is added");
     cluster
@@ -305,7 +319,7 @@ async fn unreachable_learner_is_not_promoted_and_writes_continue() {
     cluster.stop(2).await;
     let refused = cluster
         .replica(1)
-        .member_change(MemberChange::Promote { id: 2 }, DEADLINE)
+        .member_change(MemberChange::Promote { id: 2 }, TEST_REQUEST_TIMEOUT)
         .await;
     assert!(
         matches!(&refused, Err(MemberError::WouldLoseQuorum { reason }) if reason.contains("node 2 does not answer")),
@@ -313,10 +327,10 @@ async fn unreachable_learner_is_not_promoted_and_writes_continue() {
     );
     cluster.claim_block(1, "a").await;
     cluster.start(2).await;
-    cluster.ready(2).await;
+    cluster.wait_until_ready(2).await;
     cluster
         .replica(1)
-        .member_change(MemberChange::Promote { id: 2 }, DEADLINE)
+        .member_change(MemberChange::Promote { id: 2 }, TEST_REQUEST_TIMEOUT)
         .await
         .expect("it answers again");
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::cluster::{Cluster, DEADLINE};
+use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster};
 use crate::peers::{BoxStream, Listener, Net, NetFuture, TokioNet};
 use crate::replica::MemberError;
 
@@ -97,10 +97,10 @@ async fn uncommitted_membership_change_is_not_reported_as_done() {
     // Shorter than the remaining lease of a leader without a quorum.
     let short = Duration::from_millis(250);
     let net = FirstFrameOnlyNet::default();
-    let mut cluster = Cluster::start_on_network(3, Arc::new(net.clone())).await;
+    let mut cluster = TestCluster::start_on_network(3, Arc::new(net.clone())).await;
     cluster.add_node(4);
     cluster.start(4).await;
-    let (leader, add) = (cluster.leader().await, cluster.add_member_change(4, 4));
+    let (leader, add) = (cluster.leader().await, cluster.member_add_request(4, 4));
     let replica = cluster.replica(leader);
 
     net.0.store(true, Ordering::SeqCst);
@@ -112,8 +112,8 @@ async fn uncommitted_membership_change_is_not_reported_as_done() {
 
     net.0.store(false, Ordering::SeqCst);
     replica
-        .member_change(add, DEADLINE)
+        .member_change(add, TEST_REQUEST_TIMEOUT)
         .await
         .expect("it is added");
-    cluster.ready(4).await;
+    cluster.wait_until_ready(4).await;
 }

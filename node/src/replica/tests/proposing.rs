@@ -5,13 +5,16 @@ use std::time::Duration;
 use allocator::answer::Outcome;
 use futures::future::join_all;
 
-use super::cluster::{Cluster, DEADLINE, claim, envelope, is_tenant_not_found, name, tenant};
+use super::cluster::{
+    TEST_REQUEST_TIMEOUT, TestCluster, create_claim_command, create_tenant_command,
+    is_tenant_not_found, parse_name, test_envelope,
+};
 use crate::batcher::COMMAND_BYTES_MAX;
 use crate::replica::ProposeError;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_claim_returns_same_block_on_every_node() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let block = cluster.claim_block(1, "a").await;
     for id in [2, 3, 1] {
@@ -19,19 +22,25 @@ async fn repeated_claim_returns_same_block_on_every_node() {
     }
     let leader = cluster.leader().await;
     let (_, proposed) = cluster
-        .propose_ok(cluster.follower().await, claim("t", "p", "b"))
+        .propose_ok(
+            cluster.follower().await,
+            create_claim_command("t", "p", "b"),
+        )
         .await;
     assert_eq!(proposed.leader, leader, "a follower says who proposed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn response_is_sent_after_the_local_node_applies_the_command() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let follower = cluster.follower().await;
     for number in 0..20 {
         let (_, proposed) = cluster
-            .propose_ok(follower, claim("t", "p", &format!("c{number}")))
+            .propose_ok(
+                follower,
+                create_claim_command("t", "p", &format!("c{number}")),
+            )
             .await;
         let here = cluster.replica(follower).applied().at().index;
         assert!(
@@ -44,7 +53,7 @@ async fn response_is_sent_after_the_local_node_applies_the_command() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_command_of_a_batch_has_its_own_result() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let commands = (0..64).map(|number| {
         let cluster = &cluster;
@@ -52,7 +61,7 @@ async fn each_command_of_a_batch_has_its_own_result() {
             let id = number % 3 + 1;
             if number % 4 == 0 {
                 let refused = cluster
-                    .propose(id, claim("nobody", "p", "x"))
+                    .propose(id, create_claim_command("nobody", "p", "x"))
                     .await
                     .expect("an answer");
                 let rejection = refused
@@ -75,10 +84,13 @@ async fn each_command_of_a_batch_has_its_own_result() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oversized_command_is_not_proposed() {
-    let cluster = Cluster::start_new(1).await;
-    let mut large = envelope(tenant("t"));
+    let cluster = TestCluster::start_new(1).await;
+    let mut large = test_envelope(create_tenant_command("t"));
     large.source = "x".repeat(COMMAND_BYTES_MAX).into();
-    let refused = cluster.replica(1).propose(large, DEADLINE).await;
+    let refused = cluster
+        .replica(1)
+        .propose(large, TEST_REQUEST_TIMEOUT)
+        .await;
     assert!(
         matches!(refused, Err(ProposeError::TooLarge { limit, .. }) if limit == COMMAND_BYTES_MAX as u64)
     );
@@ -86,13 +98,16 @@ async fn oversized_command_is_not_proposed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dry_run_returns_the_real_result_and_changes_nothing() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let revision = cluster.replica(1).applied().at().revision;
     for id in 1..=3 {
         let tried = cluster
             .replica(id)
-            .dry_run(envelope(claim("t", "p", "a")), DEADLINE)
+            .dry_run(
+                test_envelope(create_claim_command("t", "p", "a")),
+                TEST_REQUEST_TIMEOUT,
+            )
             .await;
         let answer = tried.expect("an answer").answer;
         assert!(
@@ -103,16 +118,18 @@ async fn dry_run_returns_the_real_result_and_changes_nothing() {
     let unchanged = cluster
         .replica(1)
         .applied()
-        .read(|state| state.claim(&name("t"), &name("a")).is_err());
+        .read(|state| state.claim(&parse_name("t"), &parse_name("a")).is_err());
     assert!(unchanged, "nothing was claimed");
     assert!(cluster.replica(1).applied().at().revision >= revision);
-    let (outcome, _) = cluster.propose_ok(2, claim("t", "p", "a")).await;
+    let (outcome, _) = cluster
+        .propose_ok(2, create_claim_command("t", "p", "a"))
+        .await;
     assert!(matches!(outcome, Outcome::ClaimCreated(_)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_a_quorum_proposes_nothing() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     for id in (1..=3).filter(|id| *id != leader) {
@@ -121,7 +138,10 @@ async fn leader_without_a_quorum_proposes_nothing() {
     let replica = cluster.replica(leader);
     // Commands submitted before the leader noticed have an unknown outcome; after its lease, none is proposed.
     let before_lease = replica
-        .propose(envelope(claim("t", "p", "a")), Duration::from_millis(600))
+        .propose(
+            test_envelope(create_claim_command("t", "p", "a")),
+            Duration::from_millis(600),
+        )
         .await;
     assert!(
         matches!(
@@ -132,7 +152,10 @@ async fn leader_without_a_quorum_proposes_nothing() {
     );
     let last = replica.status().last_log_index;
     let after = replica
-        .propose(envelope(claim("t", "p", "b")), Duration::from_millis(300))
+        .propose(
+            test_envelope(create_claim_command("t", "p", "b")),
+            Duration::from_millis(300),
+        )
         .await;
     assert_eq!(after, Err(ProposeError::NoLeader));
     assert_eq!(
@@ -147,7 +170,7 @@ async fn leader_without_a_quorum_proposes_nothing() {
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.start(id).await;
     }
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
     let block = cluster.claim_block(leader, "a").await;
     assert_eq!(cluster.claim_block(leader, "a").await, block);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::cluster::{Cluster, DEADLINE, claim, name};
+use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster, create_claim_command, parse_name};
 use crate::replica::{Consistency, ReadError};
 
 const LOCAL_CONSISTENCY: Consistency = Consistency::Local {
@@ -12,24 +12,25 @@ const LOCAL_CONSISTENCY: Consistency = Consistency::Local {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn linearizable_read_sees_writes_acknowledged_by_other_nodes() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     for number in 0..20 {
         let claim_name = format!("c{number}");
         cluster
-            .propose_ok(leader, claim("t", "p", &claim_name))
+            .propose_ok(leader, create_claim_command("t", "p", &claim_name))
             .await;
         for id in 1..=3 {
             let stamp = cluster
                 .replica(id)
-                .read_ready(Consistency::Linearizable, DEADLINE)
+                .read_ready(Consistency::Linearizable, TEST_REQUEST_TIMEOUT)
                 .await;
             assert_eq!(stamp.expect("there is a leader").leader, Some(leader));
-            let seen = cluster
-                .replica(id)
-                .applied()
-                .read(|state| state.claim(&name("t"), &name(&claim_name)).is_ok());
+            let seen = cluster.replica(id).applied().read(|state| {
+                state
+                    .claim(&parse_name("t"), &parse_name(&claim_name))
+                    .is_ok()
+            });
             assert!(seen, "node {id} sees {claim_name}");
         }
     }
@@ -37,11 +38,11 @@ async fn linearizable_read_sees_writes_acknowledged_by_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_read_waits_for_the_minimum_revision() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let follower = cluster.replica(cluster.follower().await);
     let (_, proposed) = cluster
-        .propose_ok(cluster.leader().await, claim("t", "p", "a"))
+        .propose_ok(cluster.leader().await, create_claim_command("t", "p", "a"))
         .await;
     let revision = proposed.answer.revision;
     let seen = Consistency::Local {
@@ -49,7 +50,7 @@ async fn local_read_waits_for_the_minimum_revision() {
         max_staleness_ms: None,
     };
     follower
-        .read_ready(seen, DEADLINE)
+        .read_ready(seen, TEST_REQUEST_TIMEOUT)
         .await
         .expect("the revision comes");
     assert!(follower.applied().at().revision >= revision);
@@ -65,7 +66,7 @@ async fn local_read_waits_for_the_minimum_revision() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn staleness_is_bounded_with_a_leader_and_grows_without_one() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     let follower = cluster.follower().await;
     let fresh = Consistency::Local {
         min_revision: None,
@@ -74,7 +75,7 @@ async fn staleness_is_bounded_with_a_leader_and_grows_without_one() {
     for id in 1..=3 {
         let stamp = cluster
             .replica(id)
-            .read_ready(fresh, DEADLINE)
+            .read_ready(fresh, TEST_REQUEST_TIMEOUT)
             .await
             .expect("there is a leader");
         assert!(
@@ -108,7 +109,7 @@ async fn staleness_is_bounded_with_a_leader_and_grows_without_one() {
         "{refused:?}"
     );
     replica
-        .read_ready(LOCAL_CONSISTENCY, DEADLINE)
+        .read_ready(LOCAL_CONSISTENCY, TEST_REQUEST_TIMEOUT)
         .await
         .expect("a local read needs no leader");
     let linearizable = replica

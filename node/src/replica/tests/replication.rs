@@ -8,9 +8,9 @@ use futures::future::join_all;
 use raft_store::{AppliedState, BackgroundOptions, StoreStats};
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, claim, pool};
+use super::cluster::{TestCluster, create_claim_command, create_pool_command};
 
-fn stats(cluster: &Cluster, id: u64) -> StoreStats {
+fn store_stats(cluster: &TestCluster, id: u64) -> StoreStats {
     let hold = cluster.replica(id).inner.store.lock();
     hold.as_ref().expect("the store is open").control.stats()
 }
@@ -33,7 +33,7 @@ fn all_events(applied: &AppliedState) -> Vec<WatchedEvent> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_replaced_without_losing_acknowledged_writes() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     for round in 0..3 {
         let leader = cluster.leader().await;
@@ -55,13 +55,13 @@ async fn killed_leader_is_replaced_without_losing_acknowledged_writes() {
         let after = join_all(names.iter().map(|name| cluster.claim_block(next, name))).await;
         assert_eq!(before, after);
         cluster.start(leader).await;
-        cluster.all_ready().await;
+        cluster.wait_until_all_ready().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_data_is_lost_when_all_nodes_are_killed_at_once() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     let names: Vec<String> = (0..20).map(|number| format!("c{number}")).collect();
@@ -72,7 +72,7 @@ async fn no_data_is_lost_when_all_nodes_are_killed_at_once() {
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
     let after = join_all(names.iter().map(|name| cluster.claim_block(2, name))).await;
     assert_eq!(before, after);
 }
@@ -85,17 +85,17 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         log_kept: 64 << 10,
         ..BackgroundOptions::default()
     };
-    let mut cluster = Cluster::start_with_options(3, small).await;
+    let mut cluster = TestCluster::start_with_options(3, small).await;
     cluster.create_tenant_and_pool().await;
     let behind = cluster.follower().await;
     let leader = cluster.leader().await;
-    let seen = stats(&cluster, behind).log_last.map(|id| id.index);
+    let seen = store_stats(&cluster, behind).log_last.map(|id| id.index);
     cluster.stop(behind).await;
     let block = cluster.claim_block(leader, "while-away").await;
     // Enough entries that both other nodes purge their logs beyond this one's end, whichever becomes leader.
     let others: Vec<u64> = (1..=3).filter(|id| *id != behind).collect();
-    let kept = |cluster: &Cluster| {
-        let purged = |id: &u64| stats(cluster, *id).log_purged.map(|id| id.index);
+    let kept = |cluster: &TestCluster| {
+        let purged = |id: &u64| store_stats(cluster, *id).log_purged.map(|id| id.index);
         others.iter().any(|id| purged(id) <= seen)
     };
     let limit = Instant::now() + super::cluster::WAIT_TIMEOUT;
@@ -104,12 +104,12 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         assert!(
             Instant::now() < limit,
             "the log is purged: {:?}",
-            stats(&cluster, leader)
+            store_stats(&cluster, leader)
         );
         let pools = (0..64).map(|offset| {
             let number: u32 = number + offset;
             let [_, high, middle, low] = number.to_be_bytes();
-            let command = pool(
+            let command = create_pool_command(
                 "t",
                 &format!("p{number}"),
                 &format!("{}.{middle}.{low}.0/24", 20 + high),
@@ -120,7 +120,7 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         number += 64;
     }
     cluster.start(behind).await;
-    cluster.ready(behind).await;
+    cluster.wait_until_ready(behind).await;
     let last = cluster.replica(leader).applied().at();
     cluster
         .wait_until("the follower has caught up", |cluster| {
@@ -128,7 +128,7 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
         })
         .await;
     assert!(
-        stats(&cluster, behind)
+        store_stats(&cluster, behind)
             .snapshot_last
             .is_some_and(|id| Some(id.index) > seen),
         "by a snapshot"
@@ -148,6 +148,6 @@ async fn follower_that_is_too_far_behind_gets_a_snapshot() {
     );
     assert!(of_leader.len() > 64 && of_leader == of_behind);
     cluster
-        .propose_ok(behind, claim("t", "p", "afterwards"))
+        .propose_ok(behind, create_claim_command("t", "p", "afterwards"))
         .await;
 }

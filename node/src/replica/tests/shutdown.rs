@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, DEADLINE, claim, envelope};
+use super::cluster::{TEST_REQUEST_TIMEOUT, TestCluster, create_claim_command, test_envelope};
 use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_claim_returns_same_block_after_the_leader_stops() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let block = cluster.claim_block(1, "a").await;
     let leader = cluster.leader().await;
@@ -24,13 +24,13 @@ async fn repeated_claim_returns_same_block_after_the_leader_stops() {
         assert_eq!(cluster.claim_block(id, "a").await, block);
     }
     cluster.start(leader).await;
-    cluster.ready(leader).await;
+    cluster.wait_until_ready(leader).await;
     assert_eq!(cluster.claim_block(leader, "a").await, block);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn graceful_leader_shutdown_fails_no_command() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     let done = Arc::new(AtomicBool::new(false));
@@ -43,8 +43,11 @@ async fn graceful_leader_shutdown_fails_no_command() {
                 let mut number = 0;
                 while !done.load(Ordering::Acquire) {
                     // Reuse a few names: repeats get a result like any other command.
-                    let command = claim("t", "p", &format!("c{client}-{}", number % 8));
-                    let proposed = replica.propose(envelope(command), DEADLINE).await;
+                    let command =
+                        create_claim_command("t", "p", &format!("c{client}-{}", number % 8));
+                    let proposed = replica
+                        .propose(test_envelope(command), TEST_REQUEST_TIMEOUT)
+                        .await;
                     proposed
                         .expect("no command fails")
                         .answer
@@ -58,7 +61,7 @@ async fn graceful_leader_shutdown_fails_no_command() {
         .collect();
     let at_least = |count: u64| {
         let answered = Arc::clone(&answered);
-        move |_: &Cluster| (answered.load(Ordering::Acquire) >= count).then_some(())
+        move |_: &TestCluster| (answered.load(Ordering::Acquire) >= count).then_some(())
     };
     cluster
         .wait_until("commands are answered", at_least(50))
@@ -81,7 +84,7 @@ async fn graceful_leader_shutdown_fails_no_command() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_transfer_skips_a_stopping_voter() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     let mut followers = (1..=3).filter(|id| *id != leader);
@@ -95,7 +98,7 @@ async fn leadership_transfer_skips_a_stopping_voter() {
     };
     let peers = &cluster.replica(leader).inner.peers;
     let link = peers.get_or_create_link(&target, LinkKind::Calls);
-    let asked = link.call(&Request::TakeOver, Instant::now() + DEADLINE);
+    let asked = link.call(&Request::TakeOver, Instant::now() + TEST_REQUEST_TIMEOUT);
     let answer = asked.await.expect("it still answers");
     assert!(matches!(answer, Reply::Unable { .. }), "{answer:?}");
     cluster.replica(leader).retire().await;
@@ -105,7 +108,7 @@ async fn leadership_transfer_skips_a_stopping_voter() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopping_leader_without_a_successor_does_not_wait() {
-    let mut cluster = Cluster::start_new(3).await;
+    let mut cluster = TestCluster::start_new(3).await;
     let leader = cluster.leader().await;
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.replica(id).retire().await;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, claim, envelope};
+use super::cluster::{TestCluster, create_claim_command, test_envelope};
 use crate::replica::Consistency;
 
 /// The duration of each step of a log: write, sync and notification.
 const LOG_STEP_LATENCY: Duration = Duration::from_millis(50);
 
-async fn measure_claim_latency(cluster: &Cluster, id: u64, name: &str) -> Duration {
+async fn measure_claim_latency(cluster: &TestCluster, id: u64, name: &str) -> Duration {
     let started = Instant::now();
     cluster.claim_block(id, name).await;
     started.elapsed()
@@ -18,7 +18,7 @@ async fn measure_claim_latency(cluster: &Cluster, id: u64, name: &str) -> Durati
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn claim_is_acknowledged_only_after_the_leader_syncs_it() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     for number in 0..3 {
         let leader = cluster.leader().await;
@@ -35,7 +35,7 @@ async fn claim_is_acknowledged_only_after_the_leader_syncs_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_and_followers_sync_a_claim_in_parallel() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     (1..=3).for_each(|id| cluster.set_log_latency(id, LOG_STEP_LATENCY));
     let mut quickest = Duration::MAX;
@@ -50,7 +50,7 @@ async fn leader_and_followers_sync_a_claim_in_parallel() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_with_a_stalled_disk_is_replaced() {
-    let cluster = Cluster::start_new(3).await;
+    let cluster = TestCluster::start_new(3).await;
     cluster.create_tenant_and_pool().await;
     let stalled = cluster.leader().await;
     cluster.set_log_latency(stalled, Duration::from_secs(2));
@@ -59,7 +59,7 @@ async fn leader_with_a_stalled_disk_is_replaced() {
     let waiting = tokio::spawn(async move {
         let deadline = Duration::from_secs(1);
         replica
-            .propose(envelope(claim("t", "p", "a")), deadline)
+            .propose(test_envelope(create_claim_command("t", "p", "a")), deadline)
             .await
     });
     // Reads confirm leadership, but must not keep a stalled leader elected.

@@ -7,7 +7,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, duplex, spli
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use super::cluster::Cluster;
+use super::cluster::TestCluster;
 use crate::peers::{BoxStream, Listener, Net, NetFuture, TokioNet};
 
 /// TCP with a fixed one-way delay.
@@ -59,7 +59,7 @@ async fn copy_with_delay(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sequential_claims_take_one_round_trip_each_on_a_slow_network() {
     let one_way = Duration::from_millis(20);
-    let cluster = Cluster::start_on_network(3, Arc::new(DelayedNet(one_way))).await;
+    let cluster = TestCluster::start_on_network(3, Arc::new(DelayedNet(one_way))).await;
     cluster.create_tenant_and_pool().await;
     let mut quickest = Duration::MAX;
     for number in 0..8 {

@@ -7,17 +7,21 @@ use allocator::view::Phase;
 use raft_store::BackgroundOptions;
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, claim, name, pool, tenant};
+use super::cluster::{
+    TestCluster, create_claim_command, create_pool_command, create_tenant_command, parse_name,
+};
 
 /// Twenty years.
 const TWENTY_YEARS_MS: i64 = 20 * 365 * 86_400_000;
 /// The test's leases and grace periods: far longer than the test, far shorter than the skew.
-const HOUR_S: u32 = 3_600;
+const HOUR_SECONDS: u32 = 3_600;
 
 /// Checks that nothing due in an hour has expired, and that no node's log clock has run fast.
-async fn assert_nothing_expired(cluster: &Cluster, started: Instant, what: &str) {
+async fn assert_nothing_expired(cluster: &TestCluster, started: Instant, what: &str) {
     let leader = cluster.leader().await;
-    let (_, last) = cluster.propose_ok(leader, claim("t", "p", "last")).await;
+    let (_, last) = cluster
+        .propose_ok(leader, create_claim_command("t", "p", "last"))
+        .await;
     cluster
         .wait_until(what, |cluster| {
             let running = cluster.nodes.keys().filter(|id| cluster.is_running(**id));
@@ -31,10 +35,10 @@ async fn assert_nothing_expired(cluster: &Cluster, started: Instant, what: &str)
                 }
                 let passed_ms = started.elapsed().as_millis();
                 applied.read(|state| {
-                    let leased = state.claim(&name("t"), &name("leased"));
+                    let leased = state.claim(&parse_name("t"), &parse_name("leased"));
                     assert!(leased.is_ok(), "{what}: {leased:?}");
                     let block = "10.0.0.1/32".parse().expect("a block");
-                    let kept = state.allocation(&name("t"), &name("default"), block);
+                    let kept = state.allocation(&parse_name("t"), &parse_name("default"), block);
                     let phase = kept.map(|kept| kept.phase);
                     assert_eq!(phase, Ok(Phase::Released), "{what}");
                     let counted_ms = u128::from(state.clock().now_ms());
@@ -59,23 +63,23 @@ async fn wall_clock_skew_of_years_expires_nothing_early() {
         log_kept: 64 << 10,
         ..BackgroundOptions::default()
     };
-    let mut cluster = Cluster::start_with_options(3, small).await;
-    cluster.propose_ok(1, tenant("t")).await;
-    let Command::PoolCreate(mut spec) = pool("t", "p", "10.0.0.0/24") else {
+    let mut cluster = TestCluster::start_with_options(3, small).await;
+    cluster.propose_ok(1, create_tenant_command("t")).await;
+    let Command::PoolCreate(mut spec) = create_pool_command("t", "p", "10.0.0.0/24") else {
         unreachable!("a pool is built")
     };
-    spec.lifecycle.grace_seconds = Some(HOUR_S);
+    spec.lifecycle.grace_seconds = Some(HOUR_SECONDS);
     cluster.propose_ok(1, Command::PoolCreate(spec)).await;
     for text in ["leased", "kept"] {
-        let Command::ClaimCreate(mut spec) = claim("t", "p", text) else {
+        let Command::ClaimCreate(mut spec) = create_claim_command("t", "p", text) else {
             unreachable!("a claim is built")
         };
-        spec.lifecycle.ttl_seconds = Some(HOUR_S);
+        spec.lifecycle.ttl_seconds = Some(HOUR_SECONDS);
         cluster.propose_ok(1, Command::ClaimCreate(spec)).await;
     }
     let release = ClaimRelease {
-        tenant: name("t"),
-        name: name("kept"),
+        tenant: parse_name("t"),
+        name: parse_name("kept"),
         generation: None,
     };
     cluster.propose_ok(1, Command::ClaimRelease(release)).await;
@@ -95,7 +99,7 @@ async fn wall_clock_skew_of_years_expires_nothing_early() {
     for id in &ids {
         cluster.set_clock_skew(*id, TWENTY_YEARS_MS);
     }
-    let wall_ms = |cluster: &Cluster, id: u64| {
+    let wall_ms = |cluster: &TestCluster, id: u64| {
         let applied = cluster.replica(id).applied();
         applied.read(|state| state.clock().wall_ms())
     };
@@ -112,7 +116,7 @@ async fn wall_clock_skew_of_years_expires_nothing_early() {
         assert_nothing_expired(&cluster, started, "another one leads").await;
         cluster.set_clock_skew(leader, -TWENTY_YEARS_MS);
         cluster.start(leader).await;
-        cluster.ready(leader).await;
+        cluster.wait_until_ready(leader).await;
         assert_nothing_expired(&cluster, started, "one was restarted").await;
     }
     // Restart all nodes at once, from their disks.
@@ -123,7 +127,7 @@ async fn wall_clock_skew_of_years_expires_nothing_early() {
         cluster.set_clock_skew(*id, TWENTY_YEARS_MS * 2);
         cluster.start(*id).await;
     }
-    cluster.all_ready().await;
+    cluster.wait_until_all_ready().await;
     assert_nothing_expired(&cluster, started, "all were restarted").await;
-    assert!(started.elapsed() < Duration::from_secs(u64::from(HOUR_S)));
+    assert!(started.elapsed() < Duration::from_secs(u64::from(HOUR_SECONDS)));
 }

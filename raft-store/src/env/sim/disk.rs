@@ -119,7 +119,7 @@ impl SimDisk {
     pub(super) fn require_parent_dir(&self, path: &Path) -> io::Result<()> {
         match path.parent() {
             None => Ok(()),
-            Some(parent) if is_root(parent) => Ok(()),
+            Some(parent) if is_root_path(parent) => Ok(()),
             Some(parent) => match self.names.get(parent) {
                 Some(FsNode::Dir) => Ok(()),
                 Some(FsNode::File(_)) => Err(io::ErrorKind::NotADirectory.into()),
@@ -169,7 +169,7 @@ impl SimDisk {
         for (path, node) in &self.durable_names {
             let reachable = path
                 .parent()
-                .is_none_or(|parent| is_root(parent) || names.contains_key(parent));
+                .is_none_or(|parent| is_root_path(parent) || names.contains_key(parent));
             if reachable {
                 names.insert(path.clone(), node.clone());
             }
@@ -287,7 +287,7 @@ impl Inode {
                 _ => match &change {
                     FileContentChange::Size(_) => change.apply(&mut self.durable),
                     FileContentChange::Write { offset, bytes } => {
-                        write_torn(&mut self.durable, *offset, bytes, rng);
+                        apply_torn_write(&mut self.durable, *offset, bytes, rng);
                     }
                 },
             }
@@ -297,7 +297,7 @@ impl Inode {
 }
 
 /// Writes some of the sectors of a write.
-fn write_torn(target: &mut Vec<u8>, offset: usize, bytes: &[u8], rng: &mut SimRng) {
+fn apply_torn_write(target: &mut Vec<u8>, offset: usize, bytes: &[u8], rng: &mut SimRng) {
     let mut start = 0;
     while start < bytes.len() {
         let to_boundary = SECTOR_BYTES - (offset + start) % SECTOR_BYTES;
@@ -310,6 +310,6 @@ fn write_torn(target: &mut Vec<u8>, offset: usize, bytes: &[u8], rng: &mut SimRn
 }
 
 /// Whether this is the root, which always exists and is the base of relative paths.
-pub(super) fn is_root(path: &Path) -> bool {
+pub(super) fn is_root_path(path: &Path) -> bool {
     [Path::new(""), Path::new("/"), Path::new(".")].contains(&path)
 }

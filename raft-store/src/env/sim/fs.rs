@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::SimRng;
 use super::disk::{
-    CopiedInodes, DirEntryChange, FileContentChange, FsNode, Inode, Latency, SimDisk, is_root,
+    CopiedInodes, DirEntryChange, FileContentChange, FsNode, Inode, Latency, SimDisk, is_root_path,
 };
 use crate::env::{DirectoryLock, File, Fs};
 
@@ -227,7 +227,7 @@ impl Fs for SimFs {
         let mut above: Vec<&Path> = path.ancestors().collect();
         above.reverse();
         for dir in above {
-            if is_root(dir) {
+            if is_root_path(dir) {
                 continue;
             }
             match disk.names.get(dir) {
@@ -243,7 +243,7 @@ impl Fs for SimFs {
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let disk = self.0.lock();
-        if !is_root(dir) && !matches!(disk.names.get(dir), Some(FsNode::Dir)) {
+        if !is_root_path(dir) && !matches!(disk.names.get(dir), Some(FsNode::Dir)) {
             return Err(io::ErrorKind::NotFound.into());
         }
         let inside = disk.names.keys().filter(|path| path.parent() == Some(dir));
@@ -254,7 +254,7 @@ impl Fs for SimFs {
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
-        Ok(is_root(path) || self.0.lock().names.contains_key(path))
+        Ok(is_root_path(path) || self.0.lock().names.contains_key(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -289,7 +289,7 @@ impl Fs for SimFs {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut disk = self.0.lock();
-        if !is_root(dir) && !matches!(disk.names.get(dir), Some(FsNode::Dir)) {
+        if !is_root_path(dir) && !matches!(disk.names.get(dir), Some(FsNode::Dir)) {
             return Err(io::ErrorKind::NotFound.into());
         }
         disk.finish_sync();

@@ -14,7 +14,7 @@ use self::replay::WalReplay;
 use self::scan::{FIRST_SEGMENT_NUMBER, SegmentScan, find_log_end, read_whole_file};
 use super::entries::WalEntryIndex;
 use super::format::{
-    GroupBuilder, HeadRecord, Position, SEGMENT_FORMAT_VERSION, SegmentHeader, WalRecordKind,
+    HeadRecord, Position, SEGMENT_FORMAT_VERSION, SegmentHeader, WalGroupBuilder, WalRecordKind,
 };
 use super::vote_file::VoteFile;
 use super::{WalError, WalLocation, WalOptions, io_error, parse_segment_number};
@@ -65,7 +65,7 @@ pub(crate) fn create_empty_log(wal: &WalLocation, options: &WalOptions) -> Resul
         capacity: options.segment_size,
     };
     let mut bytes = header.encode().to_vec();
-    let mut group = GroupBuilder::new();
+    let mut group = WalGroupBuilder::new();
     group
         .add(WalRecordKind::Head, |bytes| {
             codec::encode_into(&HeadRecord::default(), bytes)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::super::entries::{EntryDiskLocation, WalEntryIndex};
 use super::super::format::{
-    GROUP_HEADER_BYTES, GroupHeader, HeadRecord, IdRecord, Position, RECORD_HEADER_BYTES,
+    GROUP_HEADER_BYTES, HeadRecord, IdRecord, Position, RECORD_HEADER_BYTES, WalGroupHeader,
     WalRecordKind, parse_record,
 };
 use super::super::{WalError, WalLocation, WalOptions};
@@ -58,7 +58,7 @@ impl<'a> WalReplay<'a> {
     pub(super) fn replay_group(
         &mut self,
         position: Position,
-        header: GroupHeader,
+        header: WalGroupHeader,
         bytes: &[u8],
     ) -> Result<(), WalError> {
         let mut offset = GROUP_HEADER_BYTES;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::super::format::{
-    DISK_BLOCK_BYTES, GroupHeader, Position, SEGMENT_FORMAT_VERSION, SegmentHeader,
+    DISK_BLOCK_BYTES, Position, SEGMENT_FORMAT_VERSION, SegmentHeader, WalGroupHeader,
 };
 use super::super::{WalError, WalLocation, WalOwner};
 use crate::env::File;
@@ -35,12 +35,12 @@ impl SegmentScan {
         wal: &WalLocation,
         number: u64,
         bytes: &mut Vec<u8>,
-        mut show: impl FnMut(Position, GroupHeader, &[u8]),
+        mut show: impl FnMut(Position, WalGroupHeader, &[u8]),
     ) -> Result<(Arc<dyn File>, Self), WalError> {
         let path = wal.segment_path(number);
         let file = read_whole_file(wal, &path, bytes)?;
         // Linux has read ahead in folios of up to 2 MiB, which would slow down each later write to them.
-        file.forget();
+        file.drop_page_cache();
         let mut known_synced = Position::ZERO;
         let header = SegmentHeader::decode(bytes, number);
         if let Some(header) = header {
@@ -70,7 +70,8 @@ impl SegmentScan {
             // Headers after the end still show how far the log was synced.
             let mut behind = at;
             while !segment_bytes_from(bytes, behind).is_empty() {
-                if let Some(header) = GroupHeader::decode(segment_bytes_from(bytes, behind), behind)
+                if let Some(header) =
+                    WalGroupHeader::decode(segment_bytes_from(bytes, behind), behind)
                 {
                     known_synced = known_synced.max(header.synced_to);
                 }
@@ -199,9 +200,9 @@ pub(super) fn segment_bytes_from(segment: &[u8], at: Position) -> &[u8] {
 }
 
 /// The header and bytes of the group at a position, or what is wrong with it.
-fn parse_group_at(segment: &[u8], at: Position) -> Result<(GroupHeader, &[u8]), &'static str> {
+fn parse_group_at(segment: &[u8], at: Position) -> Result<(WalGroupHeader, &[u8]), &'static str> {
     let bytes = segment_bytes_from(segment, at);
-    let header = GroupHeader::decode(bytes, at).ok_or("no valid group header is there")?;
+    let header = WalGroupHeader::decode(bytes, at).ok_or("no valid group header is there")?;
     let size = usize::try_from(header.size()).unwrap_or(usize::MAX);
     let bytes = bytes
         .get(..size)

@@ -48,7 +48,7 @@ pub(super) struct PeerSnapshot {
 }
 
 impl PeerSnapshot {
-    pub(super) fn last(&self) -> u64 {
+    pub(super) fn last_index(&self) -> u64 {
         self.snapshot.meta.last_log_id.map_or(0, |id| id.index)
     }
 }
@@ -119,7 +119,7 @@ impl<'a> SimProcess<'a> {
         // Each process gets its own random numbers.
         let seed = self.host.seed << 32 | self.host.disk.syncs();
         let store = open(&self.injector.wrap_env(seed, &self.host.disk), options)?;
-        self.model.opened(&store);
+        self.model.check_and_record_identity(&store);
         self.store = Some(store);
         Ok(())
     }
@@ -155,15 +155,15 @@ impl<'a> SimProcess<'a> {
 
     pub(super) fn set_cluster_id(&mut self, cluster: u128) -> ScriptResult {
         let (store, model) = self.store_and_model();
-        model.cluster_requested(cluster);
+        model.record_cluster_id_request(cluster);
         store.identity.generate_cluster_id(cluster)?;
-        model.opened(store);
+        model.check_and_record_identity(store);
         Ok(())
     }
 
     pub(super) async fn append(&mut self, entries: &[LogEntry]) -> ScriptResult {
         let (store, model) = self.store_and_model();
-        model.append_requested(entries);
+        model.record_append_request(entries);
         store.log.blocking_append(entries.to_vec()).await?;
         model.record_append_acknowledged(entries);
         Ok(())
@@ -172,7 +172,7 @@ impl<'a> SimProcess<'a> {
     pub(super) async fn vote(&mut self, term: u64) -> ScriptResult {
         let (store, model) = self.store_and_model();
         let vote = Vote::new(term, 1);
-        model.vote_requested(vote);
+        model.record_vote_request(vote);
         store.log.save_vote(&vote).await?;
         model.record_vote_acknowledged(vote);
         Ok(())
@@ -182,14 +182,14 @@ impl<'a> SimProcess<'a> {
     pub(super) async fn spawn_vote(&mut self, term: u64) {
         let (store, model) = self.store_and_model();
         let vote = Vote::new(term, 1);
-        model.vote_requested(vote);
+        model.record_vote_request(vote);
         let saved = store.log.save_vote(&vote);
         tokio::time::timeout(Duration::ZERO, saved).await.ok();
     }
 
     pub(super) async fn truncate(&mut self, from: &LogEntry) -> ScriptResult {
         let (store, model) = self.store_and_model();
-        model.truncate_requested(from.log_id.index);
+        model.record_truncate_request(from.log_id.index);
         Ok(store.log.truncate(from.log_id).await?)
     }
 
@@ -197,7 +197,7 @@ impl<'a> SimProcess<'a> {
     pub(super) async fn apply(&mut self, entries: &[LogEntry]) -> ScriptResult {
         let (store, model) = self.store_and_model();
         let last = entries.last().expect("there is something to apply").log_id;
-        model.apply_requested(last);
+        model.record_apply_request(last);
         store.log.save_committed(Some(last)).await?;
         store.machine.apply(entries.to_vec()).await?;
         model.check_applied(store, last.index);
@@ -211,7 +211,7 @@ impl<'a> SimProcess<'a> {
 
     pub(super) async fn purge(&mut self, id: LogId) -> ScriptResult {
         let (store, model) = self.store_and_model();
-        model.purge_requested(id.index);
+        model.record_purge_request(id.index);
         Ok(store.log.purge(id).await?)
     }
 
@@ -221,7 +221,7 @@ impl<'a> SimProcess<'a> {
         if !store.control.checkpoint().await {
             return Err(ScriptError::Checkpoint);
         }
-        model.checkpoint_durable(last);
+        model.record_checkpoint_durable(last);
         Ok(())
     }
 
@@ -229,7 +229,7 @@ impl<'a> SimProcess<'a> {
         let (store, model) = self.store_and_model();
         let mut builder = store.machine.get_snapshot_builder().await;
         let built = builder.build_snapshot().await?;
-        model.snapshot_durable(built.meta.last_log_id.map_or(0, |id| id.index));
+        model.record_snapshot_durable(built.meta.last_log_id.map_or(0, |id| id.index));
         Ok(())
     }
 
@@ -247,7 +247,7 @@ impl<'a> SimProcess<'a> {
         foreign: &PeerSnapshot,
     ) -> Result<SnapshotFile, ScriptError> {
         let (store, model) = self.store_and_model();
-        model.snapshot_sent(foreign.last());
+        model.record_incoming_snapshot(foreign.last_index());
         let file = store.control.snapshot_create()?;
         let half = foreign.bytes.len() / 2;
         file.write_at(0, &foreign.bytes[..half])?;
@@ -277,7 +277,7 @@ impl<'a> SimProcess<'a> {
         let (store, model) = self.store_and_model();
         let meta = foreign.snapshot.meta.clone();
         let file = store.control.snapshot_receive(meta, file).await?;
-        model.snapshot_durable(foreign.last());
+        model.record_snapshot_durable(foreign.last_index());
         Ok(file)
     }
 
@@ -288,14 +288,14 @@ impl<'a> SimProcess<'a> {
         file: SnapshotFile,
     ) -> ScriptResult {
         let (store, model) = self.store_and_model();
-        let last = log_id(1, foreign.last());
+        let last = log_id(1, foreign.last_index());
         let Store { log, machine, .. } = store;
         let (installed, purged) = tokio::join!(
             machine.install_snapshot(&foreign.snapshot.meta, Box::new(file)),
             log.purge(last)
         );
         installed?;
-        model.snapshot_durable(foreign.last());
+        model.record_snapshot_durable(foreign.last_index());
         Ok(purged?)
     }
 }

@@ -34,8 +34,8 @@ use raft_store::types::Vote;
 use self::labels::FaultPointLabel;
 use self::live::{ScriptError, ScriptResult, SimProcess};
 use self::model::{ExpectedStoreModel, assert_no_stale_rows};
-use self::points::{Fault, FaultInjector};
-use crate::world::{SimHost, advance_time, entry, simulate};
+use self::points::{DiskFault, FaultInjector};
+use crate::world::{SimHost, advance_time, run_simulated_process, sample_entry};
 
 /// The number of samples of the surviving data for a power loss before or after each point.
 const POWER_LOSS_SAMPLES: u64 = 5;
@@ -43,7 +43,7 @@ const POWER_LOSS_SAMPLES: u64 = 5;
 const SAMPLES_AFTER_ERROR: u64 = 3;
 /// The number of points after an error at which power is also lost.
 const CRASH_POINTS_AFTER_ERROR: u64 = 2;
-const SAMPLES_PER_LATER_CRASH: u64 = 2;
+const SAMPLES_AFTER_DOUBLE_FAULT: u64 = 2;
 /// The approximate number of points in the process that runs after a recovery.
 const POST_RECOVERY_FAULT_POINTS: u64 = 70;
 const POST_RECOVERY_STEPS: u64 = 8;
@@ -88,29 +88,29 @@ fn run_crash_matrix(
 
     let mut table = FaultEffectTable::default();
     for (point, label) in labels.iter().enumerate() {
-        for fault in [Fault::PowerBefore, Fault::PowerAfter] {
+        for fault in [DiskFault::PowerBefore, DiskFault::PowerAfter] {
             let ran = run_script_with_fault(&start, point, fault, label, script);
             let context =
                 |number| format!("{name}: point {point} ({label}), {fault:?}, draw {number}");
             check_recovery(&ran.start, &mut count, context, POWER_LOSS_SAMPLES);
         }
-        for fault in [Fault::Error, Fault::Full] {
-            if fault == Fault::Full && !label.operation.needs_space() {
+        for fault in [DiskFault::Error, DiskFault::Full] {
+            if fault == DiskFault::Full && !label.operation.needs_space() {
                 continue;
             }
             let ran = run_script_with_fault(&start, point, fault, label, script);
             let context =
                 |number| format!("{name}: point {point} ({label}), {fault:?}, draw {number}");
-            table.add(label, fault, script_error(&ran, &context(0)));
+            table.add(label, fault, describe_fault_effect(&ran, &context(0)));
             check_recovery(&ran.start, &mut count, context, SAMPLES_AFTER_ERROR);
             // Power is lost whether the store has failed or is still running.
             let crossed = ran.injector.visited_points();
             let mut rng = SimRng::new(count.start_count);
             let rest = (crossed.len() - point - 1) as u64;
-            for _ in 0..sample_count(CRASH_POINTS_AFTER_ERROR).min(rest) {
+            for _ in 0..crash_sample_count(CRASH_POINTS_AFTER_ERROR).min(rest) {
                 let later = usize::try_from(rng.below(rest)).expect("a few points");
                 let later = point + 1 + later;
-                let plan = [(point, fault), (later, Fault::PowerBefore)];
+                let plan = [(point, fault), (later, DiskFault::PowerBefore)];
                 let ran = run_script(&start, FaultInjector::with_faults(plan), script);
                 let context = |number| {
                     format!(
@@ -118,7 +118,7 @@ fn run_crash_matrix(
                         crossed[later]
                     )
                 };
-                check_recovery(&ran.start, &mut count, context, SAMPLES_PER_LATER_CRASH);
+                check_recovery(&ran.start, &mut count, context, SAMPLES_AFTER_DOUBLE_FAULT);
             }
         }
     }
@@ -152,7 +152,7 @@ fn run_script(
 ) -> ScriptRun {
     let host = start.host.fork_with_checkpoints(start.host.seed);
     let mut model = start.model.clone();
-    let (result, failure) = simulate(async {
+    let (result, failure) = run_simulated_process(async {
         let mut process = SimProcess::new(&host, injector.clone(), &mut model);
         let result = tokio::select! {
             // Poll the script first, so that it records all acknowledgements so far.
@@ -179,7 +179,7 @@ fn run_script(
 fn run_script_with_fault(
     start: &CrashFixture,
     point: usize,
-    fault: Fault,
+    fault: DiskFault,
     label: &FaultPointLabel,
     script: &impl AsyncFn(&mut SimProcess<'_>) -> ScriptResult,
 ) -> ScriptRun {
@@ -190,7 +190,7 @@ fn run_script_with_fault(
         Some(label),
         "the points come in the same order each time"
     );
-    if [Fault::PowerBefore, Fault::PowerAfter].contains(&fault) {
+    if [DiskFault::PowerBefore, DiskFault::PowerAfter].contains(&fault) {
         assert_eq!(crossed.len(), point + 1, "nothing happens without power");
     }
     ran
@@ -209,14 +209,14 @@ async fn assert_store_stays_failed(process: &mut SimProcess<'_>) {
     let log = &mut process.store().log;
     let state = log.get_log_state().await.expect("it is in memory");
     let next = state.last_log_id.map_or(0, |id| id.index) + 1;
-    let appended = log.blocking_append([entry(9, next)]).await;
+    let appended = log.blocking_append([sample_entry(9, next)]).await;
     appended.expect_err("the store has failed");
     let voted = log.save_vote(&Vote::new(9, 1)).await;
     voted.expect_err("the store has failed");
 }
 
 /// The error that the script got when the disk failed.
-fn script_error(ran: &ScriptRun, context: &str) -> &'static str {
+fn describe_fault_effect(ran: &ScriptRun, context: &str) -> &'static str {
     match (&ran.failure, &ran.result) {
         (Some(StoreFailure::Log { .. }), _) => "the log stops",
         (Some(StoreFailure::Checkpoint { .. }), _) => "checkpoints stop",
@@ -251,7 +251,7 @@ fn check_recovery(
     context: impl Fn(u64) -> String,
     draws: u64,
 ) {
-    for number in 0..=sample_count(draws) {
+    for number in 0..=crash_sample_count(draws) {
         let seed = count.start_count;
         let host = start.host.fork_with_checkpoints(seed);
         if number < 2 {
@@ -268,15 +268,16 @@ fn check_recovery(
             ),
         };
         let model = start.model.clone();
-        let lived =
-            std::panic::catch_unwind(AssertUnwindSafe(|| run_later_processes(&host, model, end)));
+        let lived = std::panic::catch_unwind(AssertUnwindSafe(|| {
+            restart_crash_and_verify(&host, model, end)
+        }));
         assert!(lived.is_ok(), "{}, {end:?}", context(number));
         count.start_count += 2;
     }
 }
 
 /// `CRASH_DRAWS` if it is set. Otherwise `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`, and else half of it.
-fn sample_count(full: u64) -> u64 {
+fn crash_sample_count(full: u64) -> u64 {
     let is_full = std::env::var_os("IPAM_TESTS_FULL").is_some_and(|value| value == "1");
     let usual = if is_full { full } else { full / 2 };
     let asked = std::env::var("CRASH_DRAWS").ok();
@@ -284,28 +285,28 @@ fn sample_count(full: u64) -> u64 {
 }
 
 /// Runs two more processes, the first of which ends with a power loss.
-fn run_later_processes(host: &SimHost, mut model: ExpectedStoreModel, end: PowerLossTrigger) {
+fn restart_crash_and_verify(host: &SimHost, mut model: ExpectedStoreModel, end: PowerLossTrigger) {
     let (points, steps) = match end {
         PowerLossTrigger::AtPoint(point) => (
-            FaultInjector::with_faults([(point, Fault::PowerBefore)]),
+            FaultInjector::with_faults([(point, DiskFault::PowerBefore)]),
             u64::MAX,
         ),
         PowerLossTrigger::AfterStep(step) => (FaultInjector::default(), step),
         PowerLossTrigger::AfterAll => (FaultInjector::default(), u64::MAX),
     };
-    simulate(async {
+    run_simulated_process(async {
         let mut process = SimProcess::new(host, points.clone(), &mut model);
         let ended = tokio::select! {
             biased;
             () = points.wait_for_power_loss() => Err(ScriptError::PoweredOff),
-            ended = run_workload(&mut process, steps) => ended,
+            ended = run_post_recovery_workload(&mut process, steps) => ended,
         };
         if !matches!(end, PowerLossTrigger::AtPoint(_)) {
             ended.unwrap_or_else(|error| panic!("it works on: {error:?}"));
         }
     });
     host.crash();
-    simulate(async {
+    run_simulated_process(async {
         let mut process = SimProcess::new(host, FaultInjector::default(), &mut model);
         process
             .open()
@@ -315,7 +316,7 @@ fn run_later_processes(host: &SimHost, mut model: ExpectedStoreModel, end: Power
 }
 
 /// A node's workload after a start, or its first steps.
-async fn run_workload(process: &mut SimProcess<'_>, steps: u64) -> ScriptResult {
+async fn run_post_recovery_workload(process: &mut SimProcess<'_>, steps: u64) -> ScriptResult {
     process.open()?;
     process.check_after_start().await;
     let term = process.model.next_term();
@@ -327,7 +328,7 @@ async fn run_workload(process: &mut SimProcess<'_>, steps: u64) -> ScriptResult 
                 appended = process.model.next_entries(term, 4);
                 process.append(&appended).await?;
             }
-            2 => process.apply(&process.model.unapplied()).await?,
+            2 => process.apply(&process.model.unapplied_entries()).await?,
             3 => process.checkpoint().await?,
             4 => process.build_snapshot().await?,
             5 => process.purge(appended[2].log_id).await?,
@@ -349,11 +350,11 @@ async fn run_workload(process: &mut SimProcess<'_>, steps: u64) -> ScriptResult 
 #[derive(Default)]
 struct FaultEffectTable {
     order: Vec<FaultPointLabel>,
-    rows: BTreeMap<(FaultPointLabel, Fault), BTreeSet<&'static str>>,
+    rows: BTreeMap<(FaultPointLabel, DiskFault), BTreeSet<&'static str>>,
 }
 
 impl FaultEffectTable {
-    fn add(&mut self, label: &FaultPointLabel, fault: Fault, script_error: &'static str) {
+    fn add(&mut self, label: &FaultPointLabel, fault: DiskFault, script_error: &'static str) {
         if label.step.is_empty() {
             return;
         }
@@ -381,9 +382,9 @@ impl std::fmt::Display for FaultEffectTable {
                         .join(" or "),
                 )
             };
-            let error = script_error(Fault::Error).unwrap_or_default();
+            let error = script_error(DiskFault::Error).unwrap_or_default();
             write!(text, "{label}: {error}")?;
-            match script_error(Fault::Full) {
+            match script_error(DiskFault::Full) {
                 Some(full) if full != error => writeln!(text, "; if full, {full}")?,
                 _ => writeln!(text)?,
             }

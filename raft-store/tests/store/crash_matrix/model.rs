@@ -13,7 +13,7 @@ use raft_store::env::Fs;
 use raft_store::types::{LogEntry, LogId, StoredMembership, Vote};
 use raft_store::{Identity, Store};
 
-use crate::world::{DATA_DIR, SimHost, digest};
+use crate::world::{DATA_DIR, SimHost, state_digest};
 
 /// The requests made to a store, and which of them were acknowledged.
 #[derive(Debug, Clone, Default)]
@@ -46,12 +46,12 @@ pub(super) struct ExpectedStoreModel {
 pub(super) struct CommittedHistory {
     entries: Vec<LogEntry>,
     /// The state before the first entry, and after each.
-    states: Vec<StateAfter>,
+    states: Vec<StateAfterEntry>,
 }
 
 /// The state after an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct StateAfter {
+struct StateAfterEntry {
     last: Option<LogId>,
     digest: u128,
     membership: StoredMembership,
@@ -59,7 +59,7 @@ struct StateAfter {
 
 impl Default for CommittedHistory {
     fn default() -> Self {
-        let nothing = StateAfter {
+        let nothing = StateAfterEntry {
             last: None,
             digest: State::new().digest(),
             membership: StoredMembership::default(),
@@ -97,7 +97,7 @@ impl CommittedHistory {
                     state.apply(at, &payload.decode().expect("the test encoded it"));
                 }
             }
-            self.states.push(StateAfter {
+            self.states.push(StateAfterEntry {
                 last: Some(entry.log_id),
                 digest: state.digest(),
                 membership: membership.clone(),
@@ -105,7 +105,7 @@ impl CommittedHistory {
         }
     }
 
-    fn state_after(&self, index: u64) -> &StateAfter {
+    fn state_after(&self, index: u64) -> &StateAfterEntry {
         &self.states[usize::try_from(index).expect("a few entries")]
     }
 }
@@ -118,7 +118,7 @@ impl ExpectedStoreModel {
     }
 
     /// Once opened, a directory exists and keeps its identity.
-    pub(super) fn opened(&mut self, store: &Store) {
+    pub(super) fn check_and_record_identity(&mut self, store: &Store) {
         let found = store.identity.get();
         if let Some(known) = self.identity {
             assert_eq!(
@@ -137,11 +137,11 @@ impl ExpectedStoreModel {
         self.identity = Some(found);
     }
 
-    pub(super) fn cluster_requested(&mut self, cluster: u128) {
+    pub(super) fn record_cluster_id_request(&mut self, cluster: u128) {
         self.cluster_requested = Some(cluster);
     }
 
-    pub(super) fn append_requested(&mut self, entries: &[LogEntry]) {
+    pub(super) fn record_append_request(&mut self, entries: &[LogEntry]) {
         for entry in entries {
             let handed = self.submitted.entry(entry.log_id.index).or_default();
             handed.push(entry.clone().into());
@@ -157,15 +157,15 @@ impl ExpectedStoreModel {
     }
 
     /// Entries from here on may or may not survive.
-    pub(super) fn truncate_requested(&mut self, from: u64) {
+    pub(super) fn record_truncate_request(&mut self, from: u64) {
         self.acknowledged.split_off(&from);
     }
 
-    pub(super) fn purge_requested(&mut self, upto: u64) {
+    pub(super) fn record_purge_request(&mut self, upto: u64) {
         self.purged_max = self.purged_max.max(upto);
     }
 
-    pub(super) fn vote_requested(&mut self, vote: Vote) {
+    pub(super) fn record_vote_request(&mut self, vote: Vote) {
         self.votes_requested.push(vote);
     }
 
@@ -174,27 +174,27 @@ impl ExpectedStoreModel {
         self.votes_requested.clear();
     }
 
-    pub(super) fn apply_requested(&mut self, last: LogId) {
+    pub(super) fn record_apply_request(&mut self, last: LogId) {
         self.committed.push(last);
         self.applied_max = self.applied_max.max(last.index);
     }
 
     /// An incoming snapshot may replace the log up to its last entry.
-    pub(super) fn snapshot_sent(&mut self, last: u64) {
+    pub(super) fn record_incoming_snapshot(&mut self, last: u64) {
         self.applied_max = self.applied_max.max(last);
-        self.purge_requested(last);
+        self.record_purge_request(last);
     }
 
-    pub(super) fn snapshot_durable(&mut self, last: u64) {
+    pub(super) fn record_snapshot_durable(&mut self, last: u64) {
         self.snapshot = self.snapshot.max(last);
     }
 
     /// The newest snapshot was corrupted on disk, so it can no longer be relied on.
-    pub(super) fn snapshot_lost(&mut self) {
+    pub(super) fn record_snapshot_lost(&mut self) {
         self.snapshot = 0;
     }
 
-    pub(super) fn checkpoint_durable(&mut self, last: u64) {
+    pub(super) fn record_checkpoint_durable(&mut self, last: u64) {
         self.checkpoint = self.checkpoint.max(last);
     }
 
@@ -340,7 +340,7 @@ impl ExpectedStoreModel {
                 .verify()
                 .expect("the newest snapshot is sound");
             assert_eq!(meta, current.meta, "it matches its metadata");
-            let StateAfter {
+            let StateAfterEntry {
                 last, membership, ..
             } = self.history.state_after(index);
             assert_eq!(
@@ -366,7 +366,7 @@ impl ExpectedStoreModel {
     }
 
     /// The entries of the log after the state.
-    pub(super) fn unapplied(&self) -> Vec<LogEntry> {
+    pub(super) fn unapplied_entries(&self) -> Vec<LogEntry> {
         let logged = self.acknowledged.range(self.applied_max + 1..);
         logged.map(|(_, record)| record.clone().into()).collect()
     }
@@ -375,20 +375,20 @@ impl ExpectedStoreModel {
     pub(super) fn next_entries(&mut self, term: u64, count: u64) -> Vec<LogEntry> {
         let next = self.last.map_or(0, |last| last.index) + 1;
         let entries: Vec<_> = (next..next + count)
-            .map(|index| crate::world::entry(term, index))
+            .map(|index| crate::world::sample_entry(term, index))
             .collect();
         // Later entries commit the unapplied ones.
-        let follows = self.unapplied().into_iter().chain(entries.clone());
+        let follows = self.unapplied_entries().into_iter().chain(entries.clone());
         self.history.set_entries_after(self.applied_max, follows);
         entries
     }
 }
 
 /// The expected state at a store's position.
-fn current_store_state(store: &Store) -> StateAfter {
-    StateAfter {
+fn current_store_state(store: &Store) -> StateAfterEntry {
+    StateAfterEntry {
         last: store.applied.last(),
-        digest: digest(store),
+        digest: state_digest(store),
         membership: store.applied.membership(),
     }
 }

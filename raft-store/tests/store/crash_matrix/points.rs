@@ -20,7 +20,7 @@ use super::labels::{DiskOperation, FaultPointLabel, classify_file};
 
 /// The fault injected at a point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fault {
+pub(super) enum DiskFault {
     /// Power is lost before the operation.
     PowerBefore,
     /// Power is lost after the operation, before it returns.
@@ -44,7 +44,7 @@ struct FaultInjectorState {
     /// The running core, or else the script.
     core: &'static str,
     visited: Vec<FaultPointLabel>,
-    faults: Vec<(usize, Fault)>,
+    faults: Vec<(usize, DiskFault)>,
     is_powered_off: bool,
     is_disk_full: bool,
 }
@@ -59,7 +59,7 @@ enum InjectionDecision {
 
 impl FaultInjector {
     /// Each fault comes at the point of its number, counted from 0.
-    pub(super) fn with_faults(faults: impl IntoIterator<Item = (usize, Fault)>) -> Self {
+    pub(super) fn with_faults(faults: impl IntoIterator<Item = (usize, DiskFault)>) -> Self {
         let points = Self::default();
         points.inner.lock().faults = faults.into_iter().collect();
         points
@@ -139,20 +139,20 @@ impl FaultInjector {
         let fault = inner.faults.iter().find(|(point, _)| *point == number);
         let fault = fault.copied();
         match fault.map(|(_, fault)| fault) {
-            Some(Fault::PowerBefore) => {
+            Some(DiskFault::PowerBefore) => {
                 drop(inner);
                 self.power_off();
                 return InjectionDecision::Refused(io::Error::other("the power went"));
             }
-            Some(Fault::PowerAfter) => {
+            Some(DiskFault::PowerAfter) => {
                 drop(inner);
                 self.power_off();
                 return InjectionDecision::RunThenHang;
             }
-            Some(Fault::Error) => {
+            Some(DiskFault::Error) => {
                 return InjectionDecision::Refused(io::Error::other("EIO at the point"));
             }
-            Some(Fault::Full) => inner.is_disk_full = operation.needs_space(),
+            Some(DiskFault::Full) => inner.is_disk_full = operation.needs_space(),
             None => {}
         }
         if inner.is_disk_full && operation.needs_space() {
@@ -486,22 +486,22 @@ impl AppliedStore for FaultInjectingStore {
         )
     }
 
-    fn confirm(&mut self) -> io::Result<()> {
+    fn mark_verified(&mut self) -> io::Result<()> {
         self.injector.require_power_on()?;
-        self.store.confirm()
+        self.store.mark_verified()
     }
 
-    fn completed(&mut self) -> io::Result<()> {
+    fn mark_checkpoint_completed(&mut self) -> io::Result<()> {
         let Self { store, injector } = self;
         injector.run_operation(
             DiskOperation::Note,
             applied_store_label(),
-            || store.completed(),
+            || store.mark_checkpoint_completed(),
             || Ok(()),
         )
     }
 
-    fn was_completed(&self) -> bool {
-        self.store.was_completed()
+    fn has_completed_checkpoint(&self) -> bool {
+        self.store.has_completed_checkpoint()
     }
 }

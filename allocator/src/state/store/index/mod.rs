@@ -110,7 +110,7 @@ impl StateIndexes {
         {
             return Err("two tenants have one name");
         }
-        set_slot_growing(&mut self.usages, id, Usage::default());
+        grow_and_set_slot(&mut self.usages, id, Usage::default());
         Ok(())
     }
 
@@ -130,7 +130,7 @@ impl StateIndexes {
         id: PoolId,
         pool: &Pool,
     ) -> Result<(), InconsistencyReason> {
-        set_slot_growing(&mut self.pools, id, Box::new(PoolIndex::new(pool)));
+        grow_and_set_slot(&mut self.pools, id, Box::new(PoolIndex::new(pool)));
         self.add_pool_to_lookups(tables, id, pool)
     }
 
@@ -533,7 +533,7 @@ fn id_to_index(id: u32) -> usize {
     usize::try_from(id).unwrap_or(usize::MAX)
 }
 
-fn set_slot_growing<T>(slots: &mut Vec<Option<T>>, id: u32, value: T) {
+fn grow_and_set_slot<T>(slots: &mut Vec<Option<T>>, id: u32, value: T) {
     let index = id_to_index(id);
     while slots.len() <= index {
         slots.push(None);

@@ -12,7 +12,7 @@ use crate::types::Count;
 
 use super::pool::PoolIndex;
 use super::usage::AddOrRemove;
-use super::{StateIndexes, id_to_index, set_slot_growing};
+use super::{StateIndexes, grow_and_set_slot, id_to_index};
 
 impl StateIndexes {
     /// Removes what the swap invalidates, and returns the allocations that [`Self::record_swap_end`] must place.
@@ -69,7 +69,7 @@ impl StateIndexes {
             match (before, tables.pools.get(*id)) {
                 (_, None) => self.pool_index_drop(*id),
                 (None, Some(pool)) => {
-                    set_slot_growing(&mut self.pools, *id, Box::new(PoolIndex::new(pool)));
+                    grow_and_set_slot(&mut self.pools, *id, Box::new(PoolIndex::new(pool)));
                 }
                 (Some(before), Some(pool)) => {
                     if (&before.blocks, &before.spec.exclude, &before.gateways)

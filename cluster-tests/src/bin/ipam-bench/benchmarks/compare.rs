@@ -16,7 +16,7 @@ use crate::report::{BudgetTable, Table};
 const CLAIM_COUNT: u32 = 1_000_000;
 const NEIGHBOUR_COUNT: u32 = 100_000;
 /// How many of the neighbours have no claim.
-const UNKNOWN_COUNT: u32 = 100;
+const UNCLAIMED_NEIGHBOUR_COUNT: u32 = 100;
 const TIME_BUDGET: Duration = Duration::from_secs(30);
 const MEMORY_BUDGET_MIB: u64 = 300;
 
@@ -25,8 +25,8 @@ pub(crate) async fn benchmark_ipamctl_compare() -> Result<Table> {
     let tenant = fill::create_tenant_with_pool(&cluster).await?;
     fill::create_claims_in_batches(&cluster, &tenant, 0..CLAIM_COUNT, claim_body_with_mac).await?;
     let (input, output) = (NamedTempFile::new()?, NamedTempFile::new()?);
-    let hosts =
-        (0..NEIGHBOUR_COUNT).map(|it| (it + UNKNOWN_COUNT) * (CLAIM_COUNT / NEIGHBOUR_COUNT));
+    let hosts = (0..NEIGHBOUR_COUNT)
+        .map(|it| (it + UNCLAIMED_NEIGHBOUR_COUNT) * (CLAIM_COUNT / NEIGHBOUR_COUNT));
     std::fs::write(
         &input,
         hosts
@@ -36,7 +36,7 @@ pub(crate) async fn benchmark_ipamctl_compare() -> Result<Table> {
     )?;
 
     let started = Instant::now();
-    let mut compare = Command::new(binary::ipamctl()?)
+    let mut compare = Command::new(binary::ipamctl_path()?)
         .env(
             "IPAMCTL_ENDPOINTS",
             format!("http://{}", cluster.address(1)),
@@ -56,7 +56,7 @@ pub(crate) async fn benchmark_ipamctl_compare() -> Result<Table> {
     let result: Value = serde_json::from_slice(&std::fs::read(&output)?)?;
     let findings = result["items"].as_array().map(Vec::len);
     ensure!(
-        findings == Some(UNKNOWN_COUNT as usize),
+        findings == Some(UNCLAIMED_NEIGHBOUR_COUNT as usize),
         "{findings:?} findings"
     );
 

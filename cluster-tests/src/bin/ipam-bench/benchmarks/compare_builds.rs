@@ -24,12 +24,12 @@ pub(crate) async fn benchmark_against_build(rounds: RoundsConfig, other: &Path) 
         .canonicalize()
         .with_context(|| other.display().to_string())?;
     let (mut running, mut targets) = (Vec::new(), Vec::new());
-    for program in [other, binary::ipamd()?] {
+    for program in [other, binary::ipamd_path()?] {
         let mut cluster = TestCluster::unstarted(3, &[], None)?;
         for id in cluster.ids() {
             cluster.set_binary(id, Some(program.clone()));
         }
-        let cluster = cluster.started().await?;
+        let cluster = cluster.start_and_wait().await?;
         let tenant = fill::create_tenant_with_pool(&cluster).await?;
         targets.push(Arc::new(IpamdClaimTarget::new(&cluster, &tenant, &["p"])));
         running.push(cluster);

@@ -67,7 +67,7 @@ async fn measure_leader_kill_outage(
     clients.wait_for_claims(before + CLAIMS_PER_PHASE).await?;
     let answers = clients.stop().await?;
     cluster.start(leader)?;
-    cluster.ready(leader).await?;
+    cluster.wait_ready(leader).await?;
     longest_gap(&answers, killed).context("claims were answered after the kill")
 }
 

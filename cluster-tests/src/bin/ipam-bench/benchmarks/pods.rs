@@ -22,7 +22,7 @@ const HOST_LOCAL_ALLOCATIONS_MAX: u32 = 8_900;
 const SAMPLE_COUNT: u32 = 50;
 const CNI_ADD_LATENCY_BUDGET: Duration = Duration::from_millis(5);
 const CONCURRENT_ADD_COUNT: u32 = 100;
-const CONCURRENT_BUDGET: Duration = Duration::from_millis(500);
+const CONCURRENT_ADDS_BUDGET: Duration = Duration::from_millis(500);
 const MEBIBYTE: f64 = 1_048_576.0;
 const PLUGIN_SIZE_MIB_MAX: f64 = 8.0;
 
@@ -72,7 +72,7 @@ pub(crate) async fn benchmark_cni_add(host_local: Option<&Path>) -> Result<Table
     verdicts.add_with_time_budget(
         &format!("{CONCURRENT_ADD_COUNT} at once, all done"),
         elapsed,
-        CONCURRENT_BUDGET,
+        CONCURRENT_ADDS_BUDGET,
     );
     let size = f64::from(u32::try_from(std::fs::metadata(&plugin.program)?.len())?) / MEBIBYTE;
     verdicts.add_with_verdict(
@@ -107,7 +107,7 @@ impl CniPlugin {
             "stateDir": state.path(),
         });
         Ok(Self {
-            program: binary::ipam_cni()?,
+            program: binary::ipam_cni_path()?,
             ipam,
             _state: state,
         })

@@ -18,7 +18,7 @@ use crate::rounds::median_duration;
 
 const HOST_COUNT: u32 = 100_000;
 const ROUND_COUNT: u32 = 3;
-const CHANGE_BUDGET: Duration = Duration::from_secs(5);
+const PUBLISH_LATENCY_BUDGET: Duration = Duration::from_secs(5);
 const PUBLISH_TIMEOUT: Duration = Duration::from_mins(3);
 /// Long enough for the follower to look at the files that it has written.
 const SETTLE_TIME: Duration = Duration::from_secs(12);
@@ -27,7 +27,7 @@ const IDLE_TIME: Duration = Duration::from_secs(20);
 const IDLE_CPU_BUDGET: Duration = Duration::from_millis(100);
 
 /// No commands, so that the servers' own times are not included. The follower writes dnsmasq's hosts last.
-const CONFIG: &str = r#"
+const PUBLISH_CONFIG_TOML: &str = r#"
 [[dns]]
 tenant = "bench"
 check = []
@@ -56,8 +56,8 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     fill::create_claims_in_batches(&cluster, &tenant, 0..HOST_COUNT, host_claim_body).await?;
     let home = TempDir::with_prefix("ipam-publish-")?;
     let started = Instant::now();
-    let follower = start_follower(&cluster, home.path())?;
-    wait_for_hosts(&follower, HOST_COUNT).await?;
+    let follower = spawn_publish_follow(&cluster, home.path())?;
+    wait_for_published_hosts(&follower, HOST_COUNT).await?;
     let mut verdicts = BudgetTable::new("publish");
     let first = format!("{:.1} s", started.elapsed().as_secs_f64());
     verdicts.add_without_budget(&format!("first files with {HOST_COUNT} hosts"), first);
@@ -81,10 +81,10 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
             let claim = host_claim_body(count);
             tenant.claim(&mut connection, &claim).await?.expect(201)?;
             count += 1;
-            wait_for_hosts(&follower, count).await?;
+            wait_for_published_hosts(&follower, count).await?;
             delays.push(started.elapsed());
         }
-        verdicts.add_with_time_budget(what, median_duration(delays), CHANGE_BUDGET);
+        verdicts.add_with_time_budget(what, median_duration(delays), PUBLISH_LATENCY_BUDGET);
     }
 
     sleep(SETTLE_TIME).await;
@@ -98,10 +98,10 @@ pub(crate) async fn benchmark_ipamctl_publish() -> Result<Table> {
     Ok(verdicts.into_table())
 }
 
-fn start_follower(cluster: &TestCluster, home: &Path) -> Result<Process> {
-    std::fs::write(home.join("publish.toml"), CONFIG)?;
+fn spawn_publish_follow(cluster: &TestCluster, home: &Path) -> Result<Process> {
+    std::fs::write(home.join("publish.toml"), PUBLISH_CONFIG_TOML)?;
     std::fs::write(home.join("static"), STATIC_RECORDS)?;
-    let mut command = Command::new(binary::ipamctl()?);
+    let mut command = Command::new(binary::ipamctl_path()?);
     command.env(
         "IPAMCTL_ENDPOINTS",
         format!("http://{}", cluster.address(1)),
@@ -112,11 +112,11 @@ fn start_follower(cluster: &TestCluster, home: &Path) -> Result<Process> {
     Process::start(&mut command, &home.join("log"))
 }
 
-async fn wait_for_hosts(follower: &Process, count: u32) -> Result<()> {
+async fn wait_for_published_hosts(follower: &Process, count: u32) -> Result<()> {
     let report = format!("/hosts: {count} records");
-    let is_written = || async { follower.printed().contains(&report).then_some(()) };
+    let is_written = || async { follower.output().contains(&report).then_some(()) };
     let written = wait::until(&report, PUBLISH_TIMEOUT, is_written).await;
-    written.with_context(|| follower.printed())
+    written.with_context(|| follower.output())
 }
 
 fn host_claim_body(host: u32) -> Value {

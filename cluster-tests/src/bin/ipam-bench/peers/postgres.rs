@@ -120,7 +120,7 @@ impl Postgres {
             String::from_utf8_lossy(&made.stderr)
         );
         let ports = PortBlock::reserve()?;
-        let address = ports.http(1);
+        let address = ports.http_address(1);
         let mut server = Command::new(programs.join("postgres"));
         server
             .arg("-D")

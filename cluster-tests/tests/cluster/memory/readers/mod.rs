@@ -8,23 +8,23 @@ mod routes;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::quick_or_full;
 use cluster_tests::requirements::print_uncaptured;
-use cluster_tests::size;
 use tokio::time::Instant;
 
 use self::fill::SeedCounts;
 use self::load::ReaderLoad;
-use self::node::LimitedNode;
+use self::node::MemoryLimitedNode;
 use self::routes::RouteRequest;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_survives_readers_on_all_routes_at_once() -> Result<()> {
     let fill = SeedCounts {
-        large_claims: size(40, 200),
-        plain_claims: size(500, 5_000),
-        pool_edits: size(3, 30),
+        large_claims: quick_or_full(40, 200),
+        plain_claims: quick_or_full(500, 5_000),
+        pool_edits: quick_or_full(3, 30),
     };
-    let node = LimitedNode::start_with_limit_flag().await?;
+    let node = MemoryLimitedNode::start_with_limit_flag().await?;
     let testing = async {
         let routes = seed_and_check_routes(&node, fill).await?;
         ReaderLoad::new(&routes, 4, 0)
@@ -78,7 +78,7 @@ async fn at_full_size_node_survives_readers_of_pool_with_65_000_claims() -> Resu
 ///
 /// `IPAMD_TEST_ROUTES=watch,backup` selects routes by a part of their names.
 async fn run_readers_on_each_route(fill: SeedCounts) -> Result<()> {
-    let node = LimitedNode::in_container().await?;
+    let node = MemoryLimitedNode::in_container().await?;
     let testing = async {
         let mut routes = seed_and_check_routes(&node, fill).await?;
         let wanted = std::env::var("IPAMD_TEST_ROUTES").unwrap_or_default();
@@ -109,7 +109,10 @@ async fn run_readers_on_each_route(fill: SeedCounts) -> Result<()> {
 }
 
 /// Fills the node, and checks that each route succeeds when it is alone.
-async fn seed_and_check_routes(node: &LimitedNode, fill: SeedCounts) -> Result<Vec<RouteRequest>> {
+async fn seed_and_check_routes(
+    node: &MemoryLimitedNode,
+    fill: SeedCounts,
+) -> Result<Vec<RouteRequest>> {
     let began = Instant::now();
     let info = fill.seed_node(node.address).await.context("filling")?;
     let routes = routes::all_routes(node.address, &info).await?;

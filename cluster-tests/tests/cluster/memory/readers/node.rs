@@ -18,7 +18,7 @@ use crate::memory::{MIB, WAIT_TIMEOUT};
 
 const LIMIT_MIB: u64 = 256;
 
-pub(super) struct LimitedNode {
+pub(super) struct MemoryLimitedNode {
     pub(super) address: SocketAddr,
     pid: u32,
     peak_bytes: AtomicU64,
@@ -31,10 +31,10 @@ pub(super) struct LimitedNode {
 /// The name of a container and of its image, which are removed on drop.
 struct DockerContainerGuard(String);
 
-impl LimitedNode {
+impl MemoryLimitedNode {
     /// A process with `--memory-limit`.
     pub(super) async fn start_with_limit_flag() -> Result<Self> {
-        let mut command = Command::new(binary::ipamd()?);
+        let mut command = Command::new(binary::ipamd_path()?);
         command.env("IPAMD_MEMORY_LIMIT", format!("{LIMIT_MIB}MiB"));
         Self::start(command, tempfile::tempdir()?, None).await
     }
@@ -45,7 +45,7 @@ impl LimitedNode {
         let directory = tempfile::tempdir()?;
         let (empty, program) = (
             directory.path().join("empty.tar"),
-            binary::ipamd()?.canonicalize()?,
+            binary::ipamd_path()?.canonicalize()?,
         );
         std::fs::write(&empty, [0; 1_024])?;
         let container = DockerContainerGuard(format!("ipamd-readers-{:x}", rand::random::<u64>()));
@@ -81,7 +81,7 @@ impl LimitedNode {
         container: Option<DockerContainerGuard>,
     ) -> Result<Self> {
         let ports = PortBlock::reserve()?;
-        let (address, peer) = (ports.http(1), ports.peer(1));
+        let (address, peer) = (ports.http_address(1), ports.peer_address(1));
         command.args([
             "serve",
             "--node-id=1",
@@ -102,7 +102,7 @@ impl LimitedNode {
             (ready.ok()?.status == 200).then_some(())
         })
         .await
-        .with_context(|| process.printed())?;
+        .with_context(|| process.output())?;
         let pid = match &container {
             Some(DockerContainerGuard(name)) => {
                 docker(&["container", "inspect", "--format={{.State.Pid}}", name])?
@@ -130,7 +130,8 @@ impl LimitedNode {
         let watching = async {
             loop {
                 let (pid, port) = (self.pid, self.address.port());
-                let bytes = tokio::task::spawn_blocking(move || used_bytes(pid, port)).await??;
+                let bytes =
+                    tokio::task::spawn_blocking(move || process_memory_bytes(pid, port)).await??;
                 self.peak_bytes.fetch_max(bytes, Ordering::Relaxed);
                 if bytes > LIMIT_MIB * MIB {
                     bail!("the node uses {} MiB", bytes / MIB);
@@ -142,7 +143,7 @@ impl LimitedNode {
             tested = testing => tested,
             failed = watching => failed,
         };
-        ended.with_context(|| self.process.printed())
+        ended.with_context(|| self.process.output())
     }
 
     /// The most memory that the node has used since the last call.
@@ -159,7 +160,7 @@ impl Drop for DockerContainerGuard {
 }
 
 /// Anonymous memory and the send queues of the sockets, which cgroup v2 counts but v1 does not.
-fn used_bytes(pid: u32, port: u16) -> Result<u64> {
+fn process_memory_bytes(pid: u32, port: u16) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let resident = status
         .lines()

@@ -12,9 +12,9 @@ use ctl_core::output::{joined, shown};
 use ctl_import::{RowRef, is_name_of_row};
 use serde_json::{Map, Value, json};
 
-use super::outdated::{layout_advice, layout_difference, settings_patch};
+use super::outdated::{layout_conflict_advice, layout_difference, settings_patch};
 use super::report::{
-    Difference, RecoveryChange, claim_difference, describe_replaced_claims, pool_difference,
+    RecoveryChange, RecoveryReportRow, claim_report_row, describe_replaced_claims, pool_report_row,
 };
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
@@ -41,7 +41,7 @@ pub(super) struct RecoveryDiff<'a> {
     inventory: &'a Inventory,
     /// The files are said to list everything.
     is_complete: bool,
-    pub(super) lines: Vec<Difference>,
+    pub(super) lines: Vec<RecoveryReportRow>,
     /// Number of rows that agree with the state.
     pub(super) unchanged: u64,
     /// Pools to create, each with its line of the report.
@@ -124,7 +124,7 @@ impl<'a> RecoveryDiff<'a> {
                 "the backup has it in space {}, not {space}; repeat the move with 'ipamctl pool move'",
                 known.status.space
             );
-            return self.lines.push(pool_difference(
+            return self.lines.push(pool_report_row(
                 RecoveryChange::Conflict,
                 &pool,
                 &blocks,
@@ -137,8 +137,8 @@ impl<'a> RecoveryDiff<'a> {
             .and_then(|it| layout_difference(it, &pool))
         {
             self.has_replaceable_pool = !self.is_complete;
-            let detail = layout_advice(field, self.is_complete);
-            return self.lines.push(pool_difference(
+            let detail = layout_conflict_advice(field, self.is_complete);
+            return self.lines.push(pool_report_row(
                 RecoveryChange::Conflict,
                 &pool,
                 &blocks,
@@ -180,7 +180,7 @@ impl<'a> RecoveryDiff<'a> {
         }
         self.matched_claims
             .extend(blocking.iter().map(|held| held.name.as_str()));
-        self.lines.push(pool_difference(
+        self.lines.push(pool_report_row(
             RecoveryChange::Pool,
             &pool,
             &blocks,
@@ -234,7 +234,7 @@ impl<'a> RecoveryDiff<'a> {
             return;
         }
         let fields: Vec<&str> = patch.keys().map(String::as_str).collect();
-        self.lines.push(Difference {
+        self.lines.push(RecoveryReportRow {
             change: RecoveryChange::Replace,
             block: joined(&known.status.allocated_cidrs),
             pool: shown(known.parent.as_ref()),
@@ -267,7 +267,7 @@ impl<'a> RecoveryDiff<'a> {
         {
             named.name = pool;
         }
-        let pool = self.pool_of(&claim, &name, block);
+        let pool = self.pool_for_claim_row(&claim, &name, block);
         self.pools_with_claims.insert(pool.clone());
         let mut blocking = self.inventory.overlapping(&pool, block);
         if claim.exported.is_some_and(|it| it.phase == Phase::Released) {
@@ -349,7 +349,7 @@ impl<'a> RecoveryDiff<'a> {
         } else {
             RecoveryChange::Replace
         };
-        self.lines.push(claim_difference(
+        self.lines.push(claim_report_row(
             change,
             &claim,
             describe_replaced_claims(&blocking),
@@ -388,7 +388,7 @@ impl<'a> RecoveryDiff<'a> {
     fn compare_released_row(&mut self, claim: ClaimCreate, blocking: &[&'a ClaimSummary]) {
         self.matched_claims
             .extend(blocking.iter().map(|held| held.name.as_str()));
-        self.lines.push(claim_difference(
+        self.lines.push(claim_report_row(
             RecoveryChange::Add,
             &claim,
             "in its grace period".to_owned(),
@@ -417,7 +417,7 @@ impl<'a> RecoveryDiff<'a> {
             return;
         }
         self.lines
-            .push(claim_difference(RecoveryChange::Add, &claim, String::new()));
+            .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
         self.claims.push(RecoveryClaim {
             line: self.lines.len() - 1,
             claim,
@@ -480,7 +480,7 @@ impl<'a> RecoveryDiff<'a> {
     }
 
     /// The pool of a row. That of a selector is known only if the cluster has the claim there.
-    fn pool_of(&self, claim: &ClaimCreate, name: &str, block: Prefix) -> String {
+    fn pool_for_claim_row(&self, claim: &ClaimCreate, name: &str, block: Prefix) -> String {
         let held = self.inventory.claims.get(name);
         let held = held.filter(|held| held.block == block);
         let named = claim.pool.as_ref().map(PoolRef::to_string);
@@ -552,6 +552,6 @@ impl<'a> RecoveryDiff<'a> {
 
     pub(super) fn record_conflict(&mut self, claim: &ClaimCreate, detail: String) {
         self.lines
-            .push(claim_difference(RecoveryChange::Conflict, claim, detail));
+            .push(claim_report_row(RecoveryChange::Conflict, claim, detail));
     }
 }

@@ -21,12 +21,12 @@ use api::views::BatchResult;
 use client::{Client, Consistency};
 use ctl_core::args::Format;
 use ctl_core::context::Context;
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output;
-use ctl_import::{Import, Pipeline, Step, is_of_other_tenant};
+use ctl_import::{Import, ImportPipeline, ImportStep, is_of_other_tenant};
 
 use self::differences::RecoveryDiff;
-use self::report::{Difference, RecoveryChange};
+use self::report::{RecoveryChange, RecoveryReportRow};
 use crate::commands::inventory::{ClaimSummary, Inventory};
 
 /// Most operations in a batch. A claim with many labels is large, and a request has at most 1 MiB.
@@ -40,10 +40,13 @@ pub(super) struct RecoverArguments {
     pub(super) keep_closed: bool,
 }
 
-pub(super) async fn run(context: &Context, recover: &RecoverArguments) -> Result<(), Failure> {
+pub(super) async fn run_recover_command(
+    context: &Context,
+    recover: &RecoverArguments,
+) -> Result<(), CliError> {
     if recover.import.update || recover.import.report.is_some() {
         let reason = "--update and --report are flags of import; '-o json' prints the differences";
-        return Err(Failure::Usage(reason.to_owned()));
+        return Err(CliError::Usage(reason.to_owned()));
     }
     let tenant = context.tenant()?;
     // A node that lags would show a state from before an earlier run.
@@ -51,10 +54,10 @@ pub(super) async fn run(context: &Context, recover: &RecoverArguments) -> Result
     let state = fresh.tenant_recovery_show(tenant).await?.body;
     let restore_revision = state.restore_revision.ok_or_else(|| {
         let reason = "this cluster was not restored from a backup; 'ipamctl import' adds claims";
-        Failure::Usage(reason.to_owned())
+        CliError::Usage(reason.to_owned())
     })?;
     let mut inventory = Inventory::load(&context.client, tenant, restore_revision).await?;
-    let mut pipeline = Pipeline::new(context, &recover.import).await?;
+    let mut pipeline = ImportPipeline::new(context, &recover.import).await?;
     let mut steps = Vec::new();
     while let Some(step) = pipeline.next().await? {
         steps.push(step);
@@ -81,13 +84,11 @@ pub(super) async fn run(context: &Context, recover: &RecoverArguments) -> Result
     } else {
         RecoveryChange::Unlisted
     };
-    let lines = unlisted
-        .iter()
-        .map(|held| unlisted_claim_difference(change, held));
+    let lines = unlisted.iter().map(|held| unlisted_claim_row(change, held));
     differences.lines.extend(lines);
     print_recovery_report(context, &differences, is_dry)?;
     if failed > 0 {
-        return Err(Failure::Partial(format!(
+        return Err(CliError::Partial(format!(
             "{} could not be applied, so no pool was opened; correct the files, or resize or delete a pool that is in the way, and run the command again",
             counted(failed, "row")
         )));
@@ -106,14 +107,14 @@ async fn delete_outdated_pools(
     context: &Context,
     recover: &RecoverArguments,
     inventory: &mut Inventory,
-    steps: &[Step],
-) -> Result<(), Failure> {
+    steps: &[ImportStep],
+) -> Result<(), CliError> {
     let (mut pools, mut claims) = (Vec::new(), Vec::new());
     for step in steps {
         match step {
-            Step::Pool { pool, .. } => pools.push(&**pool),
-            Step::Claim { claim, .. } => claims.push(&**claim),
-            Step::Refused { .. } => return Ok(()),
+            ImportStep::Pool { pool, .. } => pools.push(&**pool),
+            ImportStep::Claim { claim, .. } => claims.push(&**claim),
+            ImportStep::Refused { .. } => return Ok(()),
             _ => {}
         }
     }
@@ -143,31 +144,31 @@ async fn delete_outdated_pools(
 }
 
 /// Compares the rows with the state. Returns the number of rows that cannot be read.
-fn compare_rows_with_state(steps: Vec<Step>, differences: &mut RecoveryDiff<'_>) -> usize {
+fn compare_rows_with_state(steps: Vec<ImportStep>, differences: &mut RecoveryDiff<'_>) -> usize {
     let (mut unreadable, mut skipped) = (0, BTreeMap::<String, u64>::new());
     for step in steps {
         match step {
-            Step::Pool { location, pool } => {
+            ImportStep::Pool { location, pool } => {
                 differences
                     .shared
                     .extend((!pool.shared_with.is_empty()).then(|| pool.name.clone()));
                 differences.compare_pool_row(&location, *pool);
             }
-            Step::Claim { claim, .. } if is_of_other_tenant(&claim) => {
+            ImportStep::Claim { claim, .. } if is_of_other_tenant(&claim) => {
                 differences.shared.extend(claim.pool.map(|pool| pool.name));
                 let reason = "another tenant has the block, and recovers it itself";
                 *skipped.entry(reason.to_owned()).or_default() += 1;
             }
-            Step::Claim {
+            ImportStep::Claim {
                 location, claim, ..
             } => differences.compare_claim_row(&location, *claim),
-            Step::Class { .. } => {
+            ImportStep::Class { .. } => {
                 let reason = "a class holds no addresses; create it first with 'ipamctl import'";
                 *skipped.entry(reason.to_owned()).or_default() += 1;
             }
-            Step::Exists(_) => differences.unchanged += 1,
-            Step::Skipped { reason, .. } => *skipped.entry(reason).or_default() += 1,
-            Step::Refused {
+            ImportStep::Exists(_) => differences.unchanged += 1,
+            ImportStep::Skipped { reason, .. } => *skipped.entry(reason).or_default() += 1,
+            ImportStep::Refused {
                 location,
                 code,
                 mut detail,
@@ -180,8 +181,8 @@ fn compare_rows_with_state(steps: Vec<Step>, differences: &mut RecoveryDiff<'_>)
                 }
                 output::note(&format!("{}: {detail}", location.at()));
             }
-            Step::SkippedAddress(..) => {}
-            Step::Note(text) => output::note(&text),
+            ImportStep::SkippedAddress(..) => {}
+            ImportStep::Note(text) => output::note(&text),
         }
     }
     for (reason, rows) in skipped {
@@ -195,8 +196,8 @@ async fn apply_recovery(
     client: &Client,
     tenant: &Name,
     differences: &mut RecoveryDiff<'_>,
-) -> Result<(), Failure> {
-    let refuse = |line: &mut Difference, problem: &Problem| {
+) -> Result<(), CliError> {
+    let refuse = |line: &mut RecoveryReportRow, problem: &Problem| {
         line.change = RecoveryChange::Conflict;
         line.detail.clone_from(&problem.detail);
     };
@@ -277,7 +278,7 @@ async fn inherit_claim_fields(
     client: &Client,
     tenant: &Name,
     claim: &mut ClaimCreate,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let Some(Ok(name)) = claim.name.as_deref().map(Name::new) else {
         return Ok(());
     };
@@ -306,7 +307,7 @@ async fn release_claims(
     client: &Client,
     tenant: &Name,
     claims: &[&ClaimSummary],
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let operations = claims.iter().map(|held| BatchOperation {
         create_claim: None,
         release_claim: Some(ClaimRelease {
@@ -327,7 +328,7 @@ async fn send_in_batches(
     client: &Client,
     tenant: &Name,
     operations: Vec<BatchOperation>,
-) -> Result<Vec<BatchResult>, Failure> {
+) -> Result<Vec<BatchResult>, CliError> {
     let mut results = Vec::with_capacity(operations.len());
     let mut operations = operations.into_iter().peekable();
     while operations.peek().is_some() {
@@ -350,8 +351,8 @@ async fn send_in_batches(
     Ok(results)
 }
 
-fn unlisted_claim_difference(change: RecoveryChange, held: &ClaimSummary) -> Difference {
-    Difference {
+fn unlisted_claim_row(change: RecoveryChange, held: &ClaimSummary) -> RecoveryReportRow {
+    RecoveryReportRow {
         change,
         block: held.block.to_string(),
         pool: held.pool.clone(),
@@ -365,7 +366,7 @@ fn print_recovery_report(
     context: &Context,
     differences: &RecoveryDiff<'_>,
     is_dry: bool,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if !differences.lines.is_empty()
         || matches!(context.output.format(), Format::Json | Format::Yaml)
     {
@@ -396,7 +397,7 @@ async fn open_recovered_pools(
     recover: &RecoverArguments,
     inventory: &Inventory,
     differences: &RecoveryDiff<'_>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let tenant = context.tenant()?;
     let hosts = status::format_unreported_hosts(
         inventory,
@@ -435,7 +436,7 @@ async fn open_recovered_pools(
                 output::note(&format!("pool {pool} would be opened (dry run)"));
             }
             (None, name) => {
-                let name = name.map_err(|error| Failure::File(format!("{pool}: {error}")))?;
+                let name = name.map_err(|error| CliError::File(format!("{pool}: {error}")))?;
                 context.client.pool_open(tenant, &name).await?;
                 output::note(&format!("pool {pool} opened"));
             }

@@ -84,7 +84,7 @@ pub(super) fn layout_difference(known: &Pool, row: &PoolCreate) -> Option<&'stat
 }
 
 /// What to do about such a difference. `was_asked`: `--release-unlisted` is set, and has not replaced the pool.
-pub(super) fn layout_advice(field: &str, was_asked: bool) -> String {
+pub(super) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
     let other_way = if was_asked {
         ". Replacing the pool needs the export of the claims, and no recovered claim in the pool"
     } else {

@@ -27,7 +27,7 @@ pub(super) enum RecoveryChange {
 /// One line of the report.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Difference {
+pub(super) struct RecoveryReportRow {
     pub(super) change: RecoveryChange,
     pub(super) block: String,
     pub(super) pool: String,
@@ -39,7 +39,7 @@ pub(super) struct Difference {
     pub(super) detail: String,
 }
 
-impl Row for Difference {
+impl Row for RecoveryReportRow {
     const COLUMNS: &'static [Column] = columns!("CHANGE" "BLOCK" "POOL" "NAME" "OWNER" "DETAIL");
 
     fn name(&self) -> String {
@@ -58,13 +58,13 @@ impl Row for Difference {
     }
 }
 
-pub(super) fn pool_difference(
+pub(super) fn pool_report_row(
     change: RecoveryChange,
     pool: &PoolCreate,
     blocks: &[String],
     detail: String,
-) -> Difference {
-    Difference {
+) -> RecoveryReportRow {
+    RecoveryReportRow {
         change,
         block: blocks.join(","),
         pool: shown(pool.parent.as_ref()),
@@ -74,12 +74,12 @@ pub(super) fn pool_difference(
     }
 }
 
-pub(super) fn claim_difference(
+pub(super) fn claim_report_row(
     change: RecoveryChange,
     claim: &ClaimCreate,
     detail: String,
-) -> Difference {
-    Difference {
+) -> RecoveryReportRow {
+    RecoveryReportRow {
         change,
         block: shown(claim.cidr.as_ref()),
         pool: shown(claim.pool.as_ref()),

@@ -8,11 +8,11 @@ use api::views::{HostReport, Recovery, TenantRecovery};
 use client::Filter;
 use ctl_core::args::DryRun;
 use ctl_core::context::{Context, collect};
-use ctl_core::failure::Failure;
+use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable};
 use serde::Serialize;
 
-use crate::commands::inventory::{Inventory, is_host_block};
+use crate::commands::inventory::{Inventory, is_node_block_pool};
 use crate::confirm::confirm;
 
 /// The label on pools that the CNI plugin created.
@@ -45,7 +45,7 @@ struct TenantRecoveryStatus {
 
 pub(in crate::commands::cluster) async fn show_recovery_status(
     context: &Context,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let status = load_recovery_status(context).await?;
     let name = if status.cluster.active {
         "active"
@@ -61,7 +61,7 @@ pub(in crate::commands::cluster) async fn end_recovery(
     context: &Context,
     yes: bool,
     dry_run: DryRun,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     let status = load_recovery_status(context).await?;
     if !status.cluster.active {
         output::note("no recovery is active");
@@ -125,7 +125,7 @@ fn unreported_hosts_by_pool(
     waiting
 }
 
-async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, Failure> {
+async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliError> {
     let client = &context.client;
     let cluster = client.recovery_show().await?.body;
     let mut tenants = Vec::new();
@@ -152,7 +152,7 @@ fn tenant_recovery_status(
 ) -> TenantRecoveryStatus {
     let closed = || {
         let pools = inventory.pools.iter();
-        pools.filter(|(_, pool)| pool.is_closed() && !is_host_block(pool))
+        pools.filter(|(_, pool)| pool.is_closed() && !is_node_block_pool(pool))
     };
     let pods = inventory.claims.values().filter(|held| held.host.is_some());
     let with_pods: BTreeSet<String> = pods

@@ -22,11 +22,11 @@ impl Wake for FlagWaker {
     }
 }
 
-fn read_account(tenant: usize) -> BudgetAccount {
+fn account_for_reads(tenant: usize) -> BudgetAccount {
     BudgetAccount::Reads(Requester::of(tenant))
 }
 
-fn write_account(tenant: usize) -> BudgetAccount {
+fn account_for_writes(tenant: usize) -> BudgetAccount {
     BudgetAccount::Writes(Requester::of(tenant))
 }
 
@@ -51,10 +51,10 @@ fn reserve_until_full(
 
 #[test]
 fn reservation_of_any_size_fits_alone_or_with_one_other_tenant() {
-    for holder in [read_account(0), write_account(0)] {
+    for holder in [account_for_reads(0), account_for_writes(0)] {
         let budget = ResponseMemoryBudget::new(BUDGET_CAPACITY_BYTES);
         assert!(try_reserve(&budget, holder, usize::MAX).is_some());
-        let _other = reserve_until_full(&budget, read_account(1), OBJECT_RESERVATION_BYTES);
+        let _other = reserve_until_full(&budget, account_for_reads(1), OBJECT_RESERVATION_BYTES);
         assert!(budget.held_bytes_and_waiters().0 <= BUDGET_CAPACITY_BYTES / 8 * 3);
         assert!(try_reserve(&budget, holder, usize::MAX).is_some());
     }
@@ -69,21 +69,24 @@ fn large_reservations_leave_memory_for_smaller_ones() {
         CHUNK_RESERVATION_BYTES,
         OBJECT_RESERVATION_BYTES,
     ];
-    let held = sizes.map(|bytes| reserve_until_full(&budget, read_account(0), bytes));
+    let held = sizes.map(|bytes| reserve_until_full(&budget, account_for_reads(0), bytes));
     assert!(held.iter().all(|charges| !charges.is_empty()));
 }
 
 #[test]
 fn reads_never_use_up_the_memory_for_claims() {
     let budget = ResponseMemoryBudget::new(BUDGET_CAPACITY_BYTES);
-    let tenants = (0..100)
-        .map(|tenant| reserve_until_full(&budget, read_account(tenant), OBJECT_RESERVATION_BYTES));
+    let tenants = (0..100).map(|tenant| {
+        reserve_until_full(&budget, account_for_reads(tenant), OBJECT_RESERVATION_BYTES)
+    });
     let mut held: Vec<MemoryCharge> = tenants.flatten().collect();
     for charge in &mut held {
         charge.force_resize(POOL_RESERVATION_BYTES);
     }
-    assert!(try_reserve(&budget, read_account(100), OBJECT_RESERVATION_BYTES).is_none());
-    assert!(reserve_until_full(&budget, write_account(0), OBJECT_RESERVATION_BYTES).len() > 100);
+    assert!(try_reserve(&budget, account_for_reads(100), OBJECT_RESERVATION_BYTES).is_none());
+    assert!(
+        reserve_until_full(&budget, account_for_writes(0), OBJECT_RESERVATION_BYTES).len() > 100
+    );
 }
 
 proptest! {
@@ -112,7 +115,7 @@ proptest! {
                 (0, Some(_)) => drop(requests.swap_remove(index)),
                 (1, Some(request)) if request.0.bytes() > 0 => (request.1, request.2) = (1 << shift, woken),
                 _ => {
-                    let holder = if holder < 4 { read_account(holder) } else { write_account(holder) };
+                    let holder = if holder < 4 { account_for_reads(holder) } else { account_for_writes(holder) };
                     requests.push((budget.empty_charge(holder), 1 << shift, woken));
                 }
             }

@@ -26,21 +26,21 @@ use matcher::SearchMatcher;
 
 /// Records scanned at once, and the pause after them. A claim on the same core waits for one slice, 0.1 to 0.4 ms; the
 /// pauses for a million records add up to half a second.
-const SCAN_RECORDS_PER_SLICE: u32 = 1_000;
-const SCAN_SLICE_PAUSE: Duration = Duration::from_micros(400);
+const SEARCH_RECORDS_PER_SLICE: u32 = 1_000;
+const SEARCH_SLICE_PAUSE: Duration = Duration::from_micros(400);
 
 pub(super) async fn object_search(server: &Server, call: ApiRequest) -> HandlerResult {
     let tenant = call.parse_path_name("tenant")?;
     let asked = Search::parse(call.query(), tenant.as_str())?;
-    search(server, &call, Some(&tenant), asked).await
+    handle_search(server, &call, Some(&tenant), asked).await
 }
 
 pub(super) async fn object_search_all(server: &Server, call: ApiRequest) -> HandlerResult {
     let asked = Search::parse(call.query(), "")?;
-    search(server, &call, None, asked).await
+    handle_search(server, &call, None, asked).await
 }
 
-async fn search(
+async fn handle_search(
     server: &Server,
     call: &ApiRequest,
     tenant: Option<&Name>,
@@ -112,7 +112,7 @@ fn scan_for_matches(
     });
     let mut hits = BinaryHeap::new();
     while let Some(cursor) = next {
-        next = searched.look(cursor, SCAN_RECORDS_PER_SLICE, &mut |cursor, seen| {
+        next = searched.look(cursor, SEARCH_RECORDS_PER_SLICE, &mut |cursor, seen| {
             let exact = words.exact_rank(seen);
             let rank = exact.unwrap_or(SearchKey::INEXACT);
             let key = SearchKey {
@@ -133,7 +133,7 @@ fn scan_for_matches(
         if !is_awaited() {
             return None;
         }
-        thread::sleep(SCAN_SLICE_PAUSE);
+        thread::sleep(SEARCH_SLICE_PAUSE);
     }
     Some(hits.into_sorted_vec())
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use expect_test::expect;
 
-use super::{SETTLE_TIME, entries, no_setup, setup_several_segments, setup_three_entries};
+use super::{SETTLE_TIME, no_setup, sample_entries, setup_several_segments, setup_three_entries};
 use crate::crash_matrix::live::{SimProcess, entry_larger_than_segment, large_entry};
 use crate::crash_matrix::run_crash_matrix;
-use crate::world::{advance_time, entry, log_id};
+use crate::world::{advance_time, log_id, sample_entry};
 
 #[test]
 fn directory_creation_is_crash_safe() {
@@ -17,8 +17,8 @@ fn directory_creation_is_crash_safe() {
         process.label_step("form a cluster");
         process.set_cluster_id(0xfeed)?;
         process.label_step("first entry");
-        process.model.extend_history(entries(1..=1));
-        process.commit(&entries(1..=1)).await?;
+        process.model.extend_history(sample_entries(1..=1));
+        process.commit(&sample_entries(1..=1)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
@@ -71,13 +71,13 @@ fn append_is_crash_safe() {
         process.start().await?;
         advance_time(Duration::from_millis(20)).await;
         process.label_step("append one");
-        process.append(&entries(4..=4)).await?;
+        process.append(&sample_entries(4..=4)).await?;
         process.label_step("append several");
-        process.append(&entries(5..=7)).await?;
+        process.append(&sample_entries(5..=7)).await?;
         process.label_step("come to rest");
         advance_time(SETTLE_TIME).await;
         process.label_step("append after the rest");
-        process.append(&entries(8..=8)).await?;
+        process.append(&sample_entries(8..=8)).await?;
         process.label_step("close");
         process.close().await;
         Ok(())
@@ -110,11 +110,11 @@ fn saving_a_vote_is_crash_safe() {
         process.vote(2).await?;
         process.vote(3).await?;
         process.label_step("append after the vote");
-        let next = [entry(3, 4)];
+        let next = [sample_entry(3, 4)];
         process.append(&next).await?;
         process.label_step("vote and append at once");
         process.spawn_vote(5).await;
-        process.append(&[entry(5, 5)]).await
+        process.append(&[sample_entry(5, 5)]).await
     };
     run_crash_matrix(
         "saving a vote",
@@ -206,14 +206,14 @@ fn segment_rotation_is_crash_safe() {
 fn truncation_is_crash_safe() {
     let script = async |process: &mut SimProcess<'_>| {
         process.start().await?;
-        process.append(&entries(4..=8)).await?;
+        process.append(&sample_entries(4..=8)).await?;
         process.label_step("truncate and append");
-        process.truncate(&entry(1, 6)).await?;
+        process.truncate(&sample_entry(1, 6)).await?;
         // Written without a sync, so a power loss may drop it and keep later writes.
         advance_time(Duration::from_millis(10)).await;
-        process.append(&[entry(2, 6)]).await?;
+        process.append(&[sample_entry(2, 6)]).await?;
         process.label_step("truncate and rest");
-        process.truncate(&entry(2, 6)).await?;
+        process.truncate(&sample_entry(2, 6)).await?;
         advance_time(SETTLE_TIME).await;
         process.label_step("fill");
         process.append(&[large_entry(2, 6)]).await?;
@@ -225,7 +225,9 @@ fn truncation_is_crash_safe() {
         process.append(&[entry_larger_than_segment(3, 7)]).await?;
         process.label_step("truncate into the segment before");
         process.truncate(&large_entry(2, 6)).await?;
-        process.append(&[entry(4, 6), entry(4, 7)]).await?;
+        process
+            .append(&[sample_entry(4, 6), sample_entry(4, 7)])
+            .await?;
         process.label_step("rest");
         advance_time(SETTLE_TIME).await;
         Ok(())
@@ -291,7 +293,7 @@ fn purge_is_crash_safe() {
         process.purge(log_id(1, 14)).await?;
         for _ in 0..16 {
             // No caller waits. One of them starts a segment, and the previous one must not be deleted yet.
-            process.truncate(&entry(1, 15)).await?;
+            process.truncate(&sample_entry(1, 15)).await?;
             advance_time(Duration::from_millis(4)).await;
         }
         process.label_step("rest");

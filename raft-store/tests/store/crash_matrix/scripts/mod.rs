@@ -11,13 +11,16 @@ use std::time::Duration;
 use raft_store::types::LogEntry;
 
 use super::live::{ScriptResult, SimProcess, large_entry};
-use crate::world::entry;
+use crate::world::sample_entry;
 
 /// Long enough for background work: the sync marker, preallocation and deletions.
 const SETTLE_TIME: Duration = Duration::from_millis(300);
 
-fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<LogEntry> {
-    indexes.into_iter().map(|index| entry(1, index)).collect()
+fn sample_entries(indexes: impl IntoIterator<Item = u64>) -> Vec<LogEntry> {
+    indexes
+        .into_iter()
+        .map(|index| sample_entry(1, index))
+        .collect()
 }
 
 /// No setup.
@@ -28,8 +31,8 @@ async fn no_setup(_live: &mut SimProcess<'_>) -> ScriptResult {
 /// A store with three entries.
 async fn setup_three_entries(process: &mut SimProcess<'_>) -> ScriptResult {
     process.open()?;
-    process.model.extend_history(entries(1..=3));
-    process.commit(&entries(1..=3)).await?;
+    process.model.extend_history(sample_entries(1..=3));
+    process.commit(&sample_entries(1..=3)).await?;
     process.close().await;
     Ok(())
 }

@@ -7,10 +7,10 @@ use expect_test::expect;
 use openraft::EntryPayload;
 use raft_store::types::{LogEntry, Member, Membership};
 
-use super::{SETTLE_TIME, entries, setup_three_entries};
+use super::{SETTLE_TIME, sample_entries, setup_three_entries};
 use crate::crash_matrix::live::{PeerSnapshot, ScriptResult, SimProcess, large_entry};
 use crate::crash_matrix::run_crash_matrix;
-use crate::world::{SimHost, advance_time, build_snapshot_up_to, entry, log_id};
+use crate::world::{SimHost, advance_time, build_snapshot_up_to, log_id, sample_entry};
 
 /// A membership, which is stored with the allocator's state.
 fn membership_entry(index: u64) -> LogEntry {
@@ -32,10 +32,10 @@ fn checkpoint_is_crash_safe() {
         process.start().await?;
         let next = [
             membership_entry(4),
-            entry(1, 5),
+            sample_entry(1, 5),
             large_entry(1, 6),
-            entry(1, 7),
-            entry(1, 8),
+            sample_entry(1, 7),
+            sample_entry(1, 8),
         ];
         process.model.extend_history(next.clone());
         process.label_step("first entries");
@@ -83,7 +83,7 @@ fn checkpoint_is_crash_safe() {
 fn snapshot_build_is_crash_safe() {
     let script = async |process: &mut SimProcess<'_>| {
         process.start().await?;
-        let next = [membership_entry(4), entry(1, 5), large_entry(1, 6)];
+        let next = [membership_entry(4), sample_entry(1, 5), large_entry(1, 6)];
         process.model.extend_history(next.clone());
         process.label_step("first entries");
         process.commit(&next[..2]).await?;
@@ -119,10 +119,10 @@ fn snapshot_build_is_crash_safe() {
 }
 
 /// A store whose three entries are in a checkpoint.
-async fn setup_checkpoint(process: &mut SimProcess<'_>) -> ScriptResult {
+async fn setup_checkpointed_entries(process: &mut SimProcess<'_>) -> ScriptResult {
     process.open()?;
-    process.model.extend_history(entries(1..=3));
-    process.commit(&entries(1..=3)).await?;
+    process.model.extend_history(sample_entries(1..=3));
+    process.commit(&sample_entries(1..=3)).await?;
     process.checkpoint().await?;
     process.close().await;
     Ok(())
@@ -133,7 +133,7 @@ fn snapshot_receive_is_crash_safe() {
     let (first, second) = (build_peer_snapshot(10), build_peer_snapshot(20));
     let script = async |process: &mut SimProcess<'_>| {
         process.start().await?;
-        process.model.extend_history(entries(4..=21));
+        process.model.extend_history(sample_entries(4..=21));
         advance_time(Duration::from_millis(20)).await;
         process.label_step("receive");
         let file = process.receive_snapshot(&first).await?;
@@ -149,13 +149,13 @@ fn snapshot_receive_is_crash_safe() {
         process.label_step("install and purge again");
         process.install_snapshot(&second, file).await?;
         process.label_step("append");
-        process.commit(&entries(21..=21)).await?;
+        process.commit(&sample_entries(21..=21)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
     run_crash_matrix(
         "receiving snapshots",
-        &setup_checkpoint,
+        &setup_checkpointed_entries,
         &script,
         &expect![[r#"
             receive: create unnamed snapshot: goes on
@@ -187,18 +187,18 @@ fn snapshot_receive_is_crash_safe() {
 }
 
 #[test]
-fn direct_snapshot_install_is_crash_safe() {
+fn snapshot_install_without_prior_receive_is_crash_safe() {
     let foreign = build_peer_snapshot(10);
     let script = async |process: &mut SimProcess<'_>| {
         process.start().await?;
-        process.model.extend_history(entries(4..=11));
+        process.model.extend_history(sample_entries(4..=11));
         advance_time(Duration::from_millis(20)).await;
         process.label_step("deliver");
         let file = process.deliver_snapshot_bytes(&foreign)?;
         process.label_step("install and purge");
         process.install_snapshot(&foreign, file).await?;
         process.label_step("append");
-        process.commit(&entries(11..=11)).await?;
+        process.commit(&sample_entries(11..=11)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
@@ -227,7 +227,7 @@ fn damage_snapshot(process: &mut SimProcess<'_>) -> ScriptResult {
     let (path, size) = newest.expect("a snapshot was built");
     let middle = usize::try_from(size / 2).expect("it is small");
     process.host.disk.damage(path, middle, 0x20)?;
-    process.model.snapshot_lost();
+    process.model.record_snapshot_lost();
     Ok(())
 }
 
@@ -235,8 +235,8 @@ fn damage_snapshot(process: &mut SimProcess<'_>) -> ScriptResult {
 fn replacing_a_corrupt_snapshot_is_crash_safe() {
     let base = async |process: &mut SimProcess<'_>| {
         process.open()?;
-        process.model.extend_history(entries(1..=3));
-        process.commit(&entries(1..=3)).await?;
+        process.model.extend_history(sample_entries(1..=3));
+        process.commit(&sample_entries(1..=3)).await?;
         process.build_snapshot().await?;
         damage_snapshot(process)?;
         process.close().await;

@@ -7,10 +7,10 @@ use std::time::Duration;
 use expect_test::expect;
 use raft_store::env::Fs;
 
-use super::{SETTLE_TIME, entries, setup_several_segments, setup_three_entries};
+use super::{SETTLE_TIME, sample_entries, setup_several_segments, setup_three_entries};
 use crate::crash_matrix::live::{ScriptResult, SimProcess, large_entry};
 use crate::crash_matrix::run_crash_matrix;
-use crate::world::{DATA_DIR, advance_time, entry, log_id};
+use crate::world::{DATA_DIR, advance_time, log_id, sample_entry};
 
 /// Creates crash leftovers: an unsynced group, torn sectors after it, a segment whose deletion is not durable, and
 /// incomplete or obsolete files.
@@ -18,10 +18,10 @@ async fn setup_crash_leftovers(process: &mut SimProcess<'_>) -> ScriptResult {
     setup_several_segments(process).await?;
     process.start().await?;
     process.purge(log_id(1, 8)).await?;
-    process.model.extend_history(entries(13..=14));
-    process.commit(&entries(13..=14)).await?;
+    process.model.extend_history(sample_entries(13..=14));
+    process.commit(&sample_entries(13..=14)).await?;
     advance_time(SETTLE_TIME).await;
-    process.truncate(&entry(1, 15)).await?;
+    process.truncate(&sample_entry(1, 15)).await?;
     advance_time(Duration::from_millis(10)).await;
     let disk = &process.host.disk;
     let segments = process.host.segments();
@@ -55,7 +55,7 @@ fn recovery_from_crash_leftovers_is_crash_safe() {
         process.label_step("form a cluster");
         process.set_cluster_id(0xfeed)?;
         process.label_step("append");
-        process.append(&entries(15..=15)).await?;
+        process.append(&sample_entries(15..=15)).await?;
         advance_time(SETTLE_TIME).await;
         Ok(())
     };
@@ -105,7 +105,7 @@ fn concurrent_operations_are_crash_safe() {
                 if index % 3 == 0 {
                     large_entry(1, index)
                 } else {
-                    entry(1, index)
+                    sample_entry(1, index)
                 }
             })
             .collect();

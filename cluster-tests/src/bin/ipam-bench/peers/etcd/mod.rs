@@ -43,12 +43,12 @@ impl EtcdCluster {
     pub(crate) async fn start(program: &Path) -> Result<Self> {
         let folder = TempDir::with_prefix("ipam-bench-etcd-")?;
         let ports = PortBlock::reserve()?;
-        let peer = |id| format!("http://{}", ports.peer(id));
+        let peer = |id| format!("http://{}", ports.peer_address(id));
         let named = (1..=NODE_COUNT).map(|id| format!("node-{id}={}", peer(id)));
         let named = named.collect::<Vec<String>>().join(",");
         let mut nodes = Vec::new();
         for id in 1..=NODE_COUNT {
-            let client = format!("http://{}", ports.http(id));
+            let client = format!("http://{}", ports.http_address(id));
             let mut command = Command::new(program);
             command
                 .args(["--name", &format!("node-{id}"), "--log-level", "error"])
@@ -69,7 +69,7 @@ impl EtcdCluster {
             _folder: folder,
         };
         for id in 1..=NODE_COUNT {
-            let address = etcd.ports.http(id);
+            let address = etcd.ports.http_address(id);
             wait::until("etcd serves", READY_TIMEOUT, || async move {
                 let mut kv = EtcdKvClient::open(address).await.ok()?;
                 kv.read_key("ready").await.ok()
@@ -80,7 +80,7 @@ impl EtcdCluster {
     }
 
     fn address_for_connection(&self, number: usize) -> SocketAddr {
-        self.ports.http(number as u64 % NODE_COUNT + 1)
+        self.ports.http_address(number as u64 % NODE_COUNT + 1)
     }
 }
 

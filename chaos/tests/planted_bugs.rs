@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::sync::Mutex;
 use std::thread;
 
 use allocator::planted_bugs::{Bug, choose};
@@ -76,18 +77,19 @@ fn simulation_detects_planted_bugs_and_passes_without_them() -> Result<()> {
         );
         return Ok(());
     }
-    // Two at a time; each world is a process of its own.
-    let (one, other) = SIMULATION_BUGS.split_at(SIMULATION_BUGS.len() / 2);
+    // Each simulation is a process of its own.
+    let pending = Mutex::new(SIMULATION_BUGS.iter().rev());
+    let next = || pending.lock().expect("it does not panic").next();
     thread::scope(|scope| {
-        let find = |bugs: &[(Bug, u64, &str)]| bugs.iter().try_for_each(expect_bug_detected);
-        let both = [one, other].map(|bugs| scope.spawn(move || find(bugs)));
-        both.into_iter()
-            .try_for_each(|part| part.join().expect("it does not panic"))
+        let find = || std::iter::from_fn(next).try_for_each(expect_bug_detected);
+        let mut workers = [scope.spawn(find), scope.spawn(find)].into_iter();
+        workers.try_for_each(|worker| worker.join().expect("it does not panic"))
     })?;
+    // Without IPAM_TESTS_FULL, only the test `random` runs simulations that have no bug.
     let seeds: BTreeSet<u64> = SIMULATION_BUGS.iter().map(|(_, seed, _)| *seed).collect();
     for seed in seeds
         .into_iter()
-        .take(cluster_tests::quick_or_full(1, usize::MAX))
+        .take(cluster_tests::quick_or_full(0, usize::MAX))
     {
         let (passed, printed) = run_simulation_process(seed, None)?;
         ensure!(passed, "seed {seed} without a bug: {printed}");

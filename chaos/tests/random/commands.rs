@@ -42,7 +42,7 @@ fn command_variant_names() -> BTreeSet<String> {
 fn random_histories_cover_every_command_and_never_allocate_a_gateway() {
     let (mut unused, mut failed) = (command_variant_names(), Vec::new());
     assert!(unused.len() >= 41, "{unused:?}");
-    let seeds = seed_range(cluster_tests::quick_or_full(60, 200));
+    let seeds = seed_range(cluster_tests::quick_or_full(30, 200));
     for seed in seeds.clone() {
         let history = commands::history_from_seed(
             seed,

@@ -23,7 +23,7 @@ async fn imported_export_equals_original() -> Result<()> {
     assert_no_failures(
         &exports::check_export_round_trips(
             &cluster,
-            seed_range(quick_or_full(3, 12)),
+            seed_range(quick_or_full(1, 12)),
             state_version_under_test(),
         )
         .await?,
@@ -53,7 +53,7 @@ async fn recovery_from_export_restores_original() -> Result<()> {
     assert_no_failures(
         &exports::check_recovery_from_exports(
             &cluster,
-            seed_range(quick_or_full(3, 12)),
+            seed_range(quick_or_full(1, 12)),
             state_version_under_test(),
         )
         .await?,

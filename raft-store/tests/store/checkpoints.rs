@@ -12,7 +12,7 @@ use raft_store::{OpenError, Store, StoreOptions, open};
 
 use crate::world::{
     SimHost, advance_time, append_and_apply, log_id, read_all_entries, run_simulated_process,
-    sample_entry, state_digest,
+    sample_entry, scale_test_count, state_digest,
 };
 
 #[test]
@@ -364,7 +364,6 @@ fn sled_opens_after_an_interrupted_start_with_leftover_files() {
 fn sled_size_stays_bounded_under_repeated_rewrites() {
     const ROW_COUNT: u64 = 2_000;
     const ROWS_PER_BATCH: usize = 200;
-    const CHECKPOINT_COUNT: u64 = 40;
     let key = |row: u64, cut: u64| [row.to_be_bytes(), cut.to_be_bytes()].concat();
     let size = |row: u64, cut: u64| 2_048 + usize::try_from(row * 31 + cut * 977).unwrap() % 4_096;
     let dir = tempfile::tempdir().expect("a temporary directory can be made");
@@ -372,7 +371,7 @@ fn sled_size_stays_bounded_under_repeated_rewrites() {
         .open()
         .expect("a new directory opens");
     // As a percentage of the live data.
-    let sizes: Vec<u64> = (1..=CHECKPOINT_COUNT)
+    let sizes: Vec<u64> = (1..=scale_test_count(40).max(16))
         .map(|cut| {
             // Like a checkpoint: write the new rows, then remove the old ones.
             let new = (0..ROW_COUNT).map(|row| (key(row, cut), Some(vec![7; size(row, cut)])));

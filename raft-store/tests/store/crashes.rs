@@ -15,7 +15,7 @@ use raft_store::types::{LogEntry, LogId, Vote};
 
 use crate::world::{
     DATA_DIR, SimHost, append_entries, create_tenants_payload, log_id, read_all_entries,
-    run_simulated_process, sample_entry, state_digest, terms_and_indexes,
+    run_simulated_process, sample_entry, scale_test_count, state_digest, terms_and_indexes,
 };
 
 /// The data that a correct store must have, and may have.
@@ -272,11 +272,11 @@ fn run_crash_cycles(seed: u64) {
     });
 }
 
-/// The seeds to try: the first hundred and twenty, or `STORE_SEEDS=from..to` for others.
+/// The seeds to try: up to 120, or `STORE_SEEDS=from..to` for others.
 fn seeds_to_run() -> Range<u64> {
     let asked = std::env::var("STORE_SEEDS").ok();
     let asked = asked.as_deref().and_then(|text| text.split_once(".."));
-    asked.map_or(0..120, |(from, to)| {
+    asked.map_or(0..scale_test_count(120), |(from, to)| {
         let number = |text: &str| text.parse().expect("STORE_SEEDS is two numbers: from..to");
         number(from)..number(to)
     })

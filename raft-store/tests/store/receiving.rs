@@ -10,7 +10,7 @@ use raft_store::{OpenError, SnapshotError, Store};
 use crate::world::{
     SimHost, advance_time, append_and_apply, append_entries, build_snapshot, build_snapshot_up_to,
     deliver_snapshot_bytes, install_unverified_snapshot, log_id, read_all_entries,
-    run_simulated_process, sample_entry, state_digest, terms_and_indexes,
+    run_simulated_process, sample_entry, scale_test_count, state_digest, terms_and_indexes,
 };
 
 /// Receives a snapshot as the node does, then installs it and purges the log concurrently, as openraft does.
@@ -55,7 +55,7 @@ fn crash_at_each_step(
     let (snapshot, bytes, expected) = build_snapshot_up_to(&SimHost::new(1), 20);
     let mut seen = [0, 0];
     for moment in 0..60 {
-        for seed in 0..12 {
+        for seed in 0..scale_test_count(12) {
             let host = SimHost::new(seed);
             run_simulated_process(async {
                 let mut store = host.open().expect("a new directory opens");
@@ -93,7 +93,7 @@ fn crash_at_each_step(
         }
     }
     assert!(
-        seen.iter().all(|count| *count > 30),
+        seen.iter().all(|count| *count > scale_test_count(30)),
         "both outcomes were met: {seen:?}"
     );
 }

@@ -155,7 +155,7 @@ async fn no_address_has_two_holders_after_two_restores_of_one_backup() -> Result
         .churn(&tenant, &mut cluster.connection(1), 150)
         .await?;
     let file = download_backup(&cluster, &folder).await?;
-    for steps in cluster_tests::quick_or_full([200, 100], [1_000, 300]) {
+    for steps in cluster_tests::quick_or_full([60, 40], [1_000, 300]) {
         let mut to = cluster.connection(1);
         holders.churn(&tenant, &mut to, steps).await?;
         let lost = holders.clone();

@@ -1,6 +1,7 @@
 //! Tests of several replicas in one process, on loopback and with real logs in temporary directories.
 
 mod cancellation;
+mod clock_skew;
 mod cluster;
 mod dns_names;
 mod dry_runs;
@@ -13,4 +14,3 @@ mod replication;
 mod shutdown;
 mod slow_disks;
 mod slow_network;
-mod wall_clocks;

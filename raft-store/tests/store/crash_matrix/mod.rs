@@ -35,7 +35,7 @@ use self::labels::FaultPointLabel;
 use self::live::{ScriptError, ScriptResult, SimProcess};
 use self::model::{ExpectedStoreModel, assert_no_stale_rows};
 use self::points::{DiskFault, FaultInjector};
-use crate::world::{SimHost, advance_time, run_simulated_process, sample_entry};
+use crate::world::{SimHost, advance_time, run_simulated_process, sample_entry, scale_test_count};
 
 /// The number of samples of the surviving data for a power loss before or after each point.
 const POWER_LOSS_SAMPLES: u64 = 5;
@@ -269,19 +269,18 @@ fn check_recovery(
         };
         let model = start.model.clone();
         let lived = std::panic::catch_unwind(AssertUnwindSafe(|| {
-            restart_crash_and_verify(&host, model, end)
+            restart_crash_and_verify(&host, model, end);
         }));
         assert!(lived.is_ok(), "{}, {end:?}", context(number));
         count.start_count += 2;
     }
 }
 
-/// `CRASH_DRAWS` if it is set. Otherwise `full` if `IPAM_TESTS_FULL` is 1, as in `.ci/run`, and else half of it.
+/// `CRASH_DRAWS` if it is set, and otherwise the scaled `full`, but at least one.
 fn crash_sample_count(full: u64) -> u64 {
-    let is_full = std::env::var_os("IPAM_TESTS_FULL").is_some_and(|value| value == "1");
-    let usual = if is_full { full } else { full / 2 };
     let asked = std::env::var("CRASH_DRAWS").ok();
-    asked.and_then(|text| text.parse().ok()).unwrap_or(usual)
+    let asked = asked.and_then(|text| text.parse().ok());
+    asked.unwrap_or(scale_test_count(full).max(1))
 }
 
 /// Runs two more processes, the first of which ends with a power loss.

@@ -77,7 +77,7 @@ impl FromStr for Cidr {
     }
 }
 
-/// The last millisecond that RFC 3339 can write: the end of the year 9999.
+/// The latest time that is written: 9999-12-30T22:00:00Z, which RFC 3339 can express with any offset.
 const TIME_MS_MAX: u64 = 253_402_207_200_000;
 
 impl Time {

@@ -107,7 +107,7 @@ impl RequestValidator {
         Err(ErrorReported(()))
     }
 
-    /// The value of a text: `check.text("owner", text, parse::owner)`.
+    /// Parses a field: `check.parse_field("owner", text, parse::owner)`.
     pub(crate) fn parse_field<T>(
         &mut self,
         field: &str,

@@ -49,7 +49,7 @@ pub fn delay_line() -> io::Result<(DelayInput, DelayOutput)> {
 }
 
 impl DelayInput {
-    /// Reads until the end of the stream, or until the exit is dropped. `delay` gives each chunk's delay, and order is
+    /// Reads until the end of the stream, or until the output is dropped. `delay` gives each chunk's delay, and order is
     /// preserved.
     pub async fn fill(self, mut read: impl AsyncRead + Unpin, mut delay: impl FnMut() -> Duration) {
         let mut buffer = BytesMut::new();

@@ -73,7 +73,7 @@ impl<A: Width> FreeBlockSearch<A> {
 
     /// Searches a block that contains a node, by address: the free siblings left of the path, the node's slot, then the
     /// siblings to the right. The length sets are exact for subtrees that are fully in the range, so only the range's
-    /// two edges can be searched in vain. Each level examines at most 64 places.
+    /// two edges can be searched in vain. Each level examines at most 64 sub-blocks.
     fn search_subtree(&self, nodes: &Nodes<A>, block: Block<A>, number: u32) -> Option<Block<A>> {
         if !self.range_overlaps(block) {
             return None;

@@ -40,7 +40,7 @@ impl<A: Width> Trie<A> {
     }
 }
 
-/// Recurses one node per level, and examines only the places in the range.
+/// Recurses one node per level, and examines only the sub-blocks in the range.
 fn visit_subtree_allocations<A: Width>(
     nodes: &Nodes<A>,
     number: u32,

@@ -1,25 +1,25 @@
-//! One node of the free-space trie: an aligned address block, divided into up to 64 equal sub-blocks ("places").
+//! One node of the free-space trie: an aligned address block, divided into up to 64 equal sub-blocks.
 
 use core::iter;
 
-use super::runs::PooledArray;
+use super::arrays::PooledArray;
 use super::slots::{SUB_BLOCK_INDEX_BITS, SubBlockSet};
 use super::width::{Block, Width};
 
-/// A trie node. Its per-place values are stored in runs, which [`super::Nodes`] owns.
+/// A trie node. Its per-sub-block values are stored in arrays, which [`super::Nodes`] owns.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TrieNode<A: Width> {
-    /// Places that are not free, and those beyond the end of a small slot.
+    /// Sub-blocks that are not free, and those beyond the end of a small slot.
     pub(super) used: SubBlockSet,
-    /// The first place of each allocated block, and each place with a child.
+    /// The first sub-block of each allocated block, and each sub-block with a child.
     pub(super) entry_starts: SubBlockSet,
-    /// Places with a child.
+    /// Sub-blocks with a child.
     pub(super) has_child: SubBlockSet,
-    /// Places with a child that has free space.
+    /// Sub-blocks with a child that has free space.
     pub(super) has_free: SubBlockSet,
     /// For each of `starts`: the id of the allocation or of the child.
     pub(super) links: PooledArray,
-    /// For each place with a child: the lengths of its maximal free blocks.
+    /// For each sub-block with a child: the lengths of its maximal free blocks.
     pub(super) free_lengths: PooledArray,
     address: A::Packed,
     slot_length: u8,
@@ -27,7 +27,7 @@ pub(super) struct TrieNode<A: Width> {
 }
 
 impl<A: Width> TrieNode<A> {
-    /// An empty node around an address, with places of `length`. Its slot fits in a block of `slot_length`.
+    /// An empty node around an address, with sub-blocks of `length`. Its slot fits in a block of `slot_length`.
     pub(super) fn new(address: A, length: u8, slot_length: u8) -> Self {
         let slot_length = slot_length.max(length.saturating_sub(SUB_BLOCK_INDEX_BITS));
         let sub_blocks = SubBlockSet::aligned_range_around(0, length.saturating_sub(slot_length));
@@ -53,7 +53,7 @@ impl<A: Width> TrieNode<A> {
         }
     }
 
-    /// The length of a place.
+    /// The length of a sub-block.
     #[inline]
     pub(super) fn sub_block_length(&self) -> u8 {
         self.length
@@ -64,14 +64,14 @@ impl<A: Width> TrieNode<A> {
         self.length.wrapping_sub(self.slot_length)
     }
 
-    /// The place of an address in the slot.
+    /// The sub-block of an address in the slot.
     #[inline]
     pub(super) fn sub_block_index(&self, address: A) -> u8 {
         let count = 1_u8.wrapping_shl(u32::from(self.stride_bits()));
         address.last_six_prefix_bits(self.length) & count.wrapping_sub(1)
     }
 
-    /// The places that a block overlaps. The block must lie in the slot or contain it.
+    /// The sub-blocks that a block overlaps. The block must lie in the slot or contain it.
     #[inline]
     pub(super) fn overlapped_sub_blocks(&self, block: Block<A>) -> SubBlockSet {
         let power = self
@@ -81,7 +81,7 @@ impl<A: Width> TrieNode<A> {
         SubBlockSet::aligned_range_around(self.sub_block_index(block.address), power)
     }
 
-    /// A place as a block.
+    /// A sub-block as a block.
     #[inline]
     pub(super) fn sub_block_at(&self, sub_block: u8) -> Block<A> {
         Block {
@@ -90,7 +90,7 @@ impl<A: Width> TrieNode<A> {
         }
     }
 
-    /// The allocated block that starts at a place.
+    /// The allocated block that starts at a sub-block.
     #[inline]
     pub(super) fn allocated_block_at(&self, start: u8) -> Block<A> {
         let all = SubBlockSet::aligned_range_around(0, self.stride_bits());
@@ -103,7 +103,7 @@ impl<A: Width> TrieNode<A> {
         }
     }
 
-    /// The maximal free block that contains a free place.
+    /// The maximal free block that contains a free sub-block.
     #[inline]
     pub(super) fn free_block_around(&self, sub_block: u8) -> Block<A> {
         let length = self
@@ -112,7 +112,7 @@ impl<A: Width> TrieNode<A> {
         Block::around(self.sub_block_at(sub_block).address, length)
     }
 
-    /// The first place of each maximal free block of these lengths that covers at least one place.
+    /// The first sub-block of each maximal free block of these lengths that covers at least one sub-block.
     #[inline]
     pub(super) fn free_block_starts(&self, lengths: A) -> SubBlockSet {
         self.used
@@ -126,7 +126,7 @@ impl<A: Width> TrieNode<A> {
             .lowest_free_block_start(lengths.last_six_prefix_bits(self.length))
     }
 
-    /// The lengths of the maximal free blocks within some places, which must not all be free.
+    /// The lengths of the maximal free blocks within some sub-blocks, which must not all be free.
     #[inline]
     pub(super) fn free_block_lengths(&self, sub_blocks: SubBlockSet) -> A {
         let all = SubBlockSet::aligned_range_around(0, SUB_BLOCK_INDEX_BITS);
@@ -135,11 +135,11 @@ impl<A: Width> TrieNode<A> {
     }
 }
 
-/// The lengths from `above` (exclusive) to `below` (inclusive): those of the free siblings on the path from a place
+/// The lengths from `above` (exclusive) to `below` (inclusive): those of the free siblings on the path from a sub-block
 /// down to a child's slot.
 #[inline]
 pub(super) fn sibling_lengths_between<A: Width>(above: u8, below: u8) -> A {
-    // Fast path: in a densely allocated trie, most slots fill their places.
+    // Fast path: in a densely allocated trie, most slots fill their sub-blocks.
     if above == below {
         return A::ZERO;
     }

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use super::arena::Arena;
+use super::arrays::ArrayPool;
 use super::node::{TrieNode, sibling_lengths_between};
-use super::runs::ArrayPool;
 use super::slots::SUB_BLOCK_INDEX_BITS;
 use super::width::{Block, Width};
 
@@ -37,7 +37,7 @@ impl<A: Width> Nodes<A> {
         self.arena.get(number)
     }
 
-    /// The child at a place, or the allocation that starts there.
+    /// The child at a sub-block, or the allocation that starts there.
     #[inline]
     pub(super) fn child_or_allocation_at(&self, node: &TrieNode<A>, sub_block: u8) -> u32 {
         self.links.get(node.links, node.entry_starts, sub_block)
@@ -52,7 +52,7 @@ impl<A: Width> Nodes<A> {
         )
     }
 
-    /// The next node on the path to a block. `None` if the place has no child, or the node's places are no larger than
+    /// The next node on the path to a block. `None` if the sub-block has no child, or the node's sub-blocks are no larger than
     /// the block. Path compression skips bits, so the block need not lie in the slots along the path.
     #[inline]
     pub(super) fn next_node_toward(&self, number: u32, block: Block<A>) -> Option<u32> {
@@ -83,7 +83,7 @@ impl<A: Width> Nodes<A> {
             | self.free_block_lengths(number)
     }
 
-    /// The allocated block that contains a place without a child, and its allocation id.
+    /// The allocated block that contains a sub-block without a child, and its allocation id.
     #[inline]
     pub(super) fn allocation_at(
         &self,
@@ -141,7 +141,7 @@ impl<A: Width> Nodes<A> {
             .then(|| self.child_or_allocation_at(node, sub_block))
     }
 
-    /// Creates a node for a single allocated block, in a free block of `length`. Its places have the size of the block.
+    /// Creates a node for a single allocated block, in a free block of `length`. Its sub-blocks have the size of the block.
     pub(super) fn insert_allocation_node(
         &mut self,
         length: u8,
@@ -155,7 +155,7 @@ impl<A: Width> Nodes<A> {
     }
 
     /// Creates a node in a block of `length`, above an existing node and a new allocated block next to it. The child's
-    /// slot fills its place exactly, or is a multiple of six bits longer.
+    /// slot fills its sub-block exactly, or is a multiple of six bits longer.
     pub(super) fn insert_parent_node(
         &mut self,
         (length, below): (u8, u32),
@@ -178,7 +178,7 @@ impl<A: Width> Nodes<A> {
         number
     }
 
-    /// Marks a free block, which covers one or more of the node's places, as allocated.
+    /// Marks a free block, which covers one or more of the node's sub-blocks, as allocated.
     #[inline]
     pub(super) fn mark_allocated(&mut self, number: u32, block: Block<A>, allocation: u32) {
         let node = self.arena.get_mut(number);
@@ -209,7 +209,7 @@ impl<A: Width> Nodes<A> {
         Some(allocation)
     }
 
-    /// Links a child into a free place of a node.
+    /// Links a child into a free sub-block of a node.
     pub(super) fn link_child(&mut self, above: u32, below: u32) {
         let slot = self.node(below).covered_block();
         let lengths = self.free_lengths_in_enclosing(self.node(above).sub_block_length(), below);
@@ -259,7 +259,7 @@ impl<A: Width> Nodes<A> {
         let lengths = sibling_lengths_between::<A>(node.sub_block_length(), slot.length) | inside;
         let sub_block = node.sub_block_index(slot.address);
         let (was_open, has_free) = (node.has_free.contains(sub_block), lengths != A::ZERO);
-        // In a densely allocated trie most places are full, so their values in the run need not be read.
+        // In a densely allocated trie most sub-blocks are full, so their values in the array need not be read.
         if has_free {
             let known = self
                 .free_lengths

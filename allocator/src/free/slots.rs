@@ -2,17 +2,17 @@
 
 use core::iter;
 
-/// The number of address bits that select a place.
+/// The number of address bits that select a sub-block.
 pub(super) const SUB_BLOCK_INDEX_BITS: u8 = 6;
 
 /// All sizes of holes, in the encoding of [`SubBlockSet::free_block_sizes`].
 const ALL_FREE_SIZES_MASK: u8 = 63;
 
-/// A set of the places 0 to 63. Place 0 is the lowest bit.
+/// A set of the sub-blocks 0 to 63. Sub-block 0 is the lowest bit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SubBlockSet(u64);
 
-/// For each size of a hole, by its power of two: the places at which one of twice that size may start.
+/// For each size of a hole, by its power of two: the sub-blocks at which one of twice that size may start.
 const BUDDY_PAIR_START_MASKS: [u64; 6] = [
     0x5555_5555_5555_5555,
     0x1111_1111_1111_1111,
@@ -25,7 +25,7 @@ const BUDDY_PAIR_START_MASKS: [u64; 6] = [
 impl SubBlockSet {
     pub(super) const NONE: Self = Self(0);
 
-    /// The aligned run of 2^`power` places, up to all 64, that contains a place.
+    /// The aligned run of 2^`power` sub-blocks, up to all 64, that contains a sub-block.
     #[inline]
     pub(super) fn aligned_range_around(sub_block: u8, power: u8) -> Self {
         let size = 1_u32.wrapping_shl(u32::from(power));
@@ -66,14 +66,14 @@ impl SubBlockSet {
         Self(self.0 & !other.0)
     }
 
-    /// Those below a place.
+    /// Those below a sub-block.
     #[inline]
     pub(super) fn members_below(self, sub_block: u8) -> Self {
         let lower = 1_u64.wrapping_shl(u32::from(sub_block)).wrapping_sub(1);
         Self(self.0 & lower)
     }
 
-    /// The highest member at or below a place.
+    /// The highest member at or below a sub-block.
     #[inline]
     pub(super) fn highest_at_or_below(self, sub_block: u8) -> Option<u8> {
         let lower = u64::MAX.wrapping_shr(63_u32.wrapping_sub(u32::from(sub_block)));
@@ -104,7 +104,7 @@ impl SubBlockSet {
         sub_block.filter(|_| self.0 != 0)
     }
 
-    /// The number of consecutive members directly after a place.
+    /// The number of consecutive members directly after a sub-block.
     #[inline]
     pub(super) fn consecutive_count_after(self, sub_block: u8) -> u32 {
         let after = self.0.wrapping_shr(u32::from(sub_block)).wrapping_shr(1);
@@ -122,7 +122,7 @@ impl SubBlockSet {
         })
     }
 
-    /// The base-2 logarithm of the size of the maximal hole around a free place. At least one place must be used.
+    /// The base-2 logarithm of the size of the maximal hole around a free sub-block. At least one sub-block must be used.
     #[inline]
     pub(super) fn free_size_log2_around(self, sub_block: u8) -> u8 {
         let mut power = 0_u8;
@@ -139,7 +139,7 @@ impl SubBlockSet {
         power
     }
 
-    /// The first places of the maximal holes, for each size in turn. At least one place must be used.
+    /// The first sub-blocks of the maximal holes, for each size in turn. At least one sub-block must be used.
     #[inline]
     fn free_starts_by_size(self) -> impl Iterator<Item = u64> {
         let (mut free, mut size) = (!self.0, 1_u32);
@@ -152,7 +152,7 @@ impl SubBlockSet {
         })
     }
 
-    /// The sizes of the maximal holes, with bit *n* for 2^*n* places. At least one place must be used.
+    /// The sizes of the maximal holes, with bit *n* for 2^*n* sub-blocks. At least one sub-block must be used.
     #[inline]
     pub(super) fn free_block_sizes(self) -> u8 {
         let holes = self.free_starts_by_size().zip(0_u32..);
@@ -161,7 +161,7 @@ impl SubBlockSet {
         })
     }
 
-    /// The first places of the maximal holes of these sizes. At least one place must be used.
+    /// The first sub-blocks of the maximal holes of these sizes. At least one sub-block must be used.
     #[inline]
     pub(super) fn free_block_starts(self, sizes: u8) -> Self {
         let holes = self.free_starts_by_size().zip(0_u32..);

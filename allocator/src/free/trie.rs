@@ -122,7 +122,7 @@ impl<A: Width> Trie<A> {
         Ok(())
     }
 
-    /// Allocates a block that lies in a child's place, but outside that child's slot.
+    /// Allocates a block that lies in a child's sub-block, but outside that child's slot.
     fn allocate_beside_child(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -298,7 +298,7 @@ impl<A: Width> Trie<A> {
                 if !place.contains(slot) || node.entry_starts.is_empty() || alone {
                     return Err(1);
                 }
-                // On the way from the place down to the slot there is one free sibling of each length.
+                // On the way from the sub-block down to the slot there is one free sibling of each length.
                 let siblings = place.length.saturating_add(1)..=slot.length;
                 siblings.for_each(|length| recounted.increment_free_count(length));
                 for hole in node.free_block_starts(A::netmask(A::BITS)).iter() {

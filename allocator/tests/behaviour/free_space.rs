@@ -14,7 +14,7 @@ struct FreeSpaceModel<A> {
 }
 
 impl<A: Width> FreeSpaceModel<A> {
-    /// The allocated blocks that overlap a block, by address.
+    /// An allocated block that overlaps `block`.
     fn overlapping(&self, block: Block<A>) -> Option<(Block<A>, u32)> {
         self.allocations
             .iter()

@@ -365,7 +365,7 @@ pub(crate) fn envelope(given: impl Into<TestCommand>) -> Envelope {
     }
 }
 
-/// All pages of a list, each of at most so many items.
+/// All pages of a list.
 pub(crate) fn all_pages<T, K>(mut page: impl FnMut(Option<&K>) -> Page<T, K>) -> Vec<T> {
     let (mut items, mut after) = (Vec::new(), None);
     loop {

@@ -13,7 +13,7 @@ fn sharing_with_tenants(tenants: &[&str]) -> Sharing {
     )
 }
 
-/// Tenants `t` (the harness has it), `b` and `c`; pool `p` of `t`, shared with `b`.
+/// Tenants `acme` (the harness has it), `b` and `c`; pool `p` of `acme`, shared with `b`.
 fn shared_pool_harness(cidr: &str) -> StateHarness {
     let mut harness = StateHarness::new();
     for text in ["b", "c"] {

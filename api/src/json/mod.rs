@@ -29,7 +29,7 @@ pub(crate) fn deserialize_tree<'a, T: Deserialize<'a>>(
     T::deserialize(document).map_err(|field_error| Problem::invalid_fields(&[field_error.into()]))
 }
 
-/// Reads the part of a document at `path`.
+/// Reads the part of a document at `prefix`.
 pub(crate) fn deserialize_subtree<'a, T: Deserialize<'a>>(
     part: JsonTree<'a>,
     prefix: BatchOperationPath,

@@ -43,7 +43,7 @@ impl FieldError {
         }
     }
 
-    /// The error of the part of a document at `path`.
+    /// The error of the part of a document at `prefix`.
     pub(super) fn into_problem_under(self, prefix: BatchOperationPath) -> FieldProblem {
         let prefix = PathSegment::Key(prefix.to_string());
         self.with_parent_segment(prefix).into()

@@ -61,7 +61,7 @@ pub(super) struct LinearizationReport {
     pub(super) searches: usize,
 }
 
-/// The result of a search. The numbers are indexes into the sorted tasks.
+/// The result of a search. The numbers are indexes into the sorted operations.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SearchResult {
     /// There is an order.
@@ -71,11 +71,11 @@ pub(super) enum SearchResult {
         culprit: usize,
         segment_start: usize,
     },
-    /// The search between these tasks exceeded its limit.
+    /// The search between these operations exceeded its limit.
     Undecided { first: usize, last: usize },
 }
 
-/// Looks for an order of a key's tasks, and sorts them.
+/// Looks for an order of a key's operations, and sorts them.
 pub(super) fn search_linearization<M: SequentialModel>(
     tasks: &mut [TimedOperation<M>],
 ) -> LinearizationReport {
@@ -114,7 +114,7 @@ fn search_with_step_limit<M: SequentialModel>(
     searched
 }
 
-/// Splits the tasks wherever the state is certain. Returns each segment with its initial state.
+/// Splits the operations wherever the state is certain. Returns each segment with its initial state.
 fn split_at_known_states<M: SequentialModel>(
     tasks: &[TimedOperation<M>],
 ) -> Vec<(std::ops::Range<usize>, M::State)> {
@@ -148,7 +148,7 @@ enum LinearizationResult {
     Abandoned,
 }
 
-/// Searches for an order of the first `answered` tasks to be answered. Concurrent tasks are optional, and later ones
+/// Searches for an order of the first `answered` operations to be answered. Concurrent operations are optional, and later ones
 /// are omitted.
 fn try_linearize_prefix<M: SequentialModel>(
     state: &M::State,
@@ -164,7 +164,7 @@ fn try_linearize_prefix<M: SequentialModel>(
     let mut ends: Vec<(usize, u8)> = tasks.iter().map(TimedOperation::end_sort_key).collect();
     ends.sort_unstable();
     let last = ends[answered - 1];
-    // Process numbers are task indexes plus two, leaving room for the start and end markers.
+    // Process numbers are operation indexes plus two, leaving room for the start and end markers.
     let begin = entry(SearchEntryKind::InitialState(state.clone()));
     let over = entry(SearchEntryKind::EndMarker);
     let mut actions = Vec::new();
@@ -205,7 +205,7 @@ fn try_linearize_prefix<M: SequentialModel>(
     (end, steps)
 }
 
-/// The first task whose response cannot be linearized. If a prefix of the responses fits, so does every shorter one.
+/// The first operation whose response cannot be linearized. If a prefix of the responses fits, so does every shorter one.
 fn first_non_linearizable<M: SequentialModel>(
     state: &M::State,
     tasks: &[TimedOperation<M>],

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 
 /// Number of hosts.
 pub(super) const HOST_COUNT: usize = 3;
-/// Number of pod names. Pod `n` runs on host `n % HOSTS`.
+/// Number of pod names. Pod `n` runs on host `n % HOST_COUNT`.
 pub(super) const POD_COUNT: usize = 18;
 
 /// The state of a pod name.

@@ -295,7 +295,7 @@ fn to_reported_event(mut event: EventView, clock: LogClockBounds) -> ReportedEve
     ReportedEvent::from_view(event, clock)
 }
 
-/// Checks a node's pool counters.
+/// Reads a node's pool counters.
 fn read_pool_counts(replica: &Replica) -> Result<Vec<PoolCounts>> {
     replica.applied().read(|state| {
         let mut counts = Vec::new();

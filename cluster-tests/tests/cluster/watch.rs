@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 const WATCH_URL_PATH: &str = "/v1/tenants/watched/watch";
 
-/// Clients that write them.
+/// The number of concurrent clients that write.
 const WRITER_COUNT: usize = 8;
 /// The revisions of one round. Some claims are created, confirmed and released singly, and three in batches.
 const REVISIONS_PER_ROUND: usize = 3 * UNBATCHED_CLAIM_COUNT + 1 + BATCH_SIZE + 1;

@@ -432,7 +432,7 @@ impl<'a> ImportPipeline<'a> {
         Ok(())
     }
 
-    /// Whether classes or pools wait to be released.
+    /// Whether classes or pools have yet to be queued as steps.
     fn has_new_classes_or_pools(&self) -> bool {
         !self.new_classes.is_empty() || !self.new_pools.is_empty()
     }

@@ -320,7 +320,7 @@ fn format_released_blocks(found: &Reconciled) -> String {
     blocks.collect::<Vec<String>>().join("\n")
 }
 
-/// Prints the released blocks, the suspect owners and the missing ones.
+/// Formats the released blocks, the suspect owners and the missing ones.
 fn format_reconcile_table(found: &Reconciled, wide: bool) -> String {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for one in &found.released {

@@ -514,7 +514,7 @@ async fn completion_sends_no_request() {
 }
 
 #[tokio::test]
-async fn watch_streams_events_until_stdout_closes() {
+async fn watch_prints_events_as_table_or_json_up_to_count() {
     let event = |id: &str, kind: &str| {
         let data = json!({ "revision": 9, "at": "2026-03-01T12:00:00.000Z", "type": kind, "object": { "name": "p" } });
         format!("id: {id}\ndata: {data}\n\n")

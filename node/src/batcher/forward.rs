@@ -214,7 +214,7 @@ pub(crate) fn call_error_to_proposal_error(error: &CallError) -> ProposalError {
 mod tests {
     use super::*;
 
-    /// Sends as many messages as are allowed at once, and returns their number and token.
+    /// Sends as many messages as are allowed at once, and returns a token for each.
     fn fill_forward_window(forwards: &mut ForwardWindow, now: Instant) -> Vec<u64> {
         let mut turns = Vec::new();
         while forwards.can_send(now) {

@@ -229,7 +229,7 @@ impl Consensus {
         })
     }
 
-    /// Whether a vote is below the one that this node has given: then its snapshots are refused.
+    /// This node's vote, if it is newer than `vote`. Snapshots sent under `vote` are then refused.
     ///
     /// # Errors
     /// Raft has stopped.

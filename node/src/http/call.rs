@@ -193,7 +193,7 @@ impl ApiRequest {
     /// The body, whole.
     ///
     /// # Errors
-    /// `unsupported_media_type`, `body_too_large_problem`, `request_timeout`; `invalid_json` when the connection
+    /// `unsupported_media_type`, `body_too_large`, `request_timeout`; `invalid_json` when the connection
     /// broke off.
     pub(super) async fn read_json_body(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
         require_json_content_type(&self.parts.method, &self.parts.headers)?;

@@ -103,7 +103,7 @@ impl ReplicaInner {
                 caught_up.await.map_err(|_| ProposeError::NoLeader)?;
                 self.encode_for_active_version(envelope)
             }
-            encode_compatible => encode_compatible,
+            result => result,
         }
     }
 

@@ -189,7 +189,7 @@ impl SnapshotWriter {
         self.write_and_sync(&bytes)
     }
 
-    /// Writes the trailer. The caller must sync the file.
+    /// Writes the trailer, and syncs the file's data.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         let bytes = self.encoder.finish();
         self.write_and_sync(&bytes)

@@ -138,8 +138,8 @@ fn first_vote_is_saved_on_a_full_disk() {
     });
 }
 
-/// Entries 1 to 60 in several segments, of which a checkpoint has those up to 50.
-fn setup_several_segments(host: &SimHost) -> usize {
+/// Writes entries 1 to 60 in several segments, and checks that a purge up to 50 is retried until removals succeed.
+fn purge_with_failing_removals(host: &SimHost) -> usize {
     run_simulated_process(async {
         let mut store = host.open().expect("a new directory opens");
         for index in 1..=50 {
@@ -175,7 +175,7 @@ fn setup_several_segments(host: &SimHost) -> usize {
 
 #[test]
 fn undeletable_segment_blocks_deletion_of_later_ones() {
-    setup_several_segments(&SimHost::new(1));
+    purge_with_failing_removals(&SimHost::new(1));
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn segments_before_a_gap_are_ignored_if_the_rest_is_complete() {
     run_simulated_process(async { drop(host.open().expect("a new directory opens")) });
     let bytes = host.read_file(first);
     host.disk.kill();
-    setup_several_segments(&host);
+    purge_with_failing_removals(&host);
     host.disk.kill();
     let file = host.disk.create(first).expect("it was deleted");
     file.write_at(0, &bytes).expect("it can be written");

@@ -96,7 +96,9 @@ impl State {
         kind: EventKind,
     ) {
         let allocation = self.tables.allocation(id);
-        let claim = allocation.claim().expect("a claim's hold is released");
+        let claim = allocation
+            .claim()
+            .expect("the allocation belongs to a claim");
         match self.grace_period_seconds(claim, self.tables.pool(allocation.pool)) {
             Some(0) => self.allocation_free_commit(actor, id, kind),
             kept_for => self.grace_period_begin(actor, id, kind, kept_for),
@@ -113,7 +115,9 @@ impl State {
     ) {
         let revision = self.ensure_command_revision();
         let allocation = self.tables.allocation(id);
-        let claim = allocation.claim().expect("a claim's hold is released");
+        let claim = allocation
+            .claim()
+            .expect("the allocation belongs to a claim");
         let now_ms = self.meta.clock.now_ms();
         let reclaim_ms = kept_for.map(|grace| now_ms.saturating_add(seconds_to_ms(grace)));
         let pool = allocation.pool;

@@ -344,7 +344,9 @@ impl State {
         ends: bool,
     ) -> NewEvent {
         let allocation = self.tables.allocation(id);
-        let claim = allocation.claim().expect("a claim's hold has a life");
+        let claim = allocation
+            .claim()
+            .expect("the allocation belongs to a claim");
         let tenant = self.tables.tenant(claim.tenant).text;
         NewEvent {
             generation: allocation.generation,

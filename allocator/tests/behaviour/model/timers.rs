@@ -24,7 +24,7 @@ struct Timer {
 }
 
 impl AllocatorModel {
-    /// The same, after sweeping the pool's expired blocks if that helps.
+    /// Chooses a block, after sweeping the pool's expired blocks if that helps.
     pub(super) fn choose_block_with_sweep(
         &mut self,
         pool: &str,

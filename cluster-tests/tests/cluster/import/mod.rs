@@ -54,7 +54,7 @@ impl ImportTestNode {
         Ok(fixture)
     }
 
-    /// A site with the pool `lan`.
+    /// A fixture with the pool `lan`.
     fn fixture_with_lan_pool(&self, cidr: &str) -> Result<ImportFixture> {
         let fixture = self.new_fixture()?;
         fixture.run_ok(&format!("pool create lan --cidr {cidr}"))?;

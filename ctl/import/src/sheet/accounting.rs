@@ -284,7 +284,7 @@ impl ImportTables {
     }
 
     /// Why an item is skipped; `None` for a network that has nothing to do with any pool or row. Whether an item may stay free
-    /// inside a pool is decided by the audit, which knows the spaces.
+    /// inside a pool is decided by the coverage check, which knows the spaces.
     fn skip_reason(
         &self,
         table: &ClassifiedTable,

@@ -178,7 +178,7 @@ impl ClassifiedTable {
                     &address::complete_partial_address(cell, around),
                     mask,
                 )?,
-                // It becomes a label, and the audit looks at it.
+                // It becomes a label, and the coverage check looks at it.
                 _ => address::parse_address_cell(cell, "").unwrap_or_default(),
             };
             let count = self.columns.count.filter(|_| nth == 0);

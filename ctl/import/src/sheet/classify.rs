@@ -2,7 +2,7 @@
 //!
 //! 1. Content overrules a known heading: `Subnet` may hold masks, and `network` URLs.
 //! 2. A column of addresses under an unknown heading gets a meaning only if a word of the heading gives it one, or if the table
-//!    has no better column. Otherwise it is [`ColumnMeaning::Other`], and the audit decides whether the import may go on.
+//!    has no better column. Otherwise it is [`ColumnMeaning::Other`], and the coverage check decides whether the import may go on.
 
 use std::collections::{BTreeSet, HashSet};
 

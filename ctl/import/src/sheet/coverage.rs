@@ -1,4 +1,4 @@
-//! Audits every cell of an import for addresses that lie in a pool and would stay free.
+//! The coverage check: searches every cell of an import for addresses that lie in a pool and would stay free.
 
 use std::collections::BTreeMap;
 

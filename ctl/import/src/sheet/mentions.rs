@@ -13,7 +13,7 @@ use crate::headings::{self, ColumnMeaning, RESERVED_RANGE_KEYWORDS, heading_has_
 const RANGE_WORDS: &str = "between from range upwards onwards above below zwischen ab bereich";
 
 impl ClassifiedTable {
-    /// Single addresses in comments and other text. The audit deals with ranges, and with text that may mean more.
+    /// Single addresses in comments and other text. The coverage check deals with ranges, and with text that may mean more.
     pub(super) fn read_mentioned_addresses(
         &self,
         cells: &RowCells<'_>,

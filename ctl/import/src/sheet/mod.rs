@@ -75,7 +75,7 @@ enum EntryDisposition {
     SameAs(u32),
     /// It is in no pool, and needs none.
     Outside,
-    /// It is not claimed. The audit decides whether it may stay free.
+    /// It is not claimed. The coverage check decides whether it may stay free.
     Dropped,
 }
 

@@ -17,7 +17,7 @@ use crate::step::ImportStep;
 /// A shorter mask is a placeholder.
 const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
 
-/// A network of the files, by space and block.
+/// The networks of the files, by space and block.
 type ImportedNetworks = BTreeMap<(u32, Prefix), ImportedNetwork>;
 
 #[derive(Debug)]

@@ -155,7 +155,7 @@ fn is_name_resolution_error(detail: &str) -> bool {
     detail.contains(Member::NAME_UNRESOLVED)
 }
 
-/// Whether a refusal is transient.
+/// The problem, if it is a transient refusal.
 fn as_transient_refusal(error: &Error) -> Option<&Problem> {
     match error {
         Error::Refused(problem) => {

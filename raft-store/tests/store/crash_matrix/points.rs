@@ -93,7 +93,7 @@ impl FaultInjector {
         self.inner.lock().is_disk_full = false;
     }
 
-    /// The environment of a process: `fs` and `applied`, wrapped with the points.
+    /// The environment of a process: `fs`, wrapped with the fault points.
     pub(super) fn wrap_env(&self, seed: u64, fs: &SimFs) -> Arc<dyn Env> {
         Arc::new(FaultInjectingEnv {
             sim: SimEnv::new(seed, fs.clone()),

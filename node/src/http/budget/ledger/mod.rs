@@ -150,7 +150,7 @@ impl MemoryCharge {
         std::mem::replace(self, self.budget.empty_charge(self.holder))
     }
 
-    /// Changes the holder, and returns what it held.
+    /// Releases the reserved memory, and changes the holder.
     pub(super) fn release_and_reassign(&mut self, holder: BudgetAccount) {
         self.force_resize(0);
         self.holder = holder;

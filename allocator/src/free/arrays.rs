@@ -1,4 +1,4 @@
-//! Pooled variable-length arrays ("runs"), in which a trie node stores one value for each sub-block that it uses.
+//! Pooled variable-length arrays, in which a trie node stores one value for each sub-block that it uses.
 
 use alloc::boxed::Box;
 use alloc::vec;
@@ -6,22 +6,22 @@ use alloc::vec::Vec;
 
 use super::slots::SubBlockSet;
 
-/// Values per chunk, a multiple of the longest run. Growth never moves existing values.
+/// Values per chunk, a multiple of the longest array. Growth never moves existing values.
 const VALUES_PER_CHUNK: usize = 4_096;
 const CHUNK_SHIFT: u32 = 12;
 const CHUNK_MASK: u32 = 4_095;
 
-/// The longest run has a value for every place, so changes in a nearly full node move nothing. Shorter runs store only
-/// the used places' values, in order.
+/// The longest array has a value for every sub-block, so changes in a nearly full node move nothing. Shorter arrays store only
+/// the used sub-blocks' values, in order.
 const ARRAY_CAPACITY_MAX: u32 = 64;
 const ARRAY_CAPACITY_LOG2_MAX: usize = 6;
 
-/// A run's position and length, packed as its start (a multiple of its length) plus half its length.
+/// An array's position and length, packed as its start (a multiple of its length) plus half its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PooledArray(u32);
 
 impl PooledArray {
-    /// The empty run.
+    /// The empty array.
     pub(super) const NONE: Self = Self(0);
 
     fn new(start: u32, length: u32) -> Self {
@@ -38,13 +38,13 @@ impl PooledArray {
         self.0 & self.0.wrapping_sub(1)
     }
 
-    /// The run's capacity; 0 for the empty run.
+    /// The array's capacity; 0 for the empty array.
     #[inline]
     fn capacity(self) -> u32 {
         (self.0 ^ self.start()).wrapping_shl(1)
     }
 
-    /// The index of a place's value.
+    /// The index of a sub-block's value.
     #[inline]
     fn value_index(self, sub_blocks: SubBlockSet, sub_block: u8) -> u32 {
         let before = if self.has_max_capacity() {
@@ -56,13 +56,13 @@ impl PooledArray {
     }
 }
 
-/// A pool of runs of 2, 4, 8, 16, 32 and 64 values. Split runs are never merged, so each size keeps its peak space.
+/// A pool of arrays of 2, 4, 8, 16, 32 and 64 values. Split arrays are never merged, so each size keeps its peak space.
 #[derive(Debug, Clone)]
 pub(super) struct ArrayPool<T> {
     chunks: Vec<Box<[T; VALUES_PER_CHUNK]>>,
-    /// The starts of unused runs, by the base-2 logarithm of their length.
+    /// The starts of unused arrays, by the base-2 logarithm of their length.
     free_lists: [Vec<u32>; ARRAY_CAPACITY_LOG2_MAX + 1],
-    /// One more than the last place that was ever in use.
+    /// One more than the last position that was ever in use.
     high_water_mark: u32,
 }
 
@@ -77,7 +77,7 @@ impl<T> Default for ArrayPool<T> {
 }
 
 impl<T: Copy + Default> ArrayPool<T> {
-    /// The value of a place that has one.
+    /// The value of a sub-block that has one.
     #[inline]
     pub(super) fn get(&self, run: PooledArray, sub_blocks: SubBlockSet, sub_block: u8) -> T {
         let (chunk, at) = chunk_and_offset(run.value_index(sub_blocks, sub_block));
@@ -85,7 +85,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         *value.expect("a run has a value for each place")
     }
 
-    /// The value of a place, for modification.
+    /// The value of a sub-block, for modification.
     #[inline]
     pub(super) fn get_mut(
         &mut self,
@@ -99,7 +99,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         value.expect("a run has a value for each place")
     }
 
-    /// Adds a value for a place that has none, and returns the possibly moved run.
+    /// Adds a value for a sub-block that has none, and returns the possibly moved array.
     #[inline]
     pub(super) fn add(
         &mut self,
@@ -120,7 +120,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         run
     }
 
-    /// Removes a place's value, and returns the possibly moved run.
+    /// Removes a sub-block's value, and returns the possibly moved array.
     #[inline]
     pub(super) fn remove(
         &mut self,
@@ -133,7 +133,7 @@ impl<T: Copy + Default> ArrayPool<T> {
             all.copy_within(at.saturating_add(1).., at);
         }
         let after = sub_blocks.without(sub_block);
-        // Shrinking at half the length would move all values whenever one place is added and removed.
+        // Shrinking at half the length would move all values whenever one sub-block is added and removed.
         let few = run.capacity() >> 2;
         if after.count() <= few {
             return self.resize(run, after, run.capacity() >> 1);
@@ -141,7 +141,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         run
     }
 
-    /// The run's whole storage, and the index after the values of the places in `before`.
+    /// The array's whole storage, and the index after the values of the sub-blocks in `before`.
     #[inline]
     fn storage_and_offset(&mut self, run: PooledArray, before: SubBlockSet) -> (&mut [T], usize) {
         let (chunk, at) = chunk_and_offset(run.start());
@@ -151,7 +151,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         (all.expect("a node's run exists"), to_usize(before.count()))
     }
 
-    /// Moves the values of places to a run of another length.
+    /// Moves the values of sub-blocks to an array of another length.
     #[cold]
     fn resize(&mut self, run: PooledArray, sub_blocks: SubBlockSet, length: u32) -> PooledArray {
         let new = match length {
@@ -168,7 +168,7 @@ impl<T: Copy + Default> ArrayPool<T> {
         new
     }
 
-    /// Allocates a run of 2^`power` values, splitting a longer one if none is vacant.
+    /// Allocates an array of 2^`power` values, splitting a longer one if none is vacant.
     fn allocate(&mut self, power: usize) -> u32 {
         if let Some(start) = self.free_lists.get_mut(power).and_then(Vec::pop) {
             return start;
